@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/fnv"
+	"html"
 	"io/fs"
 	"net/http"
 	"os"
@@ -23,7 +24,7 @@ func (n *node) mountConsole(mux *http.ServeMux) {
 	if dir := n.in.Settings.DevConsole; dir != "" {
 		files = os.DirFS(dir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files)))
+	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files, n.in.Settings.Program.Name)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", guarded(http.HandlerFunc(n.consoleIcon)))
 }
 
@@ -51,7 +52,7 @@ var consoleTypes = map[string]string{
 }
 
 // consoleFiles serves files, and no folders. Their ETag is that of their text: two builds may have the same version.
-func consoleFiles(files fs.FS) http.Handler {
+func consoleFiles(files fs.FS, program string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, admin.ConsolePath)
 		if name == "" {
@@ -61,6 +62,9 @@ func consoleFiles(files fs.FS) http.Handler {
 		if err != nil {
 			http.NotFound(w, r)
 			return
+		}
+		if name == "index.html" { // the commands that the page shows are those of this program
+			text = bytes.ReplaceAll(text, []byte("holon"), []byte(html.EscapeString(program)))
 		}
 		sum := sha256.Sum256(text)
 		w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:12])+`"`)

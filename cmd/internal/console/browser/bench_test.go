@@ -13,13 +13,13 @@ import (
 )
 
 // BenchmarkOpen opens the console of a real node in a new tab: until something is painted, and until the map has its data. The browser needs
-// most of the first for itself, as a line of plain text from the same node shows.
+// most of the first for itself, as plain text with the same headers shows: they have it start a process. A reload starts none.
 func BenchmarkOpen(b *testing.B) {
 	const painted = `new Promise(done => new PerformanceObserver(l => done(l.getEntries()[0].startTime)).observe({type: 'paint', buffered: true}))`
-	var plain, paint, data float64
+	var plain, paint, data, again float64
 	for b.Loop() {
 		tab := newTab(b, 1280, false)
-		tab.do(chromedp.Navigate(common.admin + "/livez"))
+		tab.do(chromedp.Navigate(common.admin + "/console/vendor/lit-html/LICENSE"))
 		plain += value[float64](tab, painted)
 		tab.close()
 		tab = newTab(b, 1280, false)
@@ -29,10 +29,13 @@ func BenchmarkOpen(b *testing.B) {
 			look()
 		})`)
 		paint += value[float64](tab, painted)
+		tab.do(chromedp.Reload())
+		again += value[float64](tab, painted)
 		tab.close()
 	}
 	b.ReportMetric(plain/float64(b.N), "ms-to-plain-text")
 	b.ReportMetric(paint/float64(b.N), "ms-to-paint")
+	b.ReportMetric(again/float64(b.N), "ms-to-paint-again")
 	b.ReportMetric(data/float64(b.N), "ms-to-map")
 }
 

@@ -65,6 +65,34 @@ func TestKeyboard(t *testing.T) {
 	require.Empty(t, b.heard())
 }
 
+// TestSkipLink holds that the first link leads past the navigation, and to no other page.
+func TestSkipLink(t *testing.T) {
+	t.Parallel()
+	b := newTab(t, 1280, false)
+	b.open(common.admin + "/console/#/nodes")
+	b.reach("Skip to the page")
+	b.press(kb.Enter)
+	b.until("() => document.activeElement.id === 'main'")
+	require.Equal(t, "#/nodes", value[string](b, "location.hash"))
+}
+
+// TestDropCountsAll holds that the number to type is all that will be dropped, also for a subscriber that hears two modules of one node.
+func TestDropCountsAll(t *testing.T) {
+	t.Parallel()
+	s := invent(t, common, three(), object{"/events/cluster": object{"items": []object{}, "backlog": []object{
+		{"node": "b", "module": "order", "subscriber": "clerk.books", "open": 0, "parked": 3},
+		{"node": "b", "module": "user", "subscriber": "clerk.books", "open": 0, "parked": 4},
+		{"node": "c", "module": "shop", "subscriber": "clerk.books", "open": 0, "parked": 10},
+	}}})
+	b := newTab(t, 1280, false)
+	b.open(strings.Replace(entrance(t, common), common.admin, s.URL, 1))
+	value[any](b, "location.hash = '#/events'")
+	b.sees("main button:enabled", "Drop")
+	b.reach("Drop")
+	b.press(kb.Enter)
+	b.sees("dialog", "Type 7 to go on")
+}
+
 // TestKey holds who may change something: the tab that `holon console` opened, the tabs beside it, and nobody after the node has ended.
 func TestKey(t *testing.T) {
 	t.Parallel()

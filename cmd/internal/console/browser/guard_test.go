@@ -31,6 +31,20 @@ func TestOtherPages(t *testing.T) {
 	require.Equal(t, at+"/console/", value[string](b, "location.href.split('#')[0]"))
 }
 
+// TestCommandsAreQuoted holds that what a client or a link says is one word in a command that the page offers to copy.
+func TestCommandsAreQuoted(t *testing.T) {
+	t.Parallel()
+	answers := desks()
+	answers["/nodes/b/requests"].(object)["items"].([]object)[0]["method"] = "A|B"
+	b := newTab(t, 1280, false)
+	b.open(invent(t, common, three(), answers).URL + "/console/#/requests?trace_id=" + trace)
+	b.sees(".command", "curl -i -X 'A|B' ")
+	b.open(common.admin + "/console/#/requests?trace_id=" + trace)
+	b.sees(".command", "grep trace_id="+trace)
+	value[any](b, "location.hash = '#/services?name=a|b'")
+	b.sees(".command", "holon why-not-ready 'a|b'")
+}
+
 // TestManyConsoles opens as many consoles as a node feeds, and one more. All show the map, and commands get through.
 func TestManyConsoles(t *testing.T) {
 	t.Parallel()

@@ -130,14 +130,16 @@ func (b *tab) open(address string) {
 // until waits for a function of the page to return true. The page may be another one when it ends.
 func (b *tab) until(function string, args ...any) {
 	b.t.Helper()
+	ctx, end := context.WithTimeout(b.ctx, patience)
+	defer end()
 	for {
-		ctx, end := context.WithTimeout(b.ctx, patience)
 		_, err := chromedp.Run(ctx, chromedp.PollFunction[chromedp.Void](function, chromedp.WithPollingArgs(args...), chromedp.WithPollingTimeout(patience)))
-		end()
 		if err == nil {
 			return
 		}
-		if !strings.Contains(err.Error(), "context") || ctx.Err() == context.DeadlineExceeded { // its page has gone
+		select {
+		case <-time.After(tick): // the browser has several errors for a page that has gone
+		case <-ctx.Done():
 			require.NoError(b.t, err, "%v; complaints: %q\nthe page says:\n%s", args, b.heard(), value[string](b, "document.body.innerText"))
 		}
 	}

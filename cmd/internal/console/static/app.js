@@ -1,6 +1,5 @@
-// @ts-check
 // Addresses, the title, and which page is shown.
-import { enter, get, onKey } from './node.js'
+import { enter, get, onKey, program } from './node.js'
 import { html, render } from './vendor/lit-html/lit-html.js'
 import { address, refusal } from './parts.js'
 
@@ -12,7 +11,7 @@ import { address, refusal } from './parts.js'
 /** @type {Record<string, string>} */
 const pages = { '': 'map', requests: 'requests', events: 'events', routes: 'routes', services: 'services', nodes: 'nodes' }
 
-const element = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
+const element = id => /** @type {HTMLElement} */ (document.getElementById(id))
 const main = element('main')
 /** @type {Page | undefined} */
 let page
@@ -34,7 +33,7 @@ function draw() {
   page?.drawn?.()
 }
 
-/** named puts the node's name on the tab and on the page. @param {string} name */
+/** named puts the node's name on the tab and on the page. */
 function named(name) {
   if (element('node').textContent !== name) element('node').textContent = name
   const title = [...document.querySelectorAll('header nav a')].find(a => a.hasAttribute('aria-current'))?.textContent
@@ -46,7 +45,7 @@ async function turn() {
   entered?.then(() => say(html`You can change things from here now.`), fault => say(refusal(fault)))
   last = location.hash
   const [name, query] = location.hash.replace(/^#\/?/, '').split('?')
-  if (!(name in pages)) return location.replace('#/')
+  if (!Object.hasOwn(pages, name)) return location.replace('#/')
   const params = new URLSearchParams(query)
   for (const a of document.querySelectorAll('header nav a')) {
     if (a.getAttribute('href') === `#/${name}`) a.setAttribute('aria-current', 'page')
@@ -61,12 +60,12 @@ async function turn() {
   page = module.open(params, again, named)
   draw()
   if (moved) scrollTo(0, 0)
-  if (name && element('node').textContent === 'holon') get('/livez').then(l => named(l.node), () => {})
+  if (name && element('node').textContent === program) get('/livez').then(l => named(l.node), () => {})
   else named(element('node').textContent || '')
 }
 
-/** say shows a line above the page until it is closed. @param {unknown} text */
-export function say(text) {
+/** say shows a line above the page until it is closed. */
+function say(text) {
   const close = () => render(undefined, element('notice'))
   render(text && html`<div class="notice"><div>${text}</div><button type="button" class="quiet" @click=${close}>Close</button></div>`, element('notice'))
 }
@@ -79,6 +78,12 @@ element('find').addEventListener('submit', e => {
   field.value = ''
   location.hash = /^[0-9a-f]{32}$/.test(what) ? address('requests', { trace_id: what })
     : /^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(what) ? address('events', { id: what }) : address('nodes', { node: what })
+})
+
+// The fragment names the page, so this link must not change it.
+element('skip').addEventListener('click', e => {
+  e.preventDefault()
+  main.focus()
 })
 
 onKey(again)

@@ -1,22 +1,16 @@
-// @ts-check
 // Events: what waits for whom, what is stuck and why, and what became of each.
 import { desk, get, mayChange } from './node.js'
 import { act, address, age, at, columns, command, empty, head, many, only, quoted, refusal, tabs, watched } from './parts.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
 
-/**
- * @typedef {{id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,
- *   replay?: string, attempts: number, due?: string, reason?: string}} Row
- * @typedef {{node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number}} Backlog
- */
 const fields = ['id', 'topic', 'key', 'subscriber', 'state', 'since', 'until']
-const rowID = (/** @type {Row} */ r) => `${r.id} ${r.subscriber} ${r.replay || ''}`
+const rowID = r => `${r.id} ${r.subscriber} ${r.replay || ''}`
 
-/** @param {URLSearchParams} query @param {() => void} again */
+/** @param {URLSearchParams} query */
 export function open(query, again) {
   const filter = Object.fromEntries(fields.map(name => [name, query.get(name) || '']))
-  /** @type {Row[]} */
+  /** @type {Entry[]} */
   let older = []
   let next = ''
   const list = watched(async () => {
@@ -27,7 +21,7 @@ export function open(query, again) {
     const on = filter.id && found.items[0]?.node
     const event = on && await get(desk(on, `/events/${encodeURIComponent(filter.id)}`))
     if (!older.length) next = (found || all).next
-    return { asked: live.node, on, event, items: /** @type {Row[]} */ ((found || all).items), missing: all.missing || [], backlog, parked: /** @type {Row[]} */ (parked) }
+    return { asked: live.node, on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, parked: /** @type {Entry[]} */ (parked) }
   }, again, data => data.items.map(rowID))
   const more = () => get('/events/cluster', { ...filter, before: next }).then(page => {
     older = [...older, ...page.items]
@@ -37,14 +31,14 @@ export function open(query, again) {
   function view() {
     if (!list.data) return list.fault && html`${head('Events', list.tools())}${refusal(list.fault)}`
     const { asked, backlog, event, items, missing, on, parked } = list.data
-    const place = (/** @type {string} */ node) => ({ node, flag: node === asked ? '' : ` --node ${quoted(node)}` })
+    const place = node => ({ node, flag: node === asked ? '' : ` --node ${quoted(node)}` })
     const states = /** @type {[string, string][]} */ (['all', 'waiting', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
     const known = new Set(items.map(rowID))
     const rows = [...items, ...older.filter(r => !known.has(rowID(r)))]
     const narrowed = fields.filter(name => name !== 'state' && filter[name])
     return html`${head('Events', list.tools())}
       ${list.fault ? refusal(list.fault) : nothing}
-      ${missing.map((/** @type {string} */ text) => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
+      ${missing.map(text => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
       ${filter.id ? detail(event, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, place, list.refresh)}${only()}</section>`}
       ${filter.id ? nothing : html`<section class="sheet stack">
         <div class="head">${tabs('State', states, filter.state || 'all')}
@@ -62,7 +56,7 @@ export function open(query, again) {
 
 const nobody = html`<span class="soft">nobody listens</span>`
 
-/** @param {Row} r */
+/** @param {Entry} r */
 const state = r => html`<span class="state ${r.state}">${r.state}</span>${r.attempts ? html`<small class="soft">${many(r.attempts, 'attempt')}</small>` : nothing}
   ${r.reason ? html`<small class=${r.state === 'parked' ? 'failing' : 'soft'}><bdi>${r.reason}</bdi></small>` : nothing}`
 
@@ -71,7 +65,7 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 
 /** @typedef {{node: string, flag: string}} Place the node that has the events, and how a verb names it */
 
-/** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Row[]} parked @param {(node: string) => Place} place @param {() => void} then */
+/** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {(node: string) => Place} place */
 function subscribers(backlog, parked, place, then) {
   if (!backlog.length) return empty('No module subscribes to events.')
   return html`<table class="list flow">${columns('Subscriber | Hears from | Waiting> | Oldest> | Parked> | Why')}
@@ -81,29 +75,31 @@ function subscribers(backlog, parked, place, then) {
     for (const r of parked) if (r.subscriber === b.subscriber && r.topic.startsWith(`${b.module}.`)) reasons.set(r.reason || 'unknown', (reasons.get(r.reason || 'unknown') || 0) + 1)
     const filter = { subscriber: b.subscriber, state: 'parked' }
     const there = place(b.node)
+    // The filter also takes what other modules of the node have parked for this subscriber.
+    const taken = backlog.reduce((n, o) => o.node === b.node && o.subscriber === b.subscriber ? n + o.parked : n, 0)
     return html`<tr><td><a href=${address('events', { subscriber: b.subscriber })}>${b.subscriber}</a></td><td>${b.module} <small class="soft">on <bdi>${b.node}</bdi></small></td>
       <td data-name="waiting" class="n ${b.open ? 'waiting' : ''}">${b.open.toLocaleString('en')}</td><td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
       <td data-name="parked" class="n">${b.parked ? html`<a class="failing" href=${address('events', filter)}>${b.parked.toLocaleString('en')}</a>` : 0}</td>
-      <td>${[...reasons].map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
-        ${b.parked ? html`<div class="buttons">${retry(filter, b.parked, there, then)} ${drop(filter, b.parked, there, then)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
+      <td>${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
+        ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then)} ${drop(filter, taken, there, then)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
   })}</tbody></table>`
 }
 
-/** @param {Record<string, string>} filter @param {number} n @param {Place} there @param {() => void} then */
+/** @param {Record<string, string>} filter @param {Place} there */
 const retry = (filter, n, there, then) => act({
   label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: `Hand over ${many(n, 'delivery', 'deliveries')} again?`,
   about: 'They are tried at once. What fails again is parked again.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
   done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.` : 'There was nothing left to retry.',
 })
 
-/** @param {Record<string, string>} filter @param {number} n @param {Place} there @param {() => void} then */
+/** @param {Record<string, string>} filter @param {Place} there */
 const drop = (filter, n, there, then) => act({
   label: 'Drop…', title: `Drop ${many(n, 'delivery', 'deliveries')}?`, typed: String(n),
   about: html`These facts are lost to <strong>${filter.subscriber}</strong>, and its data may stay wrong. The events stay in the log, and a replay can still deliver them.`,
   path: desk(there.node, '/events/drop'), body: filter, command: `holon events drop${flags(filter)}${there.flag}`, then, done: r => `${many(r.count, 'delivery is', 'deliveries are')} dropped.`,
 })
 
-/** detail is one event, its deliveries and what caused it. @param {any} e @param {Place} there @param {() => void} refresh */
+/** detail is one event, its deliveries and what caused it. @param {Place} there */
 function detail(e, there, refresh) {
   const back = html`<a class="button" href="#/events">All events</a>`
   if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node has this event any more.')}</section>`
@@ -113,7 +109,7 @@ function detail(e, there, refresh) {
       ${trace ? html`<div><dt>Trace</dt><dd><a href=${address('requests', { trace_id: trace })}><code>${trace}</code></a></dd></div>` : nothing}
       ${e.cause ? html`<div><dt>Caused by</dt><dd><a href=${address('events', { id: e.cause })}><code>${e.cause}</code></a></dd></div>` : nothing}</dl>
     ${e.deliveries.length ? html`<table class="list">${columns('For | State | Next try | ')}<tbody>
-      ${e.deliveries.map((/** @type {any} */ d) => {
+      ${e.deliveries.map(d => {
     const filter = { id: e.id, subscriber: d.subscriber }
     const stuck = d.state === 'parked' || d.state === 'retrying'
     return html`<tr><td>${d.subscriber || nobody}</td><td>${state(d)}</td><td>${d.due ? at(d.due) : '–'}</td>
@@ -123,7 +119,7 @@ function detail(e, there, refresh) {
   </section>`
 }
 
-/** @param {{id: string, subscriber: string}} filter @param {Place} there @param {() => void} then */
+/** @param {{id: string, subscriber: string}} filter @param {Place} there */
 const replay = (filter, there, then) => act({
   label: 'Replay…', title: `Tell ${filter.subscriber} of it again?`, about: html`${filter.subscriber} hears this event once more, although it has had its effect.`,
   path: desk(there.node, '/events/replay'), body: filter, command: `holon events replay${flags(filter)}${there.flag}`, then,

@@ -1,4 +1,3 @@
-// @ts-check
 // Where the lines of the map go. Pure: rectangles in, paths out.
 
 /**
@@ -55,10 +54,10 @@ export function path(from, to, kind) {
   return { d: corners([[out, y1], [first, y1], [first, lane], [last, lane], [last, y2], [into, y2]]), x: (first + last) / 2, y: event ? lane + 12 : lane - 4, anchor: 'middle' }
 }
 
-/** step is how thick a line is: idle, less than one a second, less than a hundred, more. @param {number} perSecond */
+/** step is how thick a line is: idle, less than one a second, less than a hundred, more. */
 export const step = perSecond => perSecond <= 0 ? 0 : perSecond < 1 ? 1 : perSecond < 100 ? 2 : 3
 
-/** ends splits an end of a line: the module's name has no slash, a row's may. @param {string} end */
+/** ends splits an end of a line: the module's name has no slash, a row's may. */
 export function ends(end) {
   const slash = end.lastIndexOf('/')
   return [end.slice(0, slash), end.slice(slash + 1)]

@@ -1,4 +1,3 @@
-// @ts-check
 // The map: a table of nodes and modules, with lines over it. What crosses a line between rows crosses the network.
 import { feed, get } from './node.js'
 import { address, age, columns, command, empty, many, number, rate, refusal, span } from './parts.js'
@@ -9,17 +8,12 @@ import { repeat } from './vendor/lit-html/directives/repeat.js'
 /**
  * @typedef {import('./lines.js').Box} Box
  * @typedef {{at: number, requests: number, failed: number}} Beat
- * @typedef {{name: string, state: string, home?: boolean}} Module
- * @typedef {{id: string, nodes: number, state: string, since?: string, why?: string, modules: Module[]}} Row
- * @typedef {{kind: string, from?: string, to: string, place?: string, subscriber?: string, per_second: number, failed_per_second?: number,
- *   mean_ms?: number, waiting?: number, open?: number, parked?: number, oldest_seconds?: number}} Line
- * @typedef {{asked: string, version: string, modules: string[], rows: Row[], lines: Line[], troubles?: {text: string, since?: string, command?: string}[]}} Picture
  */
 
 const silent = ['silent', 'lost']
 const beats = 120
 
-/** @param {URLSearchParams} query @param {() => void} again @param {(name: string) => void} named */
+/** @param {URLSearchParams} query @param {(name: string) => void} named */
 export function open(query, again, named) {
   /** @type {Picture | undefined} */
   let map
@@ -56,7 +50,6 @@ export function open(query, again, named) {
     named(next.asked)
     again()
   }
-  /** @type {any} */
   let fault
   const stop = feed('/pulse', show, why => {
     quiet ||= Date.now()
@@ -71,8 +64,8 @@ export function open(query, again, named) {
     const found = more // another module may be chosen before the answers come
     get('/candidates', { module }).then(l => { found.candidates = l.candidates }, fault => { found.fault = fault }).then(again)
     get('/cluster').then(l => {
-      const status = l.nodes.find((/** @type {any} */ n) => n.node === row)?.status
-      found.why = status?.modules.find((/** @type {any} */ m) => m.name === module)?.why
+      const status = l.nodes.find(n => n.node === row)?.status
+      found.why = status?.modules.find(m => m.name === module)?.why
     }, () => {}).then(again)
   }
 
@@ -122,7 +115,7 @@ export function open(query, again, named) {
   function slide() {
     if (!before.size || matchMedia('(prefers-reduced-motion: reduce)').matches) return
     const now = places()
-    const gone = (/** @type {string} */ id) => !now.has(id) || map?.rows.some(r => r.id === ends(id)[0] && silent.includes(r.state))
+    const gone = id => !now.has(id) || map?.rows.some(r => r.id === ends(id)[0] && silent.includes(r.state))
     for (const chip of chips()) {
       const id = chip.dataset.chip || ''
       const to = now.get(id)
@@ -132,13 +125,13 @@ export function open(query, again, named) {
       }
     }
     before = new Map()
-    document.querySelector('.map > svg')?.animate([{ opacity: 0 }, { opacity: 0, offset: .7 }, { opacity: 1 }], 800)
+    if (chips().some(c => c.getAnimations().length)) document.querySelector('.map > svg')?.animate([{ opacity: 0 }, { opacity: 0, offset: .7 }, { opacity: 1 }], 800)
   }
 
   function view() {
     if (!map) return fault ? refusal(fault) : quiet ? empty('The node does not answer.', 'The map comes back by itself.') : undefined
     const picture = map
-    const hover = (/** @type {Event} */ e) => {
+    const hover = e => {
       const chip = /** @type {HTMLElement} */ (e.target).closest('[data-chip]')
       const now = /** @type {HTMLElement | null} */ (chip)?.dataset.chip || ''
       if (now !== over) {
@@ -167,6 +160,7 @@ export function open(query, again, named) {
     turn(/** @type {URLSearchParams} */ next) {
       chosen = next.get('at') || ''
       more = {}
+      if (chosen) document.querySelector('aside')?.scrollIntoView({ block: 'nearest' }) // a wide map has it below
       look()
       again()
     },
@@ -181,16 +175,16 @@ export function open(query, again, named) {
 /** @param {Line[]} lines @param {'per_second' | 'failed_per_second'} what */
 const sum = (lines, what) => lines.reduce((n, l) => n + (l[what] || 0), 0)
 
-/** verdict says in a sentence how it all is. @param {Picture} map @param {number} quiet @param {Beat[]} past */
+/** verdict says in a sentence how it all is. @param {Picture} map @param {Beat[]} past */
 function verdict(map, quiet, past) {
   const now = past[past.length - 1]
   const nodes = map.rows.reduce((n, r) => n + (silent.includes(r.state) ? 0 : r.nodes), 0)
   const troubles = map.troubles || []
   return html`<div class="verdict ${quiet || troubles.length ? 'bad' : 'well'}">
     <div role="status">
-      ${quiet ? html`<p><strong>Node <bdi>${map.asked}</bdi> does not answer.</strong> This is how it was ${age(new Date(quiet).toISOString())} ago.</p>`
+      ${quiet ? html`<p><strong>Node <bdi>${map.asked}</bdi> does not answer.</strong> <span aria-live="off">This is how it was ${age(new Date(quiet).toISOString())} ago.</span></p>`
     : troubles.length ? nothing : html`<p><strong>All is well.</strong></p>`}
-      ${troubles.map(t => html`<p><strong>${t.text}${t.since ? html` <span class="soft">for ${age(t.since)}</span>` : nothing}</strong>
+      ${troubles.map(t => html`<p><strong>${t.text}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
         ${t.command ? command(t.command) : nothing}</p>`)}
     </div>
     <div class="figures"><dl class="figures">
@@ -210,9 +204,9 @@ function sparkline(past) {
     <polyline points="0,29 120,29"></polyline><polyline points=${points.join(' ')}></polyline></svg>`
 }
 
-/** @param {Picture} map @param {string} chosen */
+/** @param {Picture} map */
 function table(map, chosen) {
-  const runs = (/** @type {string} */ name) => map.rows.some(r => !silent.includes(r.state) && r.modules.some(m => m.name === name))
+  const runs = name => map.rows.some(r => !silent.includes(r.state) && r.modules.some(m => m.name === name))
   const http = new Map(map.lines.filter(l => l.kind === 'http').map(l => [ends(l.to)[0], l]))
   return html`<table role="table">
     <thead role="rowgroup"><tr role="row">
@@ -229,7 +223,7 @@ function table(map, chosen) {
   </table>`
 }
 
-/** @param {Line | undefined} line @param {Row} row @param {number} at */
+/** @param {Line | undefined} line @param {Row} row */
 const clients = (line, row, at) => line ? html`<span data-chip="${row.id}/" data-row=${at} data-column="0">${rate(line.per_second)}
   ${line.failed_per_second ? html`<small class="failing">${rate(line.failed_per_second)} failed</small>` : nothing}</span>` : nothing
 
@@ -240,7 +234,7 @@ function stateOf(r) {
   return r.state
 }
 
-/** @param {Row} row @param {Module | undefined} m @param {number} at @param {number} column @param {string} chosen */
+/** @param {Row} row @param {Module | undefined} m */
 function chip(row, m, at, column, chosen) {
   if (!m) return nothing
   const id = `${row.id}/${m.name}`
@@ -254,7 +248,7 @@ const legend = html`<p class="legend soft" aria-hidden="true">
   <svg viewBox="0 0 34 10"><path class="pipe" d="M0 5H34"></path><path class="line call two" d="M0 5H32"></path></svg> crosses the network
   <span><b>data</b> the module's database is on this node</span></p>`
 
-/** drawing is the lines: at most one for two chips and a kind. @param {Picture} map @param {Map<string, Box>} boxes @param {string} over */
+/** drawing is the lines: at most one for two chips and a kind. @param {Picture} map @param {Map<string, Box>} boxes */
 function drawing(map, boxes, over) {
   const all = map.lines.map(l => ({ ...l, from: l.from || `${ends(l.to)[0]}/` })).filter(l => boxes.has(l.from) && boxes.has(l.to))
   const busiest = all.filter(l => l.kind === 'call').map(l => l.per_second).sort((a, b) => b - a)[2] || 0.05
@@ -274,8 +268,8 @@ function drawing(map, boxes, over) {
       ${l.place === 'remote' ? svg`<path class="pipe" d=${p.d}></path>` : nothing}
       <path class="line ${l.kind === 'event' ? 'event' : 'call'} ${['zero', 'one', 'two', 'three'][step(l.per_second)]} ${failing ? 'failing' : ''}"
         marker-end="url(#to-${kind})" d=${p.d}></path></g>`)}
-    ${repeat(drawn.filter(d => d.told), d => d.id, ({ l, p, kind, near }) =>
-    svg`<text class="${kind} ${over && !near ? 'dim' : ''}" x=${p.x} y=${p.y} text-anchor=${p.anchor}>${said(l)}</text>`)}`
+    ${repeat(drawn.filter(d => d.told && (d.near || !over)), d => d.id, ({ l, p, kind }) =>
+    svg`<text class=${kind} x=${p.x} y=${p.y} text-anchor=${p.anchor}>${said(l)}</text>`)}`
 }
 
 /** said is the label of a line. @param {Line} l */
@@ -321,17 +315,17 @@ const lineTable = (lines, name) => html`<table class="list">${columns('What | Ra
     ${l.parked ? html`<a class="failing" href=${address('events', { subscriber: l.subscriber, state: 'parked' })}><small>${l.parked} parked</small></a>` : nothing}</td>
     <td class="n">${rate(l.per_second)}</td><td class="n">${l.mean_ms ? span(l.mean_ms) : '–'}</td></tr>`)}</tbody></table>`
 
-/** details are those of one module in one row. @param {Picture} map @param {string} chosen @param {{candidates?: any[], why?: string[], fault?: any}} more */
+/** details are those of one module in one row. @param {Picture} map @param {{candidates?: any[], why?: string[], fault?: any}} more */
 function details(map, chosen, more) {
   const [row, module] = ends(chosen)
   const here = map.rows.find(r => r.id === row)?.modules.find(m => m.name === module)
-  const other = (/** @type {string} */ end) => {
+  const other = end => {
     const [r, m] = ends(end)
     return html`<a href=${address('', { at: end })}>${m}</a>${r && r !== row ? html` <small class="soft">on <bdi>${r}</bdi></small>` : nothing}`
   }
   const calls = map.lines.filter(l => l.kind === 'call')
   const events = map.lines.filter(l => l.kind === 'event' && (l.from === chosen || l.to === chosen))
-  const part = (/** @type {string} */ title, /** @type {Line[]} */ lines, /** @type {(l: Line) => unknown} */ name) =>
+  const part = (title, /** @type {Line[]} */ lines, /** @type {(l: Line) => unknown} */ name) =>
     lines.length ? html`<section><h3>${title}</h3>${lineTable(lines, name)}</section>` : nothing
   const [callers, called] = [calls.filter(l => l.to === chosen), calls.filter(l => l.from === chosen)]
   return html`<div class="head"><h2>${module} <span class="soft">on</span> <bdi>${row || 'no node'}</bdi></h2><a class="button quiet" href="#/">Close</a></div>

@@ -1,9 +1,11 @@
-// @ts-check
 // What the page and the node say to each other.
+
+/** program is what commands begin with. The node writes it into the page. */
+export const program = document.title
 
 /** A Refusal is an answer that is none: what went wrong, and what to do about it. */
 export class Refusal extends Error {
-  /** @param {{detail?: string, hint?: string, code?: string}} problem @param {number} status */
+  /** @param {{detail?: string, hint?: string, code?: string}} problem */
   constructor(problem, status) {
     super(problem.detail || `the node answered ${status}`)
     this.hint = problem.hint || ''
@@ -19,7 +21,6 @@ let key = sessionStorage.getItem(place) || ''
 /** @type {() => void} */
 let keyTurned = () => {}
 
-/** @param {string} text */
 function keep(text) {
   key = text
   if (key) sessionStorage.setItem(place, key)
@@ -35,7 +36,7 @@ if (!key) tabs.postMessage({ ask: true }) // another tab may have one
 
 export const mayChange = () => key !== ''
 
-/** onKey calls f when the page gets a key or loses it. @param {() => void} f */
+/** onKey calls f when the page gets a key or loses it. */
 export function onKey(f) { keyTurned = f }
 
 /**
@@ -53,34 +54,34 @@ export function enter(back) {
   })
 }
 
-/** get asks the node. @param {string} path @param {Record<string, string | number | undefined>} [query] */
+/** get asks the node. @param {Record<string, string | number | undefined>} [query] */
 export function get(path, query) {
   const q = new URLSearchParams()
   for (const [name, value] of Object.entries(query || {})) if (value) q.set(name, String(value))
   return ask(q.size ? `${path}?${q}` : path, { signal: AbortSignal.timeout(30_000) })
 }
 
-/** desk is where any node answers for what another one knows alone. @param {string} node @param {string} path */
+/** desk is where any node answers for what another one knows alone. */
 export const desk = (node, path) => `/nodes/${encodeURIComponent(node)}${path}`
 
-/** gateway is the status of the node whose requests and routes are shown: one by name, this one, or else any that runs a gateway. @param {string} name */
+/** gateway is the status of the node whose requests and routes are shown: one by name, this one, or else any that runs a gateway. */
 export async function gateway(name) {
   const own = await get('/status')
   if (name ? name === own.node : own.gateway) return own
   const { nodes } = await get('/cluster')
-  return nodes.find((/** @type {any} */ n) => name ? n.node === name : n.status?.gateway)?.status || own
+  return nodes.find(n => name ? n.node === name : n.status?.gateway)?.status || own
 }
 
-/** order has the node do something. @param {string} path @param {object} [what] */
+/** order has the node do something. @param {object} [what] */
 export function order(path, what) {
   return ask(path, { method: 'POST', body: JSON.stringify(what || {}) })
 }
 
-/** @param {string} path @param {RequestInit} how */
+/** @param {RequestInit} how */
 async function ask(path, how) {
   const headers = { Accept: 'application/json', ...key && { Authorization: `Bearer ${key}` } }
   const answer = await fetch(path, { ...how, headers }).catch(() => {
-    throw new Refusal({ detail: 'the node does not answer', hint: 'it may have stopped: holon members, asked at another node, tells' }, 0)
+    throw new Refusal({ detail: 'the node does not answer', hint: `it may have stopped: ask another node with ${program} members` }, 0)
   })
   if (answer.ok) return answer.json()
   if (answer.status === 401 && key && how.method) keep('') // the process that gave it has ended
@@ -89,19 +90,22 @@ async function ask(path, how) {
 
 /**
  * feed calls show with every picture, and only while somebody can see it. lost is called when nothing new comes; it comes again by itself.
- * @param {string} path @param {(picture: any) => void} show @param {(fault?: Refusal) => void} lost
+ * @param {(picture: any) => void} show @param {(fault?: Refusal) => void} lost
  * @returns {() => void} what ends it
  */
 export function feed(path, show, lost) {
   /** @type {EventSource | undefined} */
   let source
   let timer = 0
+  let ends = 0
   // The node feeds a few pages at once. The next one asks by itself, and after a minute for the feed again.
-  const poll = async (/** @type {number} */ left) => {
+  const poll = async left => {
+    const before = ends
     await get(path).then(show, lost)
-    if (!document.hidden && !source) timer = setTimeout(left ? poll : turn, 5000, left - 1)
+    if (ends === before) timer = setTimeout(left ? poll : turn, 5000, left - 1)
   }
   const end = () => {
+    ends++
     clearTimeout(timer)
     source?.close()
     source = undefined

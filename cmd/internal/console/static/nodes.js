@@ -1,16 +1,13 @@
-// @ts-check
 // Nodes: a table that stays quick at a hundred rows, and all that one of them says of itself.
 import { desk, get } from './node.js'
 import { act, address, at, columns, command, empty, head, many, only, quoted, refusal, size, watched } from './parts.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
 
-/** @typedef {{node: string, address: string, state: string, fault?: string, status?: any}} Node */
-
-/** @param {URLSearchParams} query @param {() => void} again */
+/** @param {URLSearchParams} query */
 export function open(query, again) {
   const chosen = query.get('node') || ''
-  const list = watched(async () => /** @type {{asked: string, nodes: Node[]}} */ (await get('/cluster')), again, undefined, 15)
+  const list = watched(async () => /** @type {{asked: string, nodes: Member[]}} */ (await get('/cluster')), again, undefined, 15)
 
   function view() {
     if (!list.data) return list.fault && html`${head('Nodes', list.tools())}${refusal(list.fault)}`
@@ -21,7 +18,7 @@ export function open(query, again) {
       <p class="soft">${many(nodes.length, 'node')}, as node <bdi>${asked}</bdi> sees them.</p>${list.fault ? refusal(list.fault) : nothing}
       <section class="sheet"><table class="list">${columns('Node | Modules | Release | Up | Heap> | Disk free> | Backup | Log')}
         <tbody>${repeat(nodes, n => `${n.node} ${n.address}`, n => html`<tr><td><a class="state ${health(n)}" href=${address('nodes', { node: n.node })}><bdi>${n.node}</bdi></a>${health(n) === 'ready' ? nothing : html`<small>${n.status && n.state === 'ready' ? 'unwell' : n.state}</small>`}</td>
-          ${n.status ? html`<td>${n.status.modules.map((/** @type {any} */ m) => html`<span class=${m.well ? '' : 'failing'}>${m.name}</span> `)}</td><td>${n.status.version}</td><td>${n.status.uptime}</td>
+          ${n.status ? html`<td>${n.status.modules.map(m => html`<span class=${m.well ? '' : 'failing'}>${m.name}</span> `)}</td><td>${n.status.version}</td><td>${n.status.uptime}</td>
             <td class="n">${size(n.status.process.heap_bytes)}</td><td class="n ${n.status.disk?.low ? 'failing' : ''}">${n.status.disk ? size(n.status.disk.free_bytes) : '–'}</td>
             <td>${n.status.backup_fault ? html`<span class="failing">failed</span>` : n.status.backup ? at(n.status.backup.taken_at) : html`<span class="soft">none</span>`}</td><td>${n.status.log.level}</td>`
     : html`<td colspan="7" class="failing"><bdi>${n.fault || 'It does not answer.'}</bdi></td>`}</tr>`)}</tbody></table></section>`
@@ -29,10 +26,10 @@ export function open(query, again) {
   return { view, close: list.close }
 }
 
-/** @param {Node} n */
-const health = n => !n.status ? 'failing' : n.status.draining_since ? 'draining' : n.status.modules.every((/** @type {any} */ m) => m.well) && n.status.ready ? 'ready' : 'failing'
+/** @param {Member} n */
+const health = n => !n.status ? 'failing' : n.status.draining_since ? 'draining' : n.status.modules.every(m => m.well) && n.status.ready ? 'ready' : 'failing'
 
-/** single is all that a node says, and what can be done to it. @param {Node} n @param {ReturnType<typeof watched>} list */
+/** single is all that a node says, and what can be done to it. @param {Member} n @param {ReturnType<typeof watched>} list */
 function single(n, list) {
   const s = n.status
   const draining = s?.draining_since
@@ -40,7 +37,7 @@ function single(n, list) {
   if (!s) return html`${head(html`<bdi>${n.node}</bdi>`, tools)}<section class="sheet"><p class="refusal"><bdi>${n.fault || 'It does not answer.'}</bdi></p></section>`
   const { modules, limits, gateway, events, ...rest } = s
   return html`${head(html`<span class="state ${health(n)}"><bdi>${n.node}</bdi></span>`, tools)}
-    ${modules.flatMap((/** @type {any} */ m) => (m.why || []).map((/** @type {string} */ why) => html`<p class="refusal"><strong>${m.name}</strong> <bdi>${why}</bdi></p>`))}
+    ${modules.flatMap(m => (m.why || []).map(why => html`<p class="refusal"><strong>${m.name}</strong> <bdi>${why}</bdi></p>`))}
     <section class="sheet stack"><h2>Change</h2><div class="buttons">
       ${draining ? act({ label: 'Undrain', title: html`Put <bdi>${n.node}</bdi> back in service?`, path: '/undrain', body: { node: n.node }, command: `holon undrain ${quoted(n.node)}`, then: list.refresh, done: r => `Node ${r.node} is back in service.` })
     : act({ label: 'Drain…', title: html`Drain <bdi>${n.node}</bdi>?`, about: 'It still serves requests, but is chosen last, fails /readyz and delivers no events.', before: { path: '/drain', body: { node: n.node, dry_run: true }, told: others },
@@ -50,18 +47,18 @@ function single(n, list) {
       <p>Back up all its data while it runs: ${command(`holon backup --to DIR --node ${quoted(n.node)}`)}</p>${only()}</section>
     ${gateway ? html`<p><a href=${address('requests', { node: n.node })}>Its requests</a> · <a href=${address('routes', { node: n.node })}>Its routes</a></p>` : nothing}
     <section class="sheet stack" tabindex="0"><h2>Modules</h2><table class="list">${columns('Module | State | Data> | Journal> | Writes waiting>')}
-      <tbody>${modules.map((/** @type {any} */ m) => html`<tr><td><span class="state ${m.well ? 'ready' : 'failing'}">${m.name}</span></td><td>${m.state} since ${at(m.since)}</td>
+      <tbody>${modules.map(m => html`<tr><td><span class="state ${m.well ? 'ready' : 'failing'}">${m.name}</span></td><td>${m.state} since ${at(m.since)}</td>
         ${m.store ? html`<td class="n">${m.store.server ? m.store.server.at : size(m.store.file_bytes)}</td><td class="n">${size(m.store.journal_bytes)}</td><td class="n">${m.store.queued_writes}</td>` : html`<td class="n" colspan="3">none</td>`}</tr>`)}</tbody></table></section>
     <div class="beside"><section class="sheet stack" tabindex="0"><h2>Node</h2>${facts(rest)}</section>
       ${limits ? html`<section class="sheet stack" tabindex="0"><h2>Limits</h2><table class="list">${columns('Limit | Now | Above it')}
-        <tbody>${limits.map((/** @type {any} */ l) => html`<tr><td>${l.setting || l.name}</td><td>${l.now || '–'}</td><td>${l.refusal}</td></tr>`)}</tbody></table></section>` : nothing}</div>`
+        <tbody>${limits.map(l => html`<tr><td>${l.setting || l.name}</td><td>${l.now || '–'}</td><td>${l.refusal}</td></tr>`)}</tbody></table></section>` : nothing}</div>`
 }
 
-/** others says who goes on with the work of a node that drains. @param {any} r */
-const others = r => html`<ul>${r.modules.map((/** @type {any} */ m) => html`<li><strong>${m.module}</strong> ${m.others.length ? `goes on with ${m.others.join(', ')}`
+/** others says who goes on with the work of a node that drains. */
+const others = r => html`<ul>${r.modules.map(m => html`<li><strong>${m.module}</strong> ${m.others.length ? `goes on with ${m.others.join(', ')}`
   : html`<span class="waiting">runs ready nowhere else${m.needed_by?.length ? `, and ${m.needed_by.join(', ')} call it` : ''}</span>`}</li>`)}</ul>`
 
-/** facts shows whatever an object says, readable. @param {any} o @returns {unknown} */
+/** facts shows whatever an object says, readable. @returns {unknown} */
 function facts(o) {
   return html`<dl class="all">${Object.entries(o).filter(([, v]) => v !== '' && !(Array.isArray(v) && !v.length)).map(([name, v]) => html`<div><dt>${name.replace(/_bytes$/, '').replaceAll('_', ' ')}</dt><dd>${
     name.endsWith('_bytes') ? size(v) : typeof v === 'boolean' ? v ? 'yes' : 'no' : Array.isArray(v) ? v.map(x => typeof x === 'object' ? facts(x) : `${x} `)

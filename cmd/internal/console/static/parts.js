@@ -1,55 +1,52 @@
-// @ts-check
 // What several pages are made of.
 import { html, nothing, render } from './vendor/lit-html/lit-html.js'
-import { get, mayChange, order } from './node.js'
+import { mayChange, order, program } from './node.js'
 
-/** @param {number} n */
 export const number = n => n >= 9999.5 ? `${Math.round(n / 1000)}k` : n >= 999.5 ? `${(n / 1000).toFixed(1)}k`
   : n >= 9.95 || Number.isInteger(n) ? String(Math.round(n)) : n >= 0.05 ? n.toFixed(1) : '<0.1'
 
-/** @param {number} n */
 export const rate = n => `${number(n || 0)}/s`
 
-/** span is a time that something took. @param {number} ms */
+/** span is a time that something took. */
 export const span = ms => ms >= 9995 ? `${Math.round(ms / 1000)} s` : ms >= 999.5 ? `${(ms / 1000).toFixed(2)} s`
   : ms >= 9.95 ? `${Math.round(ms)} ms` : ms >= 0.095 ? `${ms.toFixed(1)} ms` : `${Math.round(ms * 1000)} µs`
 
-/** age is how long ago something was, in its largest unit. @param {string} since */
+/** age is how long ago something was, in its largest unit. */
 export function age(since) {
   const s = Math.max(0, Math.round((Date.now() - Date.parse(since)) / 1000))
   return s < 100 ? `${s} s` : s < 6000 ? `${Math.round(s / 60)} min` : s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} d`
 }
 
-/** @param {number} bytes */
 export function size(bytes) {
   let unit = 0
   for (; bytes >= 1000 && unit < 4; unit++) bytes /= 1024
   return `${unit && bytes < 10 ? bytes.toFixed(1) : Math.round(bytes)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][unit]}`
 }
 
-/** many is a number and its noun. @param {number} n @param {string} one @param {string} [more] */
+/** many is a number and its noun. @param {string} [more] */
 export const many = (n, one, more = `${one}s`) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
 
-/** at is a moment of today, or a day and a moment. @param {string} time */
+/** at is a moment of today, or a day and a moment. */
 export function at(time) {
   const t = new Date(time)
   const today = t.toDateString() === new Date().toDateString()
   return html`<time datetime=${time} title=${time}>${today ? '' : `${t.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} `}${t.toLocaleTimeString('en-GB')}</time>`
 }
 
-/** address is that of a page of the console. @param {string} page @param {Record<string, string | undefined>} [query] */
+/** address is that of a page of the console. @param {Record<string, string | undefined>} [query] */
 export function address(page, query) {
   const q = new URLSearchParams()
   for (const [name, value] of Object.entries(query || {})) if (value) q.set(name, value)
   return `#/${page}${q.size ? `?${q}` : ''}`
 }
 
-/** quoted is a word as a shell takes it. @param {string} word */
+/** quoted is a word as a shell takes it. */
 export const quoted = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 
-/** command is what does the same in a terminal, with a button that copies it. @param {string} text */
+/** command is what does the same in a terminal, with a button that copies it. */
 export function command(text) {
-  const copy = (/** @type {Event} */ e) => {
+  text = text.replace(/^holon /, `${program} `)
+  const copy = e => {
     const button = /** @type {HTMLElement} */ (e.currentTarget)
     navigator.clipboard.writeText(text).then(() => { button.textContent = 'Copied' }, () => { button.textContent = 'Not allowed' })
     button.onblur = () => { button.textContent = 'Copy' }
@@ -57,21 +54,21 @@ export function command(text) {
   return html`<span class="command"><code>${text}</code><button type="button" class="quiet" aria-label="Copy the command ${text}" @click=${copy}>Copy</button></span>`
 }
 
-/** columns is the head of a table. A name that ends with > is one of numbers. @param {string} names */
+/** columns is the head of a table. A name that ends with > is one of numbers. */
 export const columns = names => html`<thead><tr>${names.split(' | ').map(n =>
   html`<th scope="col" class=${n.endsWith('>') ? 'n' : ''}>${n.replace('>', '')}</th>`)}</tr></thead>`
 
-/** refusal shows what went wrong and what to do. @param {any} fault */
+/** refusal shows what went wrong and what to do. */
 export const refusal = fault => html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${fault.hint}</p>` : nothing}</div>`
 
-/** empty says that there is nothing, and why that may be. @param {unknown} title @param {unknown} [more] */
+/** empty says that there is nothing, and why that may be. @param {unknown} [more] */
 export const empty = (title, more) => html`<div class="empty"><p>${title}</p>${more ? html`<p class="soft">${more}</p>` : nothing}</div>`
 
 /**
  * watched asks for what a page shows: when it opens, by its button, and every 5 s while somebody can see it and nothing on it is in use. New
  * rows are announced and not pushed in.
  * @template T
- * @param {() => Promise<T>} load @param {() => void} again @param {(data: T) => string[]} [ids] those of the rows @param {number} [every] in seconds
+ * @param {() => Promise<T>} load @param {(data: T) => string[]} [ids] those of the rows @param {number} [every] in seconds
  */
 export function watched(load, again, ids, every = 5) {
   let timer = 0
@@ -144,7 +141,7 @@ export function watched(load, again, ids, every = 5) {
  */
 
 /** act is the button of an action. Without a key it is there and says what is missing. @param {Action} a */
-export const act = a => html`<button type="button" ?disabled=${!mayChange()} title=${mayChange() ? nothing : 'To change something, open this page with: holon console'}
+export const act = a => html`<button type="button" ?disabled=${!mayChange()} title=${mayChange() ? nothing : `To change something, open this page with: ${program} console`}
   @click=${() => confirm(a)}>${a.label}</button>`
 
 /** only says, where there is no key, how to get one. */
@@ -156,7 +153,7 @@ function confirm(a) {
   dialog.setAttribute('aria-labelledby', 'asked')
   const state = { told: /** @type {unknown} */ (undefined), fault: /** @type {any} */ (undefined), busy: false, done: /** @type {unknown} */ (undefined), typed: '' }
   const close = () => dialog.close()
-  const go = async (/** @type {Event} */ e) => {
+  const go = async e => {
     e.preventDefault()
     if (state.done) return close()
     state.busy = true
@@ -167,7 +164,7 @@ function confirm(a) {
     draw()
     a.then?.()
   }
-  const type = (/** @type {Event} */ e) => {
+  const type = e => {
     state.typed = /** @type {HTMLInputElement} */ (e.target).value.trim()
     draw()
   }
@@ -188,9 +185,9 @@ function confirm(a) {
   dialog.showModal()
 }
 
-/** head is the first line of a page: its name, and what can be done there. @param {unknown} title @param {unknown} tools */
+/** head is the first line of a page: its name, and what can be done there. */
 export const head = (title, tools) => html`<div class="head"><h1>${title}</h1><div class="buttons">${tools}</div></div>`
 
-/** tabs are filters of which one is chosen. @param {string} label @param {[string, string][]} all names and addresses @param {string} chosen */
+/** tabs are filters of which one is chosen. @param {[string, string][]} all names and addresses */
 export const tabs = (label, all, chosen) => html`<nav class="tabs" aria-label=${label}>${all.map(([name, to]) =>
   html`<a href=${to} aria-current=${name === chosen ? 'true' : nothing}>${name}</a>`)}</nav>`

@@ -1,26 +1,19 @@
-// @ts-check
 // Requests that failed, were slow or refused, and where their time went.
 import { desk, gateway, get, mayChange, order } from './node.js'
 import { address, at, columns, command, empty, head, only, quoted, rate, refusal, span, tabs, watched } from './parts.js'
 import { html, nothing, svg } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
 
-/**
- * @typedef {{method: string, place: string, start_ns: number, took_ns: number, code: string}} Call
- * @typedef {{time: string, kind: string, method: string, route: string, path: string, status: number, code?: string, why?: string, took_ns: number,
- *   waited_ns?: number, read_ns?: number, trace_id: string, request_id: string, subject?: string, calls?: Call[], more_calls?: number}} Request
- */
-
-/** Clients may name two requests alike. @param {Request} r */
+/** Clients may name two requests alike. @param {Kept} r */
 const id = r => `${r.time} ${r.request_id}`
 
-/** @param {URLSearchParams} query @param {() => void} again */
+/** @param {URLSearchParams} query */
 export function open(query, again) {
   const [kind, route, trace, node] = ['kind', 'route', 'trace_id', 'node'].map(name => query.get(name) || '')
   const list = watched(async () => {
     const status = await gateway(node)
     const found = await get(desk(status.node, '/requests'), { kind, route, trace_id: trace })
-    return { status, items: /** @type {Request[]} */ (found.items) }
+    return { status, items: /** @type {Kept[]} */ (found.items) }
   }, again, data => data.items.map(id))
   /** @type {{answer?: any, fault?: any}} */
   let tried = {}
@@ -64,17 +57,16 @@ export function open(query, again) {
   return { view, close: list.close }
 }
 
-/** @param {any[]} traffic @param {string} kind @param {string} chosen @param {string} node */
 const routes = (traffic, kind, chosen, node) => traffic.length ? html`<table class="list">
   ${columns('Route | Rate> | Errors> | p50> | p99>')}
   <tbody>${traffic.map(t => html`<tr><td><a href=${address('requests', { kind, route: t.route, node })} aria-current=${t.route === chosen ? 'true' : nothing}><bdi>${t.method} ${t.route}</bdi></a></td>
     <td class="n">${rate(t.per_second)}</td><td class="n ${t.errors ? 'failing' : ''}">${t.errors}</td><td class="n">${span(t.p50_ms)}</td><td class="n">${span(t.p99_ms)}</td></tr>`)}</tbody></table>`
   : empty('No request has come yet.', 'Send one to the public port, and its route appears.')
 
-/** longest is the call that took most. @param {Request} r */
+/** longest is the call that took most. @param {Kept} r */
 const longest = r => (r.calls || []).reduce((/** @type {Call | undefined} */ most, c) => !most || c.took_ns > most.took_ns ? c : most, undefined)
 
-/** most names what took most of the time: the client or a call. @param {Request} r */
+/** most names what took most of the time: the client or a call. @param {Kept} r */
 function most(r) {
   const client = (r.waited_ns || 0) + (r.read_ns || 0)
   if (client > r.took_ns / 2) return `the client, ${span(client / 1e6)}`
@@ -82,12 +74,12 @@ function most(r) {
   return call ? html`${call.method}, ${span(call.took_ns / 1e6)}` : '–'
 }
 
-/** one is a request with its calls on a line of time. @param {Request | undefined} r @param {string} trace @param {any} status */
+/** one is a request with its calls on a line of time. @param {Kept | undefined} r */
 function one(r, trace, status) {
   const back = html`<a class="button" href="#/requests">All requests</a>`
   if (!r) {
     return html`${head('Request', back)}<section class="sheet">${empty(html`Node <bdi>${status.node}</bdi> has no request with trace <code>${trace}</code>.`,
-      'Only failed, slow and refused ones are kept, for 15 minutes. Its log may say more.')}${command(`grep trace_id=${trace}`)}</section>`
+      'Only failed, slow and refused ones are kept, for 15 minutes. Its log may say more.')}${command(`grep trace_id=${quoted(trace)}`)}</section>`
   }
   return html`${head(html`<bdi>${r.method} ${r.path}</bdi>`, back)}
     <section class="sheet stack">
@@ -101,14 +93,14 @@ function one(r, trace, status) {
         <div><dt>Trace</dt><dd><code>${r.trace_id}</code></dd></div>
       </dl>
       ${calls(r)}
-      <p>${command(`holon requests ${r.trace_id} --node ${quoted(status.node)}`)} ${command(`curl -i -X ${r.method} ${quoted(`http://${status.addresses.http || '127.0.0.1:8080'}${r.path}`)}`)}</p>
+      <p>${command(`holon requests ${r.trace_id} --node ${quoted(status.node)}`)} ${command(`curl -i -X ${quoted(r.method)} ${quoted(`http://${status.addresses.http || '127.0.0.1:8080'}${r.path}`)}`)}</p>
     </section>`
 }
 
-/** calls are those of a request, on a line of time. @param {Request} r */
+/** calls are those of a request, on a line of time. @param {Kept} r */
 function calls(r) {
   const slowest = longest(r)
-  const percent = (/** @type {number} */ ns) => `${Math.min(100, Math.max(0, ns / r.took_ns * 100)).toFixed(2)}%`
+  const percent = ns => `${Math.min(100, Math.max(0, ns / r.took_ns * 100)).toFixed(2)}%`
   return r.calls?.length ? html`<table class="list time">${columns('Call | When | After> | Took> | Answer')}
     <tbody>${[...r.calls].sort((a, b) => a.start_ns - b.start_ns).map(c => html`<tr><td>${c.method} <small class="soft">${c.place === 'remote' ? 'over the network' : 'local'}${c === slowest ? ' · the longest' : ''}</small></td>
       <td class="bar"><svg width="100%" height="16" aria-hidden="true"><line x1="0" y1="8" x2="100%" y2="8"></line>${svg`<rect class=${c.code === 'ok' ? '' : 'bad'} x=${percent(c.start_ns)}

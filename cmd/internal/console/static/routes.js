@@ -1,10 +1,9 @@
-// @ts-check
 // Routes to services and handlers, and whether their instances take requests.
 import { desk, gateway, get } from './node.js'
 import { act, columns, command, empty, head, number, only, quoted, refusal, watched } from './parts.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 
-/** @param {URLSearchParams} query @param {() => void} again */
+/** @param {URLSearchParams} query */
 export function open(query, again) {
   const list = watched(async () => {
     const { node } = await gateway(query.get('node') || '')
@@ -21,7 +20,7 @@ export function open(query, again) {
     const tools = html`${reload} ${list.tools()}`
     if (!list.data) return list.fault && html`${head('Routes', list.tools())}${refusal(list.fault)}`
     const { crowds, items, node } = list.data
-    const type = (/** @type {Event} */ e) => {
+    const type = e => {
       asked = /** @type {HTMLInputElement} */ (e.target).value
       again()
     }
@@ -29,29 +28,27 @@ export function open(query, again) {
       <p class="soft">As the gateway on node <bdi>${node}</bdi> has them.</p>
       ${list.fault ? refusal(list.fault) : nothing}
       <section class="sheet stack"><h2>To services and handlers</h2>
-        ${items.length ? html`<table class="list">${columns('Route | Takes | Who may | Goes to | In flight> | Retried> | Too often>')}<tbody>${items.map(route)}</tbody></table>`
+        ${items.length ? html`<table class="list flow">${columns('Route | Takes | Who may | Goes to | In flight> | Retried> | Refused>')}<tbody>${items.map(route)}</tbody></table>`
     : empty('No routes to services.', html`Modules have routes of their own. Define others in <code>gateway.routes</code> of the configuration.`)}
-        <form class="ask" @submit=${(/** @type {Event} */ e) => e.preventDefault()}><label>Where does <input .value=${asked} @input=${type} spellcheck="false"> go?</label>
+        <form class="ask" @submit=${e => e.preventDefault()}><label>Where does <input .value=${asked} @input=${type} spellcheck="false"> go?</label>
           ${command(`holon explain ${asked.trim().split(/\s+/).map(quoted).join(' ')}`)}</form>
       </section>
       <section class="sheet stack" tabindex="0"><h2>Requests at once</h2>
         ${crowds?.length ? html`<table class="list">${columns('Target | In flight> | Limit> | Queued> | Refused>')}
-          <tbody>${crowds.map((/** @type {any} */ c) => html`<tr><td><bdi>${c.target}</bdi></td><td class="n">${c.in_flight}</td><td class="n">${c.limit || 'any'}</td><td class="n ${c.queued ? 'waiting' : ''}">${c.queued}</td>
+          <tbody>${crowds.map(c => html`<tr><td><bdi>${c.target}</bdi></td><td class="n">${c.in_flight}</td><td class="n">${c.limit || 'any'}</td><td class="n ${c.queued ? 'waiting' : ''}">${c.queued}</td>
             <td class="n ${c.shed ? 'failing' : ''}">${number(c.shed)}</td></tr>`)}</tbody></table>` : empty('No target has been asked yet.', 'The gateway learns from requests how many each one bears.')}
       </section>${only()}`
   }
   return { view, close: list.close }
 }
 
-/** @param {any} r */
 function route(r) {
-  const count = (/** @type {number} */ n) => html`<td class="n ${n ? 'waiting' : ''}">${number(n || 0)}</td>`
-  const flight = (r.instances || []).reduce((/** @type {number} */ n, /** @type {any} */ i) => n + (i.in_flight || 0), 0)
+  const count = (name, n) => html`<td data-name=${name} class="n ${n ? 'waiting' : ''}">${number(n || 0)}</td>`
+  const flight = (r.instances || []).reduce((n, i) => n + (i.in_flight || 0), 0)
   return html`<tr><td><bdi>${r.name}</bdi></td><td><bdi>${r.methods?.join(', ') || 'all'} ${r.hosts?.join(', ')}${r.path}</bdi></td><td>${[r.auth, ...r.roles || [], ...r.scopes || []].join(', ')}</td>
     <td>${r.module ? `module ${r.module}` : r.instances?.length ? r.instances.map(instance) : html`<span class="failing">nobody</span> <small><bdi>${r.why}</bdi></small>`}</td>
-    <td class="n">${flight}</td>${count(r.retried)}${count((r.limited || 0) + (r.shed || 0))}</tr>`
+    <td data-name="in flight" class="n">${flight}</td>${count('retried', r.retried)}${count('refused', (r.limited || 0) + (r.shed || 0))}</tr>`
 }
 
-/** @param {any} i */
 const instance = i => html`<div><span class="state ${i.breaker === 'closed' && !i.away && !i.last ? 'ready' : 'failing'}"><bdi>${i.address} ${i.version}</bdi></span>
   ${i.breaker === 'closed' ? nothing : html` breaker ${i.breaker}`}${i.away ? ' cannot be reached' : i.last ? ' fails its checks' : ''}${i.failures ? html` <span class="failing">${i.failures} failures</span>` : nothing}</div>`

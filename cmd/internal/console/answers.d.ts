@@ -1,0 +1,24 @@
+// What a node answers, for editors that check the scripts in static/. No browser loads this file.
+
+// /pulse
+type Module = {name: string, state: string, home?: boolean}
+type Row = {id: string, nodes: number, state: string, since?: string, why?: string, modules: Module[]}
+type Line = {kind: string, from?: string, to: string, place?: string, subscriber?: string, per_second: number, failed_per_second?: number,
+  mean_ms?: number, waiting?: number, open?: number, parked?: number, oldest_seconds?: number}
+type Picture = {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], troubles?: {text: string, since?: string, command?: string}[]}
+
+// /requests
+type Call = {method: string, place: string, start_ns: number, took_ns: number, code: string}
+type Kept = {time: string, kind: string, method: string, route: string, path: string, status: number, code?: string, why?: string, took_ns: number,
+  waited_ns?: number, read_ns?: number, trace_id: string, request_id: string, subject?: string, calls?: Call[], more_calls?: number}
+
+// /events/cluster
+type Entry = {id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,
+  replay?: string, attempts: number, due?: string, reason?: string}
+type Backlog = {node: string, module: string, subscriber: string, open: number, oldest?: string, parked: number}
+
+// /catalogue
+type Instance = {id: string, kind: string, node: string, version: string, address?: string, state: string, health: {status: string, reason?: string, since: string}, tags?: string[], ttl_seconds?: number, since: string}
+
+// /cluster
+type Member = {node: string, address: string, state: string, fault?: string, status?: any}
