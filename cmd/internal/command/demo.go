@@ -225,11 +225,13 @@ func (d *showing) obey(ctx context.Context, key byte) {
 func (d *showing) conclude(ctx context.Context) error {
 	d.stage.close()
 	d.stage.say("\nfinishing what was begun; Ctrl-C ends at once")
-	d.fleet.Return(ctx)
+	defer d.fleet.Mend(ctx)()
 	d.crowd.Wait()
 	now := d.crowd.Tally()
 	counted, err := d.counted(ctx, now.Orders)
 	switch {
+	case errors.Is(context.Cause(ctx), errUnfinished) && err == nil && counted != now.Orders:
+		return exit.Errorf("", "%d orders were confirmed to customers, but their accounts count %d after %s", now.Orders, counted, finishWithin)
 	case errors.Is(context.Cause(ctx), errUnfinished):
 		return errUnfinished
 	case ctx.Err() != nil:

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
+	"holon/transport/wake"
 )
 
 const (
@@ -41,21 +42,6 @@ type Fleet struct {
 	stop    context.CancelFunc
 }
 
-// member is a node and where it was found last. Its addresses stay, so that its console and its API can be opened again.
-type member struct {
-	name    string
-	modules []string
-	// back has it start again at once.
-	back chan struct{}
-
-	mu sync.Mutex
-	// process is nil while the node is away, exited how the last one ended.
-	process *os.Process
-	exited  string
-	at      map[string]string
-	target  admin.Target
-}
-
 // NewFleet makes the folder of the demo. tell is told what becomes of the nodes, a line at a time.
 func NewFleet(p program.Program, tell func(string)) (*Fleet, error) {
 	binary, err := os.Executable()
@@ -73,10 +59,6 @@ func NewFleet(p program.Program, tell func(string)) (*Fleet, error) {
 	}
 	f.nodes = []*member{newMember("edge", edge...), newMember("order", "order"), newMember("user", "user")}
 	return f, nil
-}
-
-func newMember(name string, modules ...string) *member {
-	return &member{name: name, modules: modules, back: make(chan struct{}, 1)}
 }
 
 // Start returns when all nodes are ready. The first one founds the cluster that the others join.
@@ -265,34 +247,6 @@ func (f *Fleet) failed(m *member, how string) error {
 	return exit.Errorf("", "node %s %s; its log ends with:\n%s", m.name, how, raw[max(0, len(raw)-logTail):])
 }
 
-func (m *member) is(pid int) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.process != nil && m.process.Pid == pid
-}
-
-func (m *member) began(p *os.Process) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.process = p
-	select { // whoever asked for it to come back has got it
-	case <-m.back:
-	default:
-	}
-}
-
-func (m *member) end() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.exited
-}
-
-func (m *member) addresses() map[string]string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.at
-}
-
 // Kill ends the next node that has data, as kill -9 does: order first, then user. It reports whether one was there.
 func (f *Fleet) Kill() bool {
 	for _, m := range f.nodes[1:] {
@@ -303,41 +257,24 @@ func (f *Fleet) Kill() bool {
 	return false
 }
 
-func (m *member) kill() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	process := m.process
-	m.process = nil // it is as good as gone
-	return process != nil && process.Kill() == nil
-}
-
 // Return has all nodes that are away start at once, and those that hang start again.
 func (f *Fleet) Return(ctx context.Context) {
 	for _, m := range f.nodes {
-		if n, ready := m.ready(); ready && len(admin.Alive(ctx, []admin.Target{n})) == 0 {
+		if n, ready := m.ready(); ready && len(admin.Alive(ctx, []admin.Target{n})) == 0 && ctx.Err() == nil && m.is(n.Pid) {
 			m.kill()
 		}
 		m.comeBack()
 	}
 }
 
-// ready is the node as a command finds it, where its process has been ready.
-func (m *member) ready() (admin.Target, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.target, m.process != nil && m.process.Pid == m.target.Pid
-}
-
-func (m *member) comeBack() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.process != nil {
-		return
-	}
-	select {
-	case m.back <- struct{}{}:
-	default:
-	}
+// Mend calls Return again and again until stop: a node may hang or end just after it has answered.
+func (f *Fleet) Mend(ctx context.Context) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	f.running.Go(func() {
+		f.Return(ctx)
+		wake.Every(ctx, time.Second, f.Return)
+	})
+	return stop
 }
 
 // URL is where the gateway's API is now.
