@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkProxy has wrk ask a bare net/http service over 64 connections through a gateway, nginx and Caddy. They take turns, and
+// BenchmarkProxy has wrk ask a bare net/http service over 64 connections through a gateway, nginx, Caddy and a bare proxy. They take turns, and
 // what is reported are medians of ratios within one turn, so that it matters little what else the machine does: the requests a
 // second, and the CPU time for each of what stands in between and of the service behind it.
 func BenchmarkProxy(b *testing.B) {
@@ -37,7 +37,9 @@ func BenchmarkProxy(b *testing.B) {
 	if caddy, ok := startCaddy(b, up.addr); ok {
 		all = append(all, caddy)
 	}
-	b.Run("get", func(b *testing.B) { compare(b, up, all, "/plain/u1", "") })
+	bare := startPeer(b, up.addr)
+	withBare := append(slices.Clip(all), contender{"bare", "http://" + bare.addr, bare.pid})
+	b.Run("get", func(b *testing.B) { compare(b, up, withBare, "/plain/u1", "") })
 	b.Run("post", func(b *testing.B) {
 		compare(b, up, all, "/plain/u1", "", "-s", filepath.Join("testdata", "wrk", "upload.lua"))
 	})
@@ -53,7 +55,7 @@ type contender struct {
 // compare reports how the first does beside each of the others.
 func compare(b *testing.B, up peer, all []contender, path, token string, args ...string) {
 	const rounds = 7
-	ratios := make(map[string][]float64)
+	ratios := make(figures)
 	for range b.N {
 		for round := range rounds + 1 {
 			var rate, cpu, behind []float64
@@ -67,44 +69,15 @@ func compare(b *testing.B, up peer, all []contender, path, token string, args ..
 			if round == 0 {
 				continue // connections were opened, and buffers became as large as they will be
 			}
-			ratios["cpu-µs/op"] = append(ratios["cpu-µs/op"], cpu[0])
+			ratios.add("cpu-µs/op", cpu[0])
 			for i, c := range all[1:] {
-				ratios["x-"+c.name+"-rate"] = append(ratios["x-"+c.name+"-rate"], rate[0]/rate[i+1])
-				ratios["x-"+c.name+"-cpu"] = append(ratios["x-"+c.name+"-cpu"], cpu[0]/cpu[i+1])
-				ratios["x-"+c.name+"-upstream-cpu"] = append(ratios["x-"+c.name+"-upstream-cpu"], behind[0]/behind[i+1])
+				ratios.add("x-"+c.name+"-rate", rate[0]/rate[i+1])
+				ratios.add("x-"+c.name+"-cpu", cpu[0]/cpu[i+1])
+				ratios.add("x-"+c.name+"-upstream-cpu", behind[0]/behind[i+1])
 			}
 		}
 	}
-	for unit, values := range ratios {
-		slices.Sort(values)
-		b.ReportMetric(values[len(values)/2], unit)
-	}
-	b.ReportMetric(0, "ns/op")
-}
-
-// peer is the bare service.
-type peer struct {
-	addr string
-	pid  int
-}
-
-func startPeer(b *testing.B) peer {
-	b.Helper()
-	cmd := exec.CommandContext(b.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), peerVariable+"=1")
-	in, err := cmd.StdinPipe()
-	require.NoError(b, err)
-	out, err := cmd.StdoutPipe()
-	require.NoError(b, err)
-	require.NoError(b, cmd.Start())
-	b.Cleanup(func() {
-		_ = in.Close()
-		_ = cmd.Wait()
-	})
-	line := make([]byte, 64)
-	n, err := out.Read(line)
-	require.NoError(b, err)
-	return peer{strings.TrimSpace(string(line[:n])), cmd.Process.Pid}
+	ratios.report(b)
 }
 
 // cpuOfFamily is the CPU time of a process and its children.

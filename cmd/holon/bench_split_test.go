@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -16,7 +15,7 @@ import (
 
 const (
 	// splitRounds is how often BenchmarkSplit asks each side, for splitSeconds each time.
-	splitRounds  = 5
+	splitRounds  = 7
 	splitSeconds = 2
 )
 
@@ -34,7 +33,7 @@ func BenchmarkSplit(b *testing.B) {
 	front := start(b, dir, "--name", "front", "-m", "gateway,registry")
 	back := launch(b, dir, "--name", "back", "-m", "user,order", "--admin-addr", "127.0.0.1:0", "--join", gossipOf(b, front))
 	back.await()
-	sides := []*side{{nodes: []*process{whole}}, {nodes: []*process{front, back}}}
+	sides := []*side{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
 	for _, s := range sides {
 		s.person = &person{t: b, url: s.nodes[0].URL}
 		s.id = s.person.register("ada@example.com")
@@ -59,38 +58,29 @@ func BenchmarkSplit(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			for _, s := range sides {
 				c.ask(b, s, 1) // connections are opened, and buffers as large as they will be
-				s.rates, s.cpu = nil, nil
 			}
-			var parts []float64
+			all := make(figures)
 			for range splitRounds {
-				for _, s := range sides {
+				var rates [2]float64
+				for i, s := range sides {
 					before := cpuOfAll(b, s.nodes)
-					rate := c.ask(b, s, splitSeconds)
-					s.rates = append(s.rates, rate)
-					s.cpu = append(s.cpu, float64((cpuOfAll(b, s.nodes)-before).Microseconds())/(rate*splitSeconds))
+					rates[i] = c.ask(b, s, splitSeconds)
+					all.add(s.name+"-req/s", rates[i])
+					all.add(s.name+"-cpu-µs/op", float64((cpuOfAll(b, s.nodes)-before).Microseconds())/(rates[i]*splitSeconds))
 				}
-				parts = append(parts, sides[1].rates[len(parts)]/sides[0].rates[len(parts)])
+				all.add("two/one", rates[1]/rates[0])
 			}
-			b.ReportMetric(median(parts), "two/one")
-			for i, name := range []string{"one", "two"} {
-				b.ReportMetric(median(sides[i].rates), name+"-req/s")
-				b.ReportMetric(median(sides[i].cpu), name+"-cpu-µs/op")
-			}
-			b.ReportMetric(0, "ns/op")
+			all.report(b)
 		})
 	}
 }
 
-// side is one of those that are compared: its nodes, the gateway's first, and what was measured.
+// side is one of those that are compared: its nodes, the gateway's first.
 type side struct {
-	nodes      []*process
-	person     *person
-	id         string
-	rates, cpu []float64
-}
-
-func median(of []float64) float64 {
-	return slices.Sorted(slices.Values(of))[len(of)/2]
+	name   string
+	nodes  []*process
+	person *person
+	id     string
 }
 
 // gossipOf is what other nodes name to join a node.

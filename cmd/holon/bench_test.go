@@ -2,13 +2,11 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,79 +17,54 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// peerVariable makes the test binary be the peer of the benchmark: what a Go program at the least pays for an answer.
-const peerVariable = "HOLON_BENCH_PEER"
-
-// peerAnswer has the shape of an account.
-type peerAnswer struct {
-	ID, Name, Email      string
-	CreatedAt, UpdatedAt time.Time
-	OrderCount           int64
-	OrderTotals          map[string]int64
-}
-
-// servePeer answers with net/http and encoding/json alone. It prints its address and ends with its standard input.
-func servePeer() error {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(peerAnswer{ID: r.PathValue("id"), Name: "Ada Lovelace", Email: "ada@example.com",
-			CreatedAt: time.Now(), UpdatedAt: time.Now(), OrderTotals: map[string]int64{}})
-	})
-	mux.HandleFunc("POST /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
-		if n, err := io.Copy(io.Discard, r.Body); err != nil || n == 0 {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-	})
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	fmt.Println(ln.Addr())
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
-		_ = ln.Close()
-	}()
-	_ = (&http.Server{Handler: mux, ReadHeaderTimeout: time.Second}).Serve(ln)
-	return nil
-}
-
 // BenchmarkHTTP asks over 64 connections and reports the CPU time that the serving process, not the asking one, took
-// for a request, beside a bare net/http handler in the same run.
+// for a request, beside a bare net/http handler. The two take turns, and each figure is the median of the rounds.
 func BenchmarkHTTP(b *testing.B) {
-	b.Run("bare", func(b *testing.B) {
-		peer := exec.CommandContext(b.Context(), os.Args[0])
-		peer.Env = append(os.Environ(), peerVariable+"=1")
-		in, err := peer.StdinPipe()
-		require.NoError(b, err)
-		out, err := peer.StdoutPipe()
-		require.NoError(b, err)
-		require.NoError(b, peer.Start())
-		line := make([]byte, 64)
-		n, err := out.Read(line)
-		require.NoError(b, err)
-		load(b, peer.Process.Pid, func() *http.Request {
-			return newRequest(b, http.MethodGet, "http://"+strings.TrimSpace(string(line[:n]))+"/users/u1", "", "")
-		}, http.StatusOK)
-		require.NoError(b, in.Close())
-		require.NoError(b, peer.Wait())
-	})
-	node := start(b, b.TempDir())
+	const rounds, requests = 7, 20_000
+	bare, node := startPeer(b), start(b, b.TempDir())
 	ada := &person{t: b, url: node.URL}
 	id := ada.register("ada@example.com")
+	beside := func(b *testing.B, want int, request func() *http.Request) {
+		all := make(figures)
+		for range b.N * rounds {
+			least, _ := sendAll(b, requests, bare.pid, func() *http.Request {
+				return newRequest(b, http.MethodGet, "http://"+bare.addr+"/users/u1", "", "")
+			}, http.StatusOK)
+			before := cpuOf(b, node.cmd.Process.Pid)
+			_, rate := sendAll(b, requests, node.cmd.Process.Pid, request, want)
+			node.settled() // its events are a part of an order
+			cpu := float64((cpuOf(b, node.cmd.Process.Pid) - before).Microseconds()) / requests
+			all.add("bare-cpu-µs/op", least)
+			all.add("cpu-µs/op", cpu)
+			all.add("x-bare-cpu", cpu/least)
+			all.add("req/s", rate)
+		}
+		all.report(b)
+	}
 	b.Run("get-user", func(b *testing.B) {
-		load(b, node.cmd.Process.Pid, func() *http.Request {
-			return newRequest(b, http.MethodGet, node.URL+"/users/"+id, ada.token, "")
-		}, http.StatusOK)
+		beside(b, http.StatusOK, func() *http.Request { return newRequest(b, http.MethodGet, node.URL+"/users/"+id, ada.token, "") })
 	})
 	var keys atomic.Int64
 	b.Run("place-order", func(b *testing.B) {
-		load(b, node.cmd.Process.Pid, func() *http.Request {
+		beside(b, http.StatusCreated, func() *http.Request {
 			r := newRequest(b, http.MethodPost, node.URL+"/orders", ada.token, oneBook)
 			r.Header.Set("Idempotency-Key", strconv.FormatInt(keys.Add(1), 10))
 			return r
-		}, http.StatusCreated)
+		})
 	})
+}
+
+// figures are what the rounds of a benchmark have measured, by unit.
+type figures map[string][]float64
+
+func (f figures) add(unit string, value float64) { f[unit] = append(f[unit], value) }
+
+// report reports the medians.
+func (f figures) report(b *testing.B) {
+	for unit, values := range f {
+		b.ReportMetric(slices.Sorted(slices.Values(values))[len(values)/2], unit)
+	}
+	b.ReportMetric(0, "ns/op")
 }
 
 func newRequest(b *testing.B, method, url, token, body string) *http.Request {
@@ -106,18 +79,26 @@ func newRequest(b *testing.B, method, url, token, body string) *http.Request {
 	return r
 }
 
-// load sends b.N requests over 64 connections.
+// load sends b.N requests.
 func load(b *testing.B, pid int, request func() *http.Request, want int) {
+	b.ResetTimer()
+	cpu, rate := sendAll(b, b.N, pid, request, want)
+	b.StopTimer()
+	b.ReportMetric(cpu, "cpu-µs/op")
+	b.ReportMetric(rate, "req/s")
+}
+
+// sendAll sends n requests over 64 connections. It returns the CPU time that a process took for each, in microseconds, and their rate.
+func sendAll(b *testing.B, n, pid int, request func() *http.Request, want int) (cpu, rate float64) {
 	const connections = 64
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	defer client.CloseIdleConnections()
 	var next atomic.Int64
-	before := cpuOf(b, pid)
-	b.ResetTimer()
+	before, began := cpuOf(b, pid), time.Now()
 	var wg sync.WaitGroup
 	for range connections {
 		wg.Go(func() {
-			for next.Add(1) <= int64(b.N) {
+			for next.Add(1) <= int64(n) {
 				resp, err := client.Do(request())
 				if err != nil {
 					b.Error(err)
@@ -136,9 +117,7 @@ func load(b *testing.B, pid int, request func() *http.Request, want int) {
 		})
 	}
 	wg.Wait()
-	b.StopTimer()
-	b.ReportMetric(float64((cpuOf(b, pid)-before).Microseconds())/float64(b.N), "cpu-µs/op")
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "req/s")
+	return float64((cpuOf(b, pid) - before).Microseconds()) / float64(n), float64(n) / time.Since(began).Seconds()
 }
 
 // cpuOf is the CPU time that a process has taken, user and system.
