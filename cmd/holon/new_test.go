@@ -23,7 +23,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 	home := t.TempDir()
 	host := fmt.Sprintf("git%d.example.com", os.Getpid())
 	source := filepath.Join(home, "holon.git")
-	env := append(cleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod", "GIT_CONFIG_COUNT=1",
+	env := append(cleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GIT_CONFIG_COUNT=1",
 		"GIT_CONFIG_KEY_0=url.file://"+home+"/.insteadOf", "GIT_CONFIG_VALUE_0=https://"+host+"/team/",
 		"GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@example.com", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@example.com")
 	in := func(dir string, args ...string) string {

@@ -49,7 +49,7 @@ func TestPaymentsPage(t *testing.T) {
 		return strings.NewReplacer("--from .", "--from "+source, "cmd/shop", source+"/cmd/shop", "127.0.0.1:8080", addr, "127.0.0.1:9090", bank).
 			Replace(strings.TrimSpace(line))
 	}
-	sh := openShell(t, in, "GOFLAGS=-mod=mod")
+	sh := openShell(t, in, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"))
 	for _, c := range blocks[0].commands { // Go and holon tell what they do
 		said := sh.run(here(c.line) + " && echo it is done")
 		require.Contains(t, said, "it is done", "%s", c.line)
