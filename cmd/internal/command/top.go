@@ -85,6 +85,7 @@ func nextPulse(c *cobra.Command, e program.Environment, at *targeting, n admin.T
 	if err == nil {
 		*p = now
 	} else {
+		p.Rows, p.Lines = []admin.PulseRow{}, []admin.PulseLine{} // they would look as if they were of now
 		p.Troubles = []admin.PulseTrouble{{Text: "node " + n.Name + " does not answer; still trying"}}
 	}
 	return n, ctx.Err()
@@ -104,8 +105,11 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 			requests, failed = requests+l.PerSecond, failed+l.Failed
 		}
 	}
-	out := []string{fmt.Sprintf("cluster %.8s   %s   %.4g requests/s   %.4g failed/s   %s",
-		orDash(p.Cluster), text.Counted(nodes, "node", "nodes"), requests, failed, now.Format(time.TimeOnly))}
+	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
+		orDash(p.Cluster), text.Counted(nodes, "node", "nodes"), rounded(requests), rounded(failed), now.Format(time.TimeOnly))}
+	if len(p.Rows) == 0 { // nothing is known
+		out[0] = fmt.Sprintf("cluster %.8s   %s", orDash(p.Cluster), now.Format(time.TimeOnly))
+	}
 	for _, t := range p.Troubles {
 		line := "! " + t.Text
 		if !t.Since.IsZero() {
@@ -114,7 +118,7 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 		if t.Command != "" {
 			line += "   " + t.Command
 		}
-		out = append(out, text.Printable(line))
+		out = append(out, folded(text.Printable(line), width)...)
 	}
 	out = append(out, "")
 	left, right := topNodes(p.Rows, now), topTraffic(p.Lines)
@@ -202,7 +206,28 @@ func perSecond(rate float64) string {
 	if rate == 0 {
 		return "0"
 	}
-	return fmt.Sprintf("%.4g/s", rate)
+	return rounded(rate) + "/s"
+}
+
+// rounded has four digits, or all that stand before the point.
+func rounded(rate float64) string {
+	if rate >= 1000 {
+		return fmt.Sprintf("%.0f", rate)
+	}
+	return fmt.Sprintf("%.4g", rate)
+}
+
+// folded breaks a line between words, so that a narrow window shows all of a command. A width of 0 has room for any.
+func folded(line string, width int) (out []string) {
+	const indent = "  "
+	for width > 0 && len(line) > width {
+		at := strings.LastIndexByte(line[:width+1], ' ')
+		if at <= len(indent) {
+			break
+		}
+		out, line = append(out, strings.TrimRight(line[:at], " ")), indent+strings.TrimLeft(line[at:], " ")
+	}
+	return append(out, line)
 }
 
 // screen draws one text over the other on a terminal, and prints one after the other elsewhere.

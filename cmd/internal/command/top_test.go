@@ -49,6 +49,11 @@ user ⇢ order.customers  remote  0      0       -      52 events, 1 parked
 gateway → order         remote  0.2/s  0.2/s   4s     12
 gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(topLines(p, now, 80), "\n"))
 
+	require.Equal(t, []string{"! order runs nowhere (3s)   holon run -m order", "  --name b --join 127.0.0.1:7946"}, topLines(p, now, 50)[1:3])
+	p.Lines[0].PerSecond = 21_500.3
+	require.Contains(t, topLines(p, now, 0)[0], " 21500 requests/s")
+	require.Equal(t, "cluster -   17:48:03", topLines(admin.Pulse{}, now, 0)[0], "no figures while no node answers")
+
 	alone := admin.Pulse{Cluster: "", Rows: []admin.PulseRow{{ID: "a", Nodes: 1, State: "ready"}}}
 	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(topLines(alone, now, 80), "\n"))
 }
