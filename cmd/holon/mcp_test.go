@@ -95,7 +95,7 @@ func TestAgentLooks(t *testing.T) {
 	require.Contains(t, listed, page.Items[0].ID)
 	event := a.told("event", map[string]any{"id": page.Items[0].ID})
 	require.Contains(t, event, "delivered")
-	require.Contains(t, event, "no payload")
+	require.Contains(t, event, "no payload: payloads are not shown to agents")
 	require.NotContains(t, event, "book-1")
 
 	for want, call := range map[string]struct {
@@ -143,4 +143,10 @@ func TestAgentActs(t *testing.T) {
 	out, failed = a.call("retry_events", nil)
 	require.True(t, failed)
 	require.Contains(t, out, "needs an ID, a filter such as --subscriber")
+
+	bound := newAgent(t, "--data-dir", dir, "--node", "n1", "--act")
+	defer bound.leave()
+	out, failed = bound.call("reload_routes", map[string]any{"node": "other"})
+	require.True(t, failed)
+	require.Contains(t, out, `reload_routes takes no "node"`)
 }

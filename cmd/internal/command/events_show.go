@@ -45,7 +45,11 @@ func newEventsShow(e program.Environment) *cobra.Command {
 			if d.Cause != "" && viewOf(n, c, "/events/"+d.Cause, &cause) != nil {
 				cause = admin.EventDocument{} // it is forgotten by now, or in the log of another node
 			}
-			return writeEvent(d, c.OutOrStdout(), cause, time.Now())
+			hint := giveDataDir
+			if e.Withhold {
+				d.DataWithheld, hint = "payloads are not shown to agents", "ask the user, if you need it"
+			}
+			return writeEvent(d, c.OutOrStdout(), cause, hint, time.Now())
 		},
 	}
 	t.addTo(c)
@@ -82,7 +86,8 @@ func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, now time.Time) error {
+// writeEvent prints an event. hint says what to do where its payload is withheld.
+func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, hint string, now time.Time) error {
 	t := text.NewTable()
 	t.Row("event", d.ID)
 	t.Row("topic", fmt.Sprintf("%s  (schema %d)", d.Topic, d.Schema))
@@ -118,7 +123,7 @@ func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, n
 	}
 	fmt.Fprintln(w)
 	if d.DataWithheld != "" {
-		_, err := fmt.Fprintf(w, "no payload: %s\n  → %s\n", d.DataWithheld, giveDataDir)
+		_, err := fmt.Fprintf(w, "no payload: %s\n  → %s\n", d.DataWithheld, hint)
 		return err
 	}
 	var pretty bytes.Buffer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -35,6 +36,9 @@ func newMCP(e program.Environment) *cobra.Command {
 			s := mcp.NewServer(&mcp.Implementation{Name: e.Program.Name, Title: e.Program.Name, Version: e.Program.Version},
 				&mcp.ServerOptions{Instructions: instructions(e.Program, act), Capabilities: &mcp.ServerCapabilities{}})
 			for _, t := range toolsOf(e.Program, act) {
+				if at.admin != "" || at.node != "" { // the user has chosen the node to ask
+					t.flags = slices.DeleteFunc(slices.Clone(t.flags), func(name string) bool { return name == "node" })
+				}
 				t.addTo(s, e, targetFlags(c))
 			}
 			return s.Run(c.Context(), &mcp.IOTransport{Reader: io.NopCloser(e.In), Writer: kept{e.Out}})

@@ -47,7 +47,7 @@ var tools = []tool{
 	{
 		name: "modules", title: "What the modules declare", verb: []string{"describe"},
 		about: "Show what each module is for and declares: its HTTP routes, the methods that other modules may call, the events that it announces and " +
-			"listens to, what it needs, and whether it is well on a running node. Use it to find your way in the program before you change code.",
+			"listens to, what it needs, and whether it runs on the node that is asked. Use it to find your way in the program before you change code.",
 	},
 	{
 		name: "requests", title: "Failed and slow requests", verb: []string{"requests"}, module: "gateway",
@@ -105,7 +105,7 @@ var tools = []tool{
 	},
 	{
 		name: "log_level", title: "Change a log level", verb: []string{"log-level"}, acts: true, harmless: true,
-		about: "Change what a node logs, for some time. At debug every request is in its log.",
+		about: "Change what a node logs, for a time that you must name. At debug every request is in its log.",
 		args:  []argument{{name: "level", about: "what to log from", values: admin.Levels}},
 		flags: []string{"for", "node"}, needed: []string{"level", "for"},
 	},
