@@ -36,6 +36,7 @@ func TestDesksOfOtherNodes(t *testing.T) {
 	}
 	at(s.order).ask(200, "GET", "/nodes/g/requests", "")
 	at(s.order).ask(200, "GET", "/nodes/g/routes", "")
+	at(s.order).ask(200, "HEAD", "/nodes/g/routes", "")
 	require.Equal(t, "no_gateway", at(s.gateway).ask(404, "GET", "/nodes/order/routes", "").field(t, "code"))
 	at(s.gateway).ask(422, "GET", "/nodes/order/events?limit=none", "")
 	require.Equal(t, "no_such_node", at(s.gateway).ask(404, "GET", "/nodes/stranger/events", "").field(t, "code"))

@@ -70,7 +70,11 @@ const orderTimeout = 10 * time.Minute
 // serveDesk passes a request on to the node that its path names.
 func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 	by, trusted := n.trusted(r)
-	changes := r.Method != http.MethodGet
+	method := r.Method
+	if method == http.MethodHead {
+		method = http.MethodGet // net/http leaves the body out
+	}
+	changes := method != http.MethodGet
 	if changes && !trusted {
 		n.in.Log.Warn("operator's command refused: wrong token", auditKey, "refusal", "verb", r.URL.Path, "by", by)
 		web.WriteProblem(w, r, n.untrusted(r))
@@ -82,7 +86,7 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.PathValue("node")
-	ask := admin.DeskRequest{Method: r.Method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, By: by}
+	ask := admin.DeskRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, By: by}
 	var reply admin.DeskReply
 	if name == n.in.Node.Name {
 		reply, err = n.ownDesk(r.Context(), ask, trusted)
