@@ -31,9 +31,9 @@ func newDemo(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "demo", Short: "run three nodes and some customers on this machine, and see what happens when a node dies",
 		Long: "demo runs three nodes on free ports, with their data in a temporary folder, has customers place orders, and opens the console. The\n" +
-			"key k kills a node, as kill -9 does, and r brings it back. It also comes back by itself after 10 seconds, and so does a node that\n" +
-			"you drain in the console. The customers try again what was refused. At the end the demo says whether a request failed, and whether\n" +
-			"each order was counted once. It leaves no file and no process behind. Nodes that run already do not notice it.",
+			"key k kills a node, as kill -9 does, and r brings it back. It also comes back by itself after 10 seconds. The demo stops a node that\n" +
+			"you drain, and brings it back in the same way. The customers try again what was refused. At the end the demo says whether a request\n" +
+			"failed, and whether each order was counted once. It leaves no file and no process behind. Nodes that run already do not notice it.",
 		Example: "  holon demo\n  holon demo --for 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

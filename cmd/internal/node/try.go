@@ -37,7 +37,8 @@ func triedOrder(order []byte) string {
 // try sends a request through this node's own public port, so that it meets all that a client's does.
 func (n *node) try(ctx context.Context, r admin.TryRequest) (any, error) {
 	if n.in.Recorder == nil {
-		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests")
+		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
+			With(status.DetailHint, "open the console of a node that runs one: "+n.in.Settings.Program.Name+" console --node NAME")
 	}
 	address := n.in.Node.Ports.All()["http"]
 	if !n.ready.Load() || address == "" {

@@ -40,7 +40,7 @@ func TestCommandsAreQuoted(t *testing.T) {
 	b.open(invent(t, common, three(), answers).URL + "/console/#/requests?trace_id=" + trace)
 	b.sees(".command", "curl -i -X 'A|B' ")
 	b.open(common.admin + "/console/#/requests?trace_id=" + trace)
-	b.sees(".command", "grep trace_id="+trace)
+	b.sees(".command", "grep "+trace)
 	value[any](b, "location.hash = '#/services?name=a|b'")
 	b.sees(".command", "holon why-not-ready 'a|b'")
 }

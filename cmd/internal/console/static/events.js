@@ -39,7 +39,7 @@ export function open(query, again) {
     return html`${head('Events', list.tools())}
       ${list.fault ? refusal(list.fault) : nothing}
       ${missing.map(text => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
-      ${filter.id ? detail(event, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, place, list.refresh)}${only()}</section>`}
+      ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, place, list.refresh)}${only()}</section>`}
       ${filter.id ? nothing : html`<section class="sheet stack">
         <div class="head">${tabs('State', states, filter.state || 'all')}
           ${narrowed.length ? html`<span>only ${narrowed.map(name => html`${name} <code>${filter[name]}</code> `)}<a href=${address('events', { state: filter.state })}>all events</a></span>` : nothing}</div>
@@ -100,9 +100,9 @@ const drop = (filter, n, there, then) => act({
 })
 
 /** detail is one event, its deliveries and what caused it. @param {Place} there */
-function detail(e, there, refresh) {
+function detail(e, id, there, refresh) {
   const back = html`<a class="button" href="#/events">All events</a>`
-  if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node has this event any more.')}</section>`
+  if (!e) return html`<section class="sheet">${head('Event', back)}${empty('No node that answers has an event with this id.', html`<a href=${address('events', { key: id })}>Look for it as a key</a>`)}</section>`
   const trace = e.trace?.split('-')[1]
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>
     <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code></dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>

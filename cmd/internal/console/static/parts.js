@@ -175,7 +175,7 @@ function confirm(a) {
     ${state.fault ? refusal(state.fault) : nothing}
     <p class="soft">The same in a terminal: ${command(a.command)}</p>
     <div class="buttons">${state.done ? html`<button>Close</button>` : html`<button type="button" ?autofocus=${!a.typed} @click=${close}>Cancel</button>
-      <button class="main" ?disabled=${state.busy || Boolean(a.typed) && state.typed !== a.typed}>${state.busy ? 'Working…' : a.label}</button>`}</div>
+      <button class="main" ?disabled=${state.busy || Boolean(a.typed) && state.typed !== a.typed}>${state.busy ? 'Working…' : a.label.replace('…', '')}</button>`}</div>
   </form>`, dialog)
   draw()
   // What would come of it, as the node tells.

@@ -21,7 +21,7 @@ export function open(query, again) {
     e.preventDefault()
     const form = new FormData(/** @type {HTMLFormElement} */ (e.target))
     const [line, token, body] = ['line', 'token', 'body'].map(name => String(form.get(name)).trim())
-    const [method, path = '/'] = line.split(/\s+/)
+    const [method, path] = line.split(/\s+/)
     tried = await order('/try', { method: method.toUpperCase(), path, body, headers: { ...token && { Authorization: `Bearer ${token}` }, ...body && { 'Content-Type': 'application/json' } } })
       .then(answer => ({ answer }), fault => ({ fault }))
     again()
@@ -48,7 +48,7 @@ export function open(query, again) {
         <aside><h2>Routes</h2>${routes(status.gateway?.traffic || [], kind, route, node)}</aside>
       </div>
       <section class="sheet stack"><h2>Try a request</h2>
-        <form class="ask" @submit=${send}><label>Request <input name="line" value="GET /health" spellcheck="false"></label>
+        <form class="ask" @submit=${send}><label>Request <input name="line" value="GET /health" required pattern=" *[A-Za-z]+ +/.*" title="A method and a path, such as GET /orders" spellcheck="false"></label>
           <label>Token <input name="token" placeholder="if it needs one" autocomplete="off"></label>
           <label>JSON <input name="body" placeholder="if it has a body" autocomplete="off"></label><button ?disabled=${!mayChange()}>Send</button></form>
         ${tried.fault ? refusal(tried.fault) : tried.answer ? html`<pre>${tried.answer.status} ${tried.answer.body}</pre>${tried.answer.request ? calls(tried.answer.request) : nothing}` : only()}
@@ -79,7 +79,7 @@ function one(r, trace, status) {
   const back = html`<a class="button" href="#/requests">All requests</a>`
   if (!r) {
     return html`${head('Request', back)}<section class="sheet">${empty(html`Node <bdi>${status.node}</bdi> has no request with trace <code>${trace}</code>.`,
-      'Only failed, slow and refused ones are kept, for 15 minutes. Its log may say more.')}${command(`grep trace_id=${quoted(trace)}`)}</section>`
+      'Only failed, slow and refused ones are kept, for 15 minutes. Its log may say more.')}${command(`grep ${quoted(trace)} LOGFILE`)}</section>`
   }
   return html`${head(html`<bdi>${r.method} ${r.path}</bdi>`, back)}
     <section class="sheet stack">

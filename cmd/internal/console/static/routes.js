@@ -36,7 +36,7 @@ export function open(query, again) {
       <section class="sheet stack" tabindex="0"><h2>Requests at once</h2>
         ${crowds?.length ? html`<table class="list">${columns('Target | In flight> | Limit> | Queued> | Refused>')}
           <tbody>${crowds.map(c => html`<tr><td><bdi>${c.target}</bdi></td><td class="n">${c.in_flight}</td><td class="n">${c.limit || 'any'}</td><td class="n ${c.queued ? 'waiting' : ''}">${c.queued}</td>
-            <td class="n ${c.shed ? 'failing' : ''}">${number(c.shed)}</td></tr>`)}</tbody></table>` : empty('No target has been asked yet.', 'The gateway learns from requests how many each one bears.')}
+            <td class="n ${c.shed ? 'failing' : ''}">${number(c.shed)}</td></tr>`)}</tbody></table>` : empty('No limit is in force.', 'The gateway learns one for each service that it asks, and for itself under overload.')}
       </section>${only()}`
   }
   return { view, close: list.close }

@@ -15,7 +15,7 @@ export function open(query, again) {
   }, again)
 
   function view() {
-    if (!list.data) return list.fault && html`${head('Services', list.tools())}${refusal(list.fault)}`
+    if (!list.data) return list.fault && html`${head('Services', list.tools())}${refusal(list.fault)}<p>This page needs the module registry. <a href="#/">The map</a> shows where modules run.</p>`
     const { graph, registry, services } = list.data
     /** ready walks through what a service depends on. @param {Set<string>} seen @returns {boolean} */
     const ready = (name, seen = new Set()) => seen.has(name) || (services.get(name) || []).some(works) &&
