@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -17,18 +18,8 @@ import (
 // who makes room.
 func TestFullOfExpiredEvents(t *testing.T) {
 	t.Parallel()
-	db, err := storage.New(params(filepath.Join(smallDisk(t, 48<<20), "data")))
-	require.NoError(t, err)
-	log := eventlog.New(db)
-	writes := storage.Bind(db, func(context.Context, storage.DBTX) (struct{}, error) { return struct{}{}, nil })
-	require.NoError(t, db.Open(t.Context()))
-	defer func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) }()
-	announce := func() error {
-		return writes.Write(t.Context(), func(ctx context.Context, _ struct{}) error {
-			return log.Append(ctx, &events.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
-				func([]events.Delivery) {})
-		})
-	}
+	_, log, announce := logOn(t, smallDisk(t, 48<<20))
+	var err error
 	for round := range 3 {
 		announced := 1
 		require.Eventually(t, func() bool { return announce() == nil }, 10*time.Second, time.Millisecond, "by itself")
@@ -43,5 +34,47 @@ func TestFullOfExpiredEvents(t *testing.T) {
 			require.NoError(t, err, "after %d", forgotten)
 		}
 		t.Logf("round %d: %d events fit, %d are forgotten", round, announced, forgotten)
+	}
+}
+
+// TestReserveOutlastsFreePages has a store use up the free pages of its file at once. They are no room any more, so the reserve stays.
+func TestReserveOutlastsFreePages(t *testing.T) {
+	t.Parallel()
+	disk := smallDisk(t, 48<<20)
+	db, log, announce := logOn(t, disk)
+	for range 800 {
+		require.NoError(t, announce())
+	}
+	_, err := log.Forget(t.Context(), time.Now().Add(time.Minute), 800)
+	require.NoError(t, err)
+	free, err := db.Free()
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(disk, "filler"), make([]byte, free-4<<20), 0o600))
+	require.Eventually(t, func() bool { return db.Reusable() > 3<<20 }, 10*time.Second, time.Millisecond)
+	for err == nil {
+		err = announce()
+	}
+	requireFull(t, err)
+	free, err = db.Free()
+	require.NoError(t, err)
+	require.Greater(t, free, int64(1<<20))
+	_, err = log.Forget(t.Context(), time.Now().Add(time.Minute), 500)
+	require.NoError(t, err)
+}
+
+// logOn opens a store with an event log, and returns with them what announces an event of about one page.
+func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error) {
+	t.Helper()
+	db, err := storage.New(params(filepath.Join(disk, "data")))
+	require.NoError(t, err)
+	log := eventlog.New(db)
+	writes := storage.Bind(db, func(context.Context, storage.DBTX) (struct{}, error) { return struct{}{}, nil })
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	return db, log, func() error {
+		return writes.Write(t.Context(), func(ctx context.Context, _ struct{}) error {
+			return log.Append(ctx, &events.Event{Topic: "order.created", Time: time.Now(), Data: make([]byte, 3000)}, nil,
+				func([]events.Delivery) {})
+		})
 	}
 }

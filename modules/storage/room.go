@@ -85,6 +85,11 @@ func (w *writer) watchRoom(ctx context.Context) {
 	if w.began.Before(w.nextRoom) {
 		return
 	}
+	if w.db.nearReserve.Load() { // free pages that were used meanwhile must not count as room
+		if _, err := w.db.countSpace(ctx); err != nil {
+			w.db.log.Debug("free pages not counted", "err", err)
+		}
+	}
 	w.db.lookAtRoom()
 	near := w.db.nearReserve.Load()
 	if !near {
