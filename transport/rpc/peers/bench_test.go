@@ -47,16 +47,21 @@ func BenchmarkRemote(b *testing.B) {
 	}
 }
 
-// BenchmarkProof reports the CPU time of a call between nodes that prove who they are, as a multiple of that between others: the median of
-// rounds in turn.
-func BenchmarkProof(b *testing.B) {
+// BenchmarkProof compares calls between nodes that prove who they are with those between others.
+func BenchmarkProof(b *testing.B) { compare(b, all[0], all[1]) }
+
+// BenchmarkGRPC compares holon's calls with those of grpc-go, both without TLS.
+func BenchmarkGRPC(b *testing.B) { compare(b, all[2], all[0]) }
+
+// compare reports the CPU time and the rate of other's calls as multiples of base's: medians of rounds in turn.
+func compare(b *testing.B, base, other peer) {
 	const rounds = 11
 	for _, callers := range []int{1, 16, mostCallers} {
 		calls := 4000 + 600*callers // some tenths of a second of CPU, which the system counts in hundredths
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			var servers [2]server
 			var run [2]func(int)
-			for i, p := range all[:2] { // holon without and with
+			for i, p := range []peer{base, other} {
 				servers[i] = startServer(b, p.name)
 				call, hangUp := p.dial(b, servers[i].addr)
 				defer hangUp()
@@ -64,18 +69,22 @@ func BenchmarkProof(b *testing.B) {
 				run[i](calls)
 			}
 			for range b.N {
-				var ratios []float64
+				var ratios, rates []float64
 				for range rounds {
-					var took [2]time.Duration
+					var took, lasted [2]time.Duration
 					for i, s := range servers {
-						before := ownTime(b) + timeOf(b, s.pid)
+						before, began := ownTime(b)+timeOf(b, s.pid), time.Now()
 						run[i](calls)
+						lasted[i] = time.Since(began)
 						took[i] = ownTime(b) + timeOf(b, s.pid) - before
 					}
 					ratios = append(ratios, float64(took[1])/float64(took[0]))
+					rates = append(rates, float64(lasted[0])/float64(lasted[1]))
 				}
 				slices.Sort(ratios)
 				b.ReportMetric(ratios[rounds/2], "x-cpu")
+				slices.Sort(rates)
+				b.ReportMetric(rates[rounds/2], "x-rate")
 			}
 		})
 	}
