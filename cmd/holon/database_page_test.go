@@ -24,7 +24,7 @@ func TestDatabasePage(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "database.md"))
 	require.NoError(t, err)
 	blocks := blocksOf(t, databaseBlock, string(page))
-	require.Len(t, blocks, 3)
+	require.Len(t, blocks, 2)
 	dir := t.TempDir()
 	here := func(line string) string {
 		line = strings.ReplaceAll(strings.TrimSpace(line), "postgres@127.0.0.1:5432", server.User.Username()+"@"+server.Host+"/postgres")
@@ -54,7 +54,7 @@ func TestDatabasePage(t *testing.T) {
 			gossip, addr = node.gossip(), strings.TrimPrefix(node.URL, "http://")
 		}
 	}
-	for _, c := range blocks[2].commands {
+	for _, c := range readmeJourney(t)[0].commands {
 		require.Equal(t, steady(c.output), steady(sh.run(strings.ReplaceAll(strings.TrimSpace(c.line), "127.0.0.1:8080", addr))), "%s", c.line)
 	}
 	sh.end()

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -73,8 +74,8 @@ func TestPaymentsPage(t *testing.T) {
 	}
 	node := shop(blocks[1].commands[1].line)
 	addr = strings.TrimPrefix(node.URL, "http://")
-	for _, c := range blocks[2].commands {
-		require.Empty(t, steady(sh.run(here(c.line))), "%s", c.line)
+	for _, c := range slices.Concat(readmeJourney(t)[0].commands[:2], blocks[2].commands) {
+		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
 	}
 	knows := func(what string) {
 		t.Helper()

@@ -24,7 +24,7 @@
 // # Releases
 //
 // Nodes of several releases work together while a cluster is upgraded. An event of a topic that its subscriber's node does not
-// know, or with a higher schema, waits until that node is upgraded (later.go). A subscriber that the publisher's node does not know
+// know, or with a higher schema, waits until that node is upgraded (handle.go). A subscriber that the publisher's node does not know
 // yet gets what was announced meanwhile once that one is upgraded (catchup.go). batch.go has the forms in which events cross.
 //
 // # The envelope

@@ -53,7 +53,7 @@ func (l Limits) Describe() []Limit {
 		maxConnectionsPerAddress: set("max_connections_per_address", orNone(l.MaxConnsPerAddress), "connection closed"),
 		writeTimeout:             {Name: "write_timeout", Now: stalled(answerRest), Refusal: "connection closed"},
 		malformed:                {Name: "malformed", Refusal: "400 malformed"},
-		overload:                 {Name: "overload", Setting: "gateway.shed", Now: "what the node can do, but for services and none", Refusal: "503 crowded"},
+		overload:                 {Name: "overload", Setting: "gateway.shed", Now: "the node's CPU capacity, if set to node or all", Refusal: "503 crowded"},
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 func newEventsRetry(e program.Environment) *cobra.Command {
 	return changing(e, changeVerb{
 		name: "retry", path: "/events/retry",
-		short: "try failed deliveries again at once, with all attempts before them",
-		long: "retry tries deliveries that are retrying or parked again at once, with all attempts before them. It does not touch events that\n" +
+		short: "retry failed deliveries at once, and reset their attempt count",
+		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
 			"have taken effect: use replay for those.",
 		example: "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		none:    "nothing to retry: no matching delivery is retrying or parked",
