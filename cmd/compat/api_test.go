@@ -24,25 +24,38 @@ Where it is certain that nobody does, change %s by hand.`
 func TestAPI(t *testing.T) {
 	imports, err := holon()
 	require.NoError(t, err)
-	for _, k := range packages {
-		t.Run(strings.TrimPrefix(k.path, "holon/"), func(t *testing.T) {
-			file := filepath.Join("testdata", "api", strings.ReplaceAll(strings.TrimPrefix(k.path, "holon/"), "/", "_")+".go")
-			now, err := imports.Import(k.path)
+	paths, err := importable()
+	require.NoError(t, err)
+	texts, err := declareAll(imports, paths)
+	require.NoError(t, err)
+
+	files, err := filepath.Glob(apiFile("*"))
+	require.NoError(t, err)
+	for path, text := range texts {
+		file := apiFile(path)
+		files = slices.DeleteFunc(files, func(f string) bool { return f == file })
+		t.Run(strings.TrimPrefix(path, "holon/"), func(t *testing.T) {
+			now, err := imports.Import(path)
 			require.NoError(t, err)
 			before, err := os.ReadFile(file)
-			if !*update || !os.IsNotExist(err) {
-				require.NoError(t, err, "a package that is kept from now on: make keep")
-				require.Empty(t, broken(t, k.path, before, now, imports), "%s has changed."+advice, k.path, file)
+			if !os.IsNotExist(err) {
+				require.NoError(t, err)
+				require.Empty(t, broken(t, path, before, now, imports), "%s has changed."+advice, path, file)
 			}
-			text, err := declare(now, k.names...)
-			require.NoError(t, err)
 			if *update {
 				require.NoError(t, os.WriteFile(file, text, 0o644))
-			} else if string(text) != string(before) {
-				t.Logf("%s has more than %s says; to keep that too: make keep", k.path, file)
+				return
 			}
+			require.Equal(t, string(before), string(text),
+				"%s exports more than %s lists. Move the new names under internal, or promise them to programs: make keep", path, file)
 		})
 	}
+	require.Empty(t, files, "Programs can no longer reach these packages."+advice, "testdata/api")
+}
+
+// apiFile is where the released API of a package is kept.
+func apiFile(path string) string {
+	return filepath.Join("testdata", "api", strings.ReplaceAll(strings.TrimPrefix(path, "holon/"), "/", "_")+".go")
 }
 
 // broken says what of an API is no longer there.
@@ -55,16 +68,4 @@ func broken(t *testing.T, path string, before []byte, now *types.Package, import
 		}
 	}
 	return faults
-}
-
-// TestContractsAreKept holds that a module which came later has its contract in the list.
-func TestContractsAreKept(t *testing.T) {
-	found, err := filepath.Glob(filepath.Join(root, "modules", "*", "testdata", "contract.golden"))
-	require.NoError(t, err)
-	require.NotEmpty(t, found)
-	for _, file := range found {
-		path := "holon/modules/" + filepath.Base(filepath.Dir(filepath.Dir(file)))
-		require.True(t, slices.ContainsFunc(packages, func(k kept) bool { return k.path == path }),
-			"programs import %s: name it in kept_test.go, then make keep", path)
-	}
 }

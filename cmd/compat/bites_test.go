@@ -67,7 +67,7 @@ type Kind string
 		t.Run(what, func(t *testing.T) {
 			old, faults := check(t, "holon/shop", []byte(before), imports)
 			require.Empty(t, faults)
-			kept, err := declare(old)
+			kept, err := api{}.addExported(old).source()
 			require.NoError(t, err)
 			require.Contains(t, before, c.old)
 			now, faults := check(t, "holon/shop", []byte(strings.ReplaceAll(before, c.old, c.now)), imports)

@@ -3,6 +3,7 @@ package compat_test
 import (
 	"fmt"
 	"go/format"
+	"go/token"
 	"go/types"
 	"maps"
 	"path"
@@ -15,38 +16,64 @@ import (
 // and the type checker can read.
 type declarations struct {
 	of *types.Package
-	// open says of each name to declare whether it is shown whole; of a type that is not, only these methods are.
-	open    map[string]bool
-	methods map[string][]string
+	// texts has the declaration of each name.
+	texts   map[string]string
 	imports map[string]string
+	all     api
 }
 
-// declare writes the API of a package: these names of it, or all where there are none.
-func declare(p *types.Package, names ...string) ([]byte, error) {
-	d := declarations{of: p, open: make(map[string]bool), methods: make(map[string][]string), imports: make(map[string]string)}
-	if len(names) == 0 {
-		names = slices.DeleteFunc(p.Scope().Names(), func(name string) bool { return !p.Scope().Lookup(name).Exported() })
-	}
-	for _, name := range names {
-		name, method, closed := strings.Cut(name, ".")
-		if p.Scope().Lookup(name) == nil {
-			return nil, fmt.Errorf("%s has no %s", p.Path(), name)
+// api has the declarations of several packages, by their paths.
+type api map[string]*declarations
+
+// declareAll writes the API of these packages, by path. It adds the types of internal packages that this API hands out, because
+// programs can use their fields and methods too.
+func declareAll(imports types.Importer, paths []string) (map[string][]byte, error) {
+	all := api{}
+	for _, path := range paths {
+		p, err := imports.Import(path)
+		if err != nil {
+			return nil, err
 		}
-		if closed {
-			d.methods[name] = append(d.methods[name], method)
-		}
-		d.open[name] = !closed
+		all.addExported(p)
 	}
-	texts := make(map[string]string)
-	for len(texts) < len(d.open) { // what is declared may name types that are not yet
-		for _, name := range slices.Sorted(maps.Keys(d.open)) {
-			if texts[name] == "" {
-				texts[name] = d.object(p.Scope().Lookup(name))
-			}
+	texts := make(map[string][]byte)
+	for path, d := range all {
+		var err error
+		if texts[path], err = d.source(); err != nil {
+			return nil, fmt.Errorf("declare %s: %w", path, err)
 		}
 	}
+	return texts, nil
+}
+
+func (a api) of(p *types.Package) *declarations {
+	if a[p.Path()] == nil {
+		a[p.Path()] = &declarations{of: p, texts: make(map[string]string), imports: make(map[string]string), all: a}
+	}
+	return a[p.Path()]
+}
+
+func (a api) addExported(p *types.Package) *declarations {
+	d := a.of(p)
+	for _, name := range p.Scope().Names() {
+		if token.IsExported(name) {
+			d.add(name)
+		}
+	}
+	return d
+}
+
+// add declares a name, and the types that its declaration names.
+func (d *declarations) add(name string) {
+	if _, has := d.texts[name]; !has {
+		d.texts[name] = "" // a type may name itself
+		d.texts[name] = d.object(d.of.Scope().Lookup(name))
+	}
+}
+
+func (d *declarations) source() ([]byte, error) {
 	text := new(strings.Builder)
-	fmt.Fprintf(text, "package %s\n\n", p.Name())
+	fmt.Fprintf(text, "package %s\n\n", d.of.Name())
 	for _, name := range slices.Sorted(maps.Keys(d.imports)) {
 		as := name
 		if path.Base(d.imports[name]) == name {
@@ -54,8 +81,8 @@ func declare(p *types.Package, names ...string) ([]byte, error) {
 		}
 		fmt.Fprintf(text, "import %s %q\n", as, d.imports[name])
 	}
-	for _, name := range slices.Sorted(maps.Keys(texts)) {
-		fmt.Fprintf(text, "\n%s\n", texts[name])
+	for _, name := range slices.Sorted(maps.Keys(d.texts)) {
+		fmt.Fprintf(text, "\n%s\n", d.texts[name])
 	}
 	return format.Source([]byte(text.String()))
 }
@@ -86,14 +113,14 @@ func (d *declarations) defined(o types.Object, t *types.Named) string {
 		parameters, names = append(parameters, p.Obj().Name()+" "+d.typ(p.Constraint())), append(names, p.Obj().Name())
 	}
 	text := new(strings.Builder)
-	fmt.Fprintf(text, "type %s%s %s", o.Name(), brackets(parameters), d.underlying(t, d.open[o.Name()]))
+	fmt.Fprintf(text, "type %s%s %s", o.Name(), brackets(parameters), d.underlying(t))
 	if types.IsInterface(t) {
 		return text.String()
 	}
 	// The method set has what embedded types bring along as well; those are declared in their own place.
 	methods := slices.SortedFunc(t.Methods(), func(a, b *types.Func) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, m := range methods {
-		if !m.Exported() || !d.open[o.Name()] && !slices.Contains(d.methods[o.Name()], m.Name()) {
+		if !m.Exported() {
 			continue
 		}
 		of, star := m.Signature(), ""
@@ -110,14 +137,14 @@ func (d *declarations) defined(o types.Object, t *types.Named) string {
 }
 
 // underlying writes what a type is made of, a field or method a line.
-func (d *declarations) underlying(t *types.Named, open bool) string {
+func (d *declarations) underlying(t *types.Named) string {
 	var lines []string
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
 		comparable := true
 		for f := range u.Fields() {
 			switch {
-			case !open || !f.Exported() && !f.Embedded():
+			case !f.Exported() && !f.Embedded():
 				continue
 			case f.Embedded():
 				lines = append(lines, d.typ(f.Type()))
@@ -149,28 +176,34 @@ func (d *declarations) signature(f *types.Func) string {
 
 // typ writes a type, and has what it names declared or imported.
 func (d *declarations) typ(t types.Type) string {
+	named := make(map[string]*types.Package)
 	text := types.TypeString(t, func(p *types.Package) string {
-		if p == d.of {
-			return "own"
-		}
-		name := p.Name()
-		for i := 2; d.imports[name] != "" && d.imports[name] != p.Path(); i++ {
-			name = fmt.Sprint(p.Name(), i)
-		}
-		d.imports[name] = p.Path()
-		return name
+		named[p.Path()] = p
+		return "«" + p.Path() + "»"
 	})
-	return own.ReplaceAllStringFunc(text, func(name string) string {
-		name = strings.TrimPrefix(name, "own.")
-		if _, has := d.open[name]; !has {
-			d.open[name] = true
+	return qualified.ReplaceAllStringFunc(invented.ReplaceAllString(text, ""), func(match string) string {
+		parts := qualified.FindStringSubmatch(match)
+		p, name := named[parts[1]], parts[2]
+		if p == d.of || isInternal(p.Path()) {
+			d.all.of(p).add(name)
 		}
-		return name
+		if p == d.of {
+			return name
+		}
+		as := p.Name()
+		for i := 2; d.imports[as] != "" && d.imports[as] != p.Path(); i++ {
+			as = fmt.Sprint(p.Name(), i)
+		}
+		d.imports[as] = p.Path()
+		return as + "." + name
 	})
 }
 
-// own is a name of the package itself, as typ has it written first.
-var own = regexp.MustCompile(`\bown\.\w+`)
+// invented is a name that the compiler gives to an unnamed result.
+var invented = regexp.MustCompile(`#rv\d+ `)
+
+// qualified is a name with the path of its package, as typ writes it first.
+var qualified = regexp.MustCompile(`«([^»]+)»\.(\w+)`)
 
 func brackets(list []string) string {
 	if len(list) == 0 {

@@ -13,6 +13,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -22,19 +24,34 @@ import (
 // root is holon's own module.
 const root = "../.."
 
-// holon imports packages as holon is now, with those that they need.
-var holon = sync.OnceValues(func() (types.Importer, error) {
-	args := []string{"list", "-export", "-deps", "-json=ImportPath,Export"}
-	for _, k := range packages {
-		args = append(args, k.path)
-	}
-	cmd := exec.Command("go", args...)
+// importable lists the packages that a program of another repository can import.
+var importable = sync.OnceValues(func() ([]string, error) {
+	out, err := goList("-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
+	return slices.DeleteFunc(strings.Fields(string(out)), isInternal), err
+})
+
+// isInternal reports whether only holon itself can import a package.
+func isInternal(path string) bool {
+	return strings.HasPrefix(path, "holon/") && strings.Contains(path+"/", "/internal/")
+}
+
+func goList(args ...string) ([]byte, error) {
+	cmd := exec.Command("go", append([]string{"list"}, args...)...)
 	cmd.Dir = root
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w\n%s", err, stderr.String())
+	}
+	return out, nil
+}
+
+// holon imports packages as holon is now, with those that they need.
+var holon = sync.OnceValues(func() (types.Importer, error) {
+	out, err := goList("-export", "-deps", "-json=ImportPath,Export", "./...")
+	if err != nil {
+		return nil, err
 	}
 	files := make(map[string]string)
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {

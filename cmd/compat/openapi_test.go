@@ -29,7 +29,7 @@ Where it is certain that nobody does, change %s by hand.`, file)
 	if *update {
 		require.NoError(t, os.WriteFile(file, now, 0o644))
 	} else if string(now) != string(before) {
-		t.Logf("the public API is not as %s describes it; to keep what has been added: make keep", file)
+		t.Errorf("the public API is not as %s describes it; to keep what has been added: make keep", file)
 	}
 }
 

@@ -1,6 +1,18 @@
 package configs
 
 import "cmp"
+import "github.com/spf13/pflag"
+import "time"
+
+func AddFlags(fs *pflag.FlagSet)
+
+func Address(key string, v string) error
+
+type Admin struct {
+	Addr string
+}
+
+const All = "all"
 
 func Between[T cmp.Ordered](key string, v T, lo T, hi T) error
 
@@ -10,7 +22,88 @@ func (Bytes) MarshalText() ([]byte, error)
 func (Bytes) String() string
 func (*Bytes) UnmarshalText(text []byte) error
 
+type Config struct {
+	Modules         []string
+	Name            string
+	Join            []string
+	Cluster         string
+	Listen          string
+	Bundle          string
+	Advertise       string
+	InsecureNetwork bool
+	Strict          bool
+	CAFile          string
+	LBGrace         time.Duration
+	HTTP            HTTP
+	Gossip          Gossip
+	Node            Node
+	Admin           Admin
+	Health          Health
+	Database        string
+	DatabaseModules []string
+	Data            Data
+	Delivery        Delivery
+	Log             Log
+}
+
+func (*Config) Validate() error
+
+type Data struct {
+	Dir     string
+	MinFree Bytes
+}
+
+func Default() Config
+
+type Delivery struct {
+	Retry      Pauses
+	Timeout    time.Duration
+	Keep       time.Duration
+	MaxBacklog int
+}
+
+type Entry struct {
+	Key    string
+	Value  string
+	Source string
+	Env    string
+	Flag   string
+	Help   string
+	Secret bool
+}
+
+type Error struct {
+	Origin  Origin
+	Key     string
+	Message string
+	Hint    string
+	Excerpt string
+	Next    string
+}
+
+func (*Error) Error() string
+
+const FromDefault Layer = 0
+
+const FromEnv Layer = 2
+
+const FromFile Layer = 1
+
+const FromFlag Layer = 3
+
 const GiB Bytes = 1073741824
+
+type Gossip struct {
+	Addr string
+}
+
+type HTTP struct {
+	Addr string
+}
+
+type Health struct {
+	Addr string
+}
 
 func Invalid(key string, format string, args ...any) error
 
@@ -18,6 +111,72 @@ func Item(key string, i int) string
 
 const KiB Bytes = 1024
 
+type Layer uint8
+
+func Load(s Sources, modules []string, sections ...Section) (*Loaded, error)
+
+type Loaded struct {
+	Config   Config
+	File     string
+	Warnings []string
+}
+
+func (*Loaded) Entries() []Entry
+func (*Loaded) Known() []string
+func (*Loaded) Origin(key string) Origin
+
+type Log struct {
+	Level  string
+	Format string
+}
+
+const MaxFile = 4194304
+
+const MaxName = 63
+
 const MiB Bytes = 1048576
 
+func Nearest(word string, candidates []string) string
+
+type Node struct {
+	Addr string
+}
+
 func OneOf(key string, v string, allowed ...string) error
+
+type Origin struct {
+	Layer  Layer
+	Name   string
+	Line   int
+	Column int
+}
+
+func (Origin) String() string
+
+func ParseDuration(text string) (time.Duration, error)
+
+type Pauses []time.Duration
+
+func (Pauses) MarshalText() ([]byte, error)
+func (*Pauses) UnmarshalText(text []byte) error
+
+func Reference(sections ...Section) (string, error)
+
+type Section struct {
+	Key  string
+	Into any
+}
+
+type Sources struct {
+	Flags    map[string]string
+	Env      []string
+	KnownEnv []string
+	File     string
+	Dir      string
+	Later    map[string]string
+	Etc      string
+}
+
+const TiB Bytes = 1099511627776
+
+func Typed(fs *pflag.FlagSet) (flags map[string]string, file string)

@@ -2,14 +2,32 @@ package modules
 
 import "context"
 import "holon/transport/contract"
+import "holon/transport/events"
 import "io/fs"
 import "go.uber.org/fx"
 import "net"
+import "holon/modules/storage/schedule"
 import "holon/modules/storage"
 import "syscall"
 import "time"
 import "holon/transport/web"
 import "crypto/x509"
+
+type Board struct {
+	_ [0]func() // no ==
+}
+
+func (*Board) All() []Standing
+func (*Board) Leaving() bool
+func (*Board) LeavingBy(ask func() bool)
+func (*Board) Look(ctx context.Context) []Standing
+func (*Board) Set(module string, s State)
+
+func Contracts(all []Module) []contract.Contract
+
+var ErrSilent error
+
+func Fitted(all []Module) []Module
 
 func FromHTTP(h HTTP) Module
 
@@ -35,6 +53,30 @@ type HTTP struct {
 	Handler      any
 }
 
+type Host struct {
+	_ [0]func() // no ==
+}
+
+func (*Host) Check(ctx context.Context) map[string]error
+func (*Host) ClaimStores(ctx context.Context) error
+func (*Host) CloseStores(ctx context.Context) error
+func (*Host) Events() *events.Office
+func (*Host) OpenStores(ctx context.Context) error
+func (*Host) Opening() (module string, progress string)
+func (*Host) PauseRelays()
+func (*Host) ResumeRelays()
+func (*Host) RunSchedule(name string) bool
+func (*Host) Schedules(ctx context.Context) ([]schedule.State, error)
+func (*Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+func (*Host) Start(ctx context.Context) error
+func (*Host) StartRelays(ctx context.Context) error
+func (*Host) StartRouters(ctx context.Context) error
+func (*Host) Stop()
+func (*Host) StopRelays()
+func (*Host) StopRouters()
+func (*Host) Stores() []*storage.DB
+func (*Host) Withdraw(module string)
+
 func Methods(constructor any) fx.Option
 
 type Module struct {
@@ -54,6 +96,10 @@ type Module struct {
 
 func (Module) Grant(method contract.Described, to ...string) Module
 
+func Names(all []Module) []string
+
+func NewBoard() *Board
+
 type Node struct {
 	Name      string
 	Version   string
@@ -66,6 +112,25 @@ type Node struct {
 	Roots     *x509.CertPool
 }
 
+type OwnPortError struct {
+	Address string
+	Port    string
+}
+
+func (*OwnPortError) Error() string
+
+func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error)
+
+type Placement struct {
+	All      []Module
+	Placed   []string
+	Settings map[string]any
+	Strict   bool
+	Delivery events.Settings
+}
+
+func (Placement) Options() (fx.Option, error)
+
 type Ports struct {
 	_ [0]func() // no ==
 }
@@ -77,6 +142,8 @@ func (*Ports) Set(what string, at net.Addr)
 
 func Presents(constructor any) fx.Option
 
+const Ready State = "ready"
+
 func Run(constructor any) fx.Option
 
 type Runner interface {
@@ -86,6 +153,24 @@ type Runner interface {
 
 func Schedules(constructor any) fx.Option
 
+type Standing struct {
+	Module string
+	State  State
+	Since  time.Time
+	Fault  error
+}
+
+const Starting State = "starting"
+
+type State string
+
+const Stopping State = "stopping"
+
 func Storage(migrations func() (fs.FS, error)) fx.Option
 
 func Subscriptions(constructor any) fx.Option
+
+type Surfaces struct {
+	fx.In
+	All []web.Surface
+}

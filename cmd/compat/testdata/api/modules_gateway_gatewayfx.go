@@ -2,7 +2,9 @@ package gatewayfx
 
 import "holon/configs"
 import "holon/modules/gateway/internal/core"
+import "holon/modules/gateway/internal/edge"
 import "holon/modules"
+import "holon/modules/gateway/internal/proxy"
 import "holon/modules/gateway/internal/routes"
 import "time"
 
@@ -13,7 +15,19 @@ type ACME struct {
 	Directory   string
 }
 
+type Certificate = edge.Certificate
+
+const Closed proxy.Breaker = "closed"
+
+type Crowd = edge.Crowd
+
+type Diff = edge.Diff
+
+type Instance = edge.Instance
+
 type Issuer = core.Issuer
+
+type IssuerState = edge.IssuerState
 
 func Module() modules.Module
 
@@ -29,6 +43,14 @@ type RateLimit struct {
 func (*RateLimit) Defaults()
 
 type Route = routes.Route
+
+type RouteState = edge.RouteState
+
+type Routes struct {
+	*edge.Routes
+}
+
+func (*Routes) Reload(s *Settings) (Diff, error)
 
 type Settings struct {
 	RequestTimeout           time.Duration
@@ -57,6 +79,8 @@ type Settings struct {
 }
 
 func (*Settings) Validate() error
+
+type Status = edge.Status
 
 type TLS struct {
 	CertFile string

@@ -1,24 +1,84 @@
 package storage
 
 import "context"
+import "holon/transport/formats"
 import "io/fs"
+import "os"
 import "holon/modules/storage/postgres"
 import "github.com/prometheus/client_golang/prometheus"
 import "log/slog"
 import "database/sql"
+import "time"
+
+func Acquire(path string, o Owner) (*Lock, error)
 
 func AfterCommit(ctx context.Context, fn func()) error
 
 func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R]
 
+func Aside(dataDir string) (name string, err error)
+
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
+
+func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
+
+func Compact(ctx context.Context, dataDir string, module string) (c Compacted, err error)
+
+type Compacted struct {
+	Module string
+	Before int64
+	After  int64
+}
+
+func CompleteCopy(ctx context.Context, tx DBTX, module string, storeID string) error
+
+type Contents struct {
+	StoreID string
+	Schema  map[string]int64
+	Rows    map[string]int64
+}
+
+type CorruptError struct {
+	Module string
+	Path   string
+	Err    error
+}
+
+func (*CorruptError) Error() string
+func (*CorruptError) Unwrap() []error
+
+type Cut struct {
+	At        time.Time
+	Held      time.Duration
+	Snapshots []*Snapshot
+}
+
+func (*Cut) Close(ctx context.Context) error
 
 type DB struct {
 	_ [0]func() // no ==
 }
 
+func (*DB) Accepted()
+func (*DB) Attach(name string, migrations fs.FS)
+func (*DB) Check(ctx context.Context) error
+func (*DB) CheckSchema(ctx context.Context) error
+func (*DB) Claim(ctx context.Context) error
 func (*DB) Close(ctx context.Context) error
+func (*DB) Confirm(with func(context.Context) error)
+func (*DB) Dir() string
+func (*DB) Free() (int64, error)
+func (*DB) LimitCache(bytes int64)
+func (*DB) Module() string
 func (*DB) Open(ctx context.Context) error
+func (*DB) Placed() bool
+func (*DB) Progress() string
+func (*DB) Reusable() int64
+func (*DB) Settle(ctx context.Context, since time.Time, mark string) error
+func (*DB) Shared() bool
+func (*DB) Stats() Stats
+func (*DB) StoreID() string
+func (*DB) Tenure() Tenure
 
 type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
@@ -27,7 +87,53 @@ type DBTX interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
+func Edit(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) (err error)
+
+var ErrCorrupt error
+
+var ErrInTransaction error
+
+func Examine(ctx context.Context, path string, module string) (c Contents, err error)
+
+func FileOf(module string) string
+
+const Files = 22
+
+func Fill(ctx context.Context, dataDir string, module string, storeID string, fn func(context.Context, DBTX) error) (err error)
+
+type ForeignError struct {
+	Path   string
+	Module string
+	Owner  string
+}
+
+func (*ForeignError) Error() string
+
+const Format = 1
+
+func Free(dir string) (int64, error)
+
 func Freeing(ctx context.Context) context.Context
+
+type Heir struct {
+}
+
+func (Heir) Give(f *os.File) error
+func (Heir) GiveDir(dir string) error
+
+func HeirOf(dir string) (Heir, error)
+
+type InFileError struct {
+	Module string
+	Path   string
+	Where  string
+}
+
+func (*InFileError) Error() string
+
+func IsModule(name string) bool
+
+func IsSpill(name string) bool
 
 func IsUnique(err error) bool
 
@@ -38,11 +144,94 @@ type Known[V any] struct {
 func (*Known[V]) Changed(key string)
 func (*Known[V]) Get(ctx context.Context, key string, find func(ctx context.Context, key string) (V, error)) (V, error)
 
+type LaterSchemaError struct {
+	Module string
+	Part   string
+	Path   string
+	Has    int64
+	Knows  int64
+}
+
+func (*LaterSchemaError) Error() string
+
+type Lock struct {
+}
+
+func (*Lock) Release() error
+
+func LockFile(dataDir string, module string) string
+
+type LockedError struct {
+	Path  string
+	Owner Owner
+}
+
+func (*LockedError) Error() string
+
+func Look(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
+
+type LostStoreError struct {
+	Module  string
+	Path    string
+	StoreID string
+	Since   time.Time
+	What    string
+	Journal bool
+	Server  string
+}
+
+func (*LostStoreError) Error() string
+func (*LostStoreError) Is(target error) bool
+
+func MkdirAllSynced(dir string) error
+
+func NetworkOf(dir string) string
+
 func New(p Params) (*DB, error)
 
 func NewKnown[V any](db *DB, size int) *Known[V]
 
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T]
+
+type NewerStoreError struct {
+	Module  string
+	Path    string
+	Part    string
+	Needs   int64
+	Knows   int64
+	Release string
+	This    string
+}
+
+func (*NewerStoreError) Error() string
+
+type NoSchemaError struct {
+	Module   string
+	Where    string
+	Replaced string
+}
+
+func (*NoSchemaError) Error() string
+
+func NoteOf(module string) string
+
+type OtherStoreError struct {
+	Module  string
+	Path    string
+	StoreID string
+	Known   string
+	Since   time.Time
+}
+
+func (*OtherStoreError) Error() string
+func (*OtherStoreError) Is(target error) bool
+
+type Owner struct {
+	PID     int
+	Host    string
+	Node    string
+	Started time.Time
+}
 
 type Params struct {
 	Module     string
@@ -66,6 +255,20 @@ func (*Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) e
 func (*Queries[Q]) Within(ctx context.Context) (Q, error)
 func (*Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error
 
+func Remember(dataDir string, module string, storeID string) error
+
+func RememberServer(dataDir string, module string, storeID string, server string) error
+
+func Remembered(dataDir string, module string) (storeID string, err error)
+
+func Renew(ctx context.Context, path string, module string, tx DBTX) (storeID string, err error)
+
+const ReplacedPrefix = "replaced-"
+
+func ReplacedSchema(module string, aside string) string
+
+func Restoring(dataDir string) string
+
 type Rows[Q any, R any] struct {
 	_ [0]func() // no ==
 }
@@ -80,8 +283,85 @@ type Server struct {
 	Copy     bool
 }
 
+type ServerStats struct {
+	At      string
+	Writers int
+	Busy    int
+	Retries int64
+}
+
+type Snapshot struct {
+}
+
+func (*Snapshot) Close(ctx context.Context) error
+func (*Snapshot) Copy(ctx context.Context, path string, progress func(done int64, total int64) error) error
+func (*Snapshot) Dir() string
+func (*Snapshot) Module() string
+func (*Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) error) error
+func (*Snapshot) Size(ctx context.Context) (bytes int64, err error)
+
+func SpillTo(ctx context.Context, dir string) error
+
+type Standing struct {
+	Schema  bool
+	StoreID string
+}
+
+func StandingOf(ctx context.Context, db DBTX, where string, module string) (s Standing, err error)
+
+type Stats struct {
+	File    int64
+	Journal int64
+	Queued  int
+	Free    int64
+	Corrupt string
+	Server  *ServerStats
+}
+
+var Suffixes [3]string
+
+type Swap struct {
+	formats.Mark
+	From     string
+	Modules  []string
+	Replaced string
+}
+
+func SwapFile(dataDir string) string
+
+const SwapFormat = 1
+
+func SyncDir(dir string) error
+
+func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error)
+
 type Tally[T any] struct {
 	_ [0]func() // no ==
 }
 
 func (*Tally[T]) Within(ctx context.Context) (T, error)
+
+type Tenure struct {
+	Since time.Time
+	Marks []string
+}
+
+func ThisProcess(node string) Owner
+
+type UnfinishedCopyError struct {
+	Module string
+	Where  string
+}
+
+func (*UnfinishedCopyError) Error() string
+
+type UnfinishedRestoreError struct {
+	Dir string
+	Swap
+}
+
+func (*UnfinishedRestoreError) Error() string
+
+func View(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) error
+
+func WithCommit(ctx context.Context, last postgres.Last) error

@@ -1,9 +1,36 @@
 package rpc
 
+import "holon/transport/balance"
+import "bytes"
 import "context"
 import "holon/transport/contract"
+import "github.com/prometheus/client_golang/prometheus"
+import "github.com/go-kit/kit/sd"
+import "log/slog"
+import "time"
+import "go.opentelemetry.io/otel/trace"
+import "holon/transport/wire"
 
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error)
+
+func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error)
+
+type Dispatcher struct {
+	_ [0]func() // no ==
+}
+
+func (*Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error
+func (*Dispatcher) For(caller contract.Caller) Link
+func (*Dispatcher) HandleRaw(name string, h wire.Handler) error
+func (*Dispatcher) Loads() []Load
+func (*Dispatcher) Offered(contracts []contract.Contract) []wire.Module
+func (*Dispatcher) Register(c contract.Contract, handlers ...Handler) error
+func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
+func (*Dispatcher) Serve(module string)
+func (*Dispatcher) Traffic() []Traffic
+func (*Dispatcher) Withdraw(module string)
+
+var ErrUnknownMethod error
 
 func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler
 
@@ -14,4 +41,60 @@ type Handler struct {
 func (Handler) Info() contract.Info
 
 type Link struct {
+}
+
+type Load struct {
+	Module string
+	Node   string
+	Calls  uint64
+	Failed uint64
+}
+
+func New(p Params) (*Dispatcher, error)
+
+func NewRemote(p RemoteParams) (*Remote, error)
+
+type Params struct {
+	Strict  bool
+	Log     *slog.Logger
+	Remote  *Remote
+	Tracer  trace.TracerProvider
+	Grants  map[string][]contract.Caller
+	Metrics prometheus.Registerer
+}
+
+type Remote struct {
+	_ [0]func() // no ==
+}
+
+func (*Remote) Start()
+func (*Remote) States(module string) []State
+func (*Remote) Stop()
+
+type RemoteParams struct {
+	Self      string
+	Instancer func(module string) sd.Instancer
+	Modules   []contract.Contract
+	Patience  time.Duration
+	Dial      func(context.Context, balance.Instance) (*wire.Conn, error)
+	Log       *slog.Logger
+	Metrics   prometheus.Registerer
+}
+
+type State struct {
+	balance.State
+	Connected bool
+	Major     int
+	Methods   []string
+	Failed    error
+}
+
+type Traffic struct {
+	Caller  contract.Caller
+	Module  string
+	Remote  bool
+	Calls   uint64
+	Failed  uint64
+	Took    time.Duration
+	Waiting int
 }

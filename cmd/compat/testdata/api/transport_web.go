@@ -3,15 +3,29 @@ package web
 import "context"
 import "holon/transport/contract"
 import "net/http"
+import "net"
 import "net/netip"
+import "github.com/prometheus/client_golang/prometheus"
+import "log/slog"
 import "holon/transport/status"
 import "time"
+import "crypto/tls"
+import "go.opentelemetry.io/otel/trace"
+import "crypto/x509"
 
 type API struct {
 	_ [0]func() // no ==
 }
 
+func (*API) Counts() []Count
+func (*API) Document() []byte
+func (*API) Forget(p *Passage)
+func (*API) GoOutside(o Outside)
+func (*API) LetIn(c *CORS)
+func (*API) Routes() []RouteInfo
 func (*API) ServeHTTP(rw http.ResponseWriter, r *http.Request)
+func (*API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
+func (*API) Traffic() []Traffic
 
 type Access uint8
 
@@ -19,11 +33,203 @@ func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 
 func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Context, *In) (func(*Stream), error))
 
+type Authenticator interface {
+	Authenticate(ctx context.Context, token string) (contract.Principal, error)
+}
+
+func Bearer(header []string) (string, error)
+
+type CORS struct {
+	Origins     []string
+	Methods     []string
+	Headers     []string
+	Expose      []string
+	Credentials bool
+	MaxAge      time.Duration
+}
+
+type Certificate struct {
+}
+
+func (*Certificate) Config() *tls.Config
+func (*Certificate) Leaf() *x509.Certificate
+
+type Claim struct {
+	Known bool
+	Keyed bool
+}
+
 func ClientOf(ctx context.Context) netip.Addr
+
+func Confirm(ctx context.Context, may func(context.Context) error, no func(error)) (stop func())
+
+type Count struct {
+	Route    string
+	Requests uint64
+	Errors   uint64
+	Took     time.Duration
+}
+
+func Cut(w http.ResponseWriter, code string, why string)
+
+func DefaultLimits() Limits
+
+type Doorman interface {
+	Busy() bool
+	Come(says Claim, leaving <-chan struct{}) (at int64, ok bool)
+	Leave(at int64)
+}
+
+var ErrStreamOver error
+
+const Failed = "failed"
+
+const FaultScope = "insufficient_scope"
+
+type FieldError struct {
+	Location string
+	Message  string
+}
+
+type Filter struct {
+	Kind    string
+	Route   string
+	TraceID string
+	Limit   int
+}
+
+type Guard interface {
+	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
+	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)
+}
+
+func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error)
+
+func LateBody(r *http.Request) bool
+
+type Limit struct {
+	Name    string
+	Setting string
+	Now     string
+	Refusal string
+}
+
+type Limits struct {
+	RequestTimeout     time.Duration
+	ReadHeaderTimeout  time.Duration
+	IdleTimeout        time.Duration
+	MaxHeaderBytes     int
+	MaxHeaderFields    int
+	MaxURL             int
+	MaxBody            int64
+	MaxConns           int
+	MaxConnsPerAddress int
+	IdleGrace          time.Duration
+}
+
+func (Limits) Describe() []Limit
+
+func LoadCertificate(certFile string, keyFile string, log *slog.Logger) (*Certificate, error)
+
+func New(p Params) (*API, error)
+
+func NewRecorder(slow time.Duration) *Recorder
+
+func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server
+
+func Note(w http.ResponseWriter, subject string)
+
+func OnLeaving(ctx context.Context, f func()) (stop func() bool)
 
 func OnceOf(ctx context.Context) contract.Once
 
+func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Stream
+
+type Outside interface {
+	Find(r *http.Request) *Passage
+}
+
+type Params struct {
+	Title    string
+	Version  string
+	About    string
+	License  string
+	Auth     Authenticator
+	Limits   Limits
+	Log      *slog.Logger
+	Metrics  prometheus.Registerer
+	Recorder *Recorder
+	Tracer   trace.TracerProvider
+	Guard    Guard
+	Doorman  Doorman
+	Client   func(*http.Request) netip.Addr
+	Front    http.Handler
+	Surfaces []Surface
+}
+
+type Passage struct {
+	Name     string
+	Timeout  time.Duration
+	MaxBody  int64
+	Streams  bool
+	Upgrades bool
+	Vital    bool
+	CORS     *CORS
+	Handler  http.Handler
+	_        [0]func() // no ==
+}
+
+func Preflight(r *http.Request) bool
+
+type Problem struct {
+	Type    string
+	Title   string
+	Status  int
+	Detail  string
+	Code    string
+	Hint    string
+	TraceID string
+	Errors  []FieldError
+}
+
+func (*Problem) ContentType(string) string
+func (*Problem) Error() string
+func (*Problem) GetHeaders() http.Header
+func (*Problem) GetStatus() int
+
+func ProblemOf(ctx context.Context, err error) *Problem
+
 const Public Access = 1
+
+type Recorder struct {
+	_ [0]func() // no ==
+}
+
+func (*Recorder) Await(traceID string) (came <-chan Request, stop func())
+func (*Recorder) List(f Filter) []Request
+
+const Refused = "refused"
+
+type Request struct {
+	Time      time.Time
+	Kind      string
+	Method    string
+	Route     string
+	Path      string
+	Status    int
+	Code      string
+	Why       string
+	Took      time.Duration
+	Waited    time.Duration
+	Read      time.Duration
+	TraceID   string
+	RequestID string
+	Subject   string
+	Calls     []contract.Call
+	MoreCalls int
+}
+
+const RequestIDHeader = "X-Request-Id"
 
 type Route struct {
 	Method      string
@@ -42,7 +248,34 @@ type Route struct {
 	Timeout     time.Duration
 }
 
+type RouteInfo struct {
+	Module string
+	Method string
+	Path   string
+	ID     string
+	Access Access
+	Keyed  bool
+	Alone  bool
+	Scope  string
+}
+
+func Secured(r *http.Request) bool
+
+type Server struct {
+	_ [0]func() // no ==
+}
+
+func (*Server) Connections() int
+func (*Server) Full() bool
+func (*Server) InFlight() int
+func (*Server) Lame()
+func (*Server) Secure(c *tls.Config)
+func (*Server) Shutdown(ctx context.Context) error
+func (*Server) Start(ln net.Listener, died func(error))
+
 const SignedIn Access = 0
+
+const Slow = "slow"
 
 type Stream struct {
 }
@@ -55,4 +288,21 @@ type Surface struct {
 	Routes func(*API)
 }
 
+func TokenOfPage(r *http.Request) bool
+
+type Traffic struct {
+	Method    string
+	Route     string
+	Requests  uint64
+	PerSecond float64
+	Errors    uint64
+	InFlight  int
+	P50       float64
+	P99       float64
+}
+
+func WriteLateBody(w http.ResponseWriter, r *http.Request)
+
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error)
+
+func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code string, detail string)

@@ -1,0 +1,224 @@
+package cluster
+
+import "context"
+import "github.com/hashicorp/memberlist"
+import "github.com/prometheus/client_golang/prometheus"
+import "github.com/go-kit/kit/sd"
+import "log/slog"
+import "time"
+import "holon/transport/trust"
+
+type BindError struct {
+	Addr  string
+	Taken bool
+	Err   error
+}
+
+func (*BindError) Error() string
+func (*BindError) Unwrap() error
+
+type Claim struct {
+	Module   string
+	StoreID  string
+	Settled  time.Time
+	Marks    []string
+	NewStore bool
+	Keep     func(context.Context, Home) error
+}
+
+type Cluster struct {
+	_ [0]func() // no ==
+}
+
+func (*Cluster) Addr() string
+func (*Cluster) Announce(ctx context.Context) error
+func (*Cluster) Close(ctx context.Context, keep func(context.Context, Home) error) error
+func (*Cluster) Fault() <-chan error
+func (*Cluster) Holds(module string) error
+func (*Cluster) Homes() []Home
+func (*Cluster) Instancer(module string) sd.Instancer
+func (*Cluster) JoinError() error
+func (*Cluster) Joined() bool
+func (*Cluster) Leave(ctx context.Context) error
+func (*Cluster) Lost() []*TakenError
+func (*Cluster) Meet(ctx context.Context) error
+func (*Cluster) Seeded() bool
+func (*Cluster) SetAddr(addr string) error
+func (*Cluster) SetBind(addr string) error
+func (*Cluster) SetModule(name string, s State) error
+func (*Cluster) SetState(s State)
+func (*Cluster) Settle(ctx context.Context, claim Claim) (Home, error)
+func (*Cluster) Start(ctx context.Context) (err error)
+func (*Cluster) Stop()
+func (*Cluster) Tried() bool
+func (*Cluster) Unproved() []string
+func (*Cluster) View() *View
+func (*Cluster) Watch() (<-chan *View, func())
+
+const DefaultPort = "7946"
+
+type DoubleError struct {
+	Node string
+	Boot string
+	Addr string
+}
+
+func (*DoubleError) Error() string
+
+const Draining State = 2
+
+var ErrOnlySelf error
+
+var ErrStopped error
+
+const Failing State = 3
+
+type ForeignError struct {
+	Joined string
+	Kept   string
+}
+
+func (*ForeignError) Error() string
+
+type Home struct {
+	Module  string
+	StoreID string
+	Settled time.Time
+	Node    string
+	Boot    string
+	Addr    string
+	Epoch   uint32
+	Mark    string
+	Turn    uint32
+	Proof   trust.Proof
+}
+
+type IDStore interface {
+	Adopt(id string) (string, error)
+	Get() (string, error)
+}
+
+type Instance struct {
+	Node    string
+	Boot    string
+	Addr    string
+	Version string
+	State   State
+}
+
+func (Instance) String() string
+
+func LastPeers(folder string) ([]string, error)
+
+type Metrics struct {
+}
+
+type Module struct {
+	Name    string
+	Major   int
+	Version string
+	Shared  bool
+}
+
+type ModuleState struct {
+	Name    string
+	Major   int
+	State   State
+	Version string
+	Shared  bool
+}
+
+func New(p Params) (*Cluster, error)
+
+func NewMetrics(r prometheus.Registerer) (*Metrics, error)
+
+type Node struct {
+	Name    string
+	Boot    string
+	Addr    string
+	Gossip  string
+	Version string
+	State   State
+	Modules []ModuleState
+}
+
+func (*Node) Module(name string) (ModuleState, bool)
+
+type OldStoreError struct {
+	Module  string
+	Known   Home
+	StoreID string
+}
+
+func (*OldStoreError) Error() string
+
+type OtherStoreError struct {
+	Module  string
+	Known   Home
+	StoreID string
+}
+
+func (*OtherStoreError) Error() string
+
+type Params struct {
+	Node      string
+	Boot      string
+	Version   string
+	Addr      string
+	Bind      string
+	Advertise string
+	Seeds     []string
+	Modules   []Module
+	Known     []string
+	Folder    string
+	Others    []string
+	ID        IDStore
+	Probe     Probe
+	MaxStale  time.Duration
+	Large     bool
+	Keyring   *memberlist.Keyring
+	Trust     *trust.Door
+	Transport memberlist.Transport
+	Log       *slog.Logger
+	Metrics   *Metrics
+}
+
+type Probe func(ctx context.Context, addr string, node string, boot string) (alive bool)
+
+const Ready State = 1
+
+func SeedAddr(text string) string
+
+const Starting State = 0
+
+type State uint8
+
+func (State) String() string
+
+type SupersededError struct {
+	Node string
+	Boot string
+	Addr string
+}
+
+func (*SupersededError) Error() string
+
+type TakenError struct {
+	Module string
+	Winner Home
+	Lost   Home
+}
+
+func (*TakenError) Error() string
+
+type View struct {
+	Version uint64
+	Cluster string
+	Self    Node
+	Nodes   []Node
+	Stale   []Node
+}
+
+func (*View) Instances(module string) []Instance
+func (*View) Node(name string) (Node, bool)
+func (*View) Peers() int

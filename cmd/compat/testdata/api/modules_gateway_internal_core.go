@@ -1,0 +1,27 @@
+package core
+
+import "time"
+
+type Issuer struct {
+	Name          string
+	Issuer        string
+	Audience      string
+	AudienceClaim string
+	JWKS          string
+	InsecureJWKS  bool
+	Algorithms    []string
+	RolesClaim    string
+	Roles         []string
+	ScopesClaim   string
+	MaxLifetime   time.Duration
+}
+
+func (*Issuer) Defaults()
+func (*Issuer) Validate() error
+
+type IssuerState struct {
+	Name    string
+	Keys    int
+	Skipped int
+	Asked   time.Time
+}

@@ -1,0 +1,13 @@
+package testenv
+
+import "testing"
+
+func Proof(t testing.TB)
+
+func Proving() bool
+
+const Race = false
+
+func SkipIfRace(t testing.TB)
+
+func SkipIfShort(t testing.TB)

@@ -1,0 +1,6 @@
+package spread
+
+type State struct {
+	Node   string
+	Behind bool
+}

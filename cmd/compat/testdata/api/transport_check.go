@@ -1,0 +1,52 @@
+package check
+
+import "context"
+import "syscall"
+import "time"
+import "crypto/x509"
+
+type Checker[K comparable, V comparable] struct {
+	_ [0]func() // no ==
+}
+
+func (*Checker[K, V]) Forget(k K)
+func (*Checker[K, V]) Start(ctx context.Context)
+func (*Checker[K, V]) Stop()
+func (*Checker[K, V]) Watch(k K, of V, target Target, h Health)
+
+type Control func(network string, address string, c syscall.RawConn) error
+
+const Failing = "failing"
+
+type Health struct {
+	Status string
+	Reason string
+	Since  time.Time
+}
+
+func Insecure(err error) string
+
+func New[K, V comparable](p Params[K, V]) *Checker[K, V]
+
+type Params[K comparable, V comparable] struct {
+	Mine    func(K) bool
+	Found   func(k K, of V, h Health)
+	Control Control
+	Roots   *x509.CertPool
+	Probe   func(context.Context, Target) error
+}
+
+const Passing = "passing"
+
+type Target struct {
+	Address string
+	TLS     bool
+	HTTP    string
+	Every   time.Duration
+	Rise    int
+	Fall    int
+}
+
+const Unknown = "unknown"
+
+func ValidPath(p string) bool

@@ -1,0 +1,5 @@
+package formatstest
+
+import "testing"
+
+func Kept(t *testing.T, commit string) map[string][]byte

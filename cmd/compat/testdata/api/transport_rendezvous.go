@@ -1,0 +1,3 @@
+package rendezvous
+
+func Owner(kind string, id string, nodes []string) (owner string)

@@ -1,0 +1,162 @@
+package trust
+
+import "context"
+import "holon/transport/contract"
+import "crypto"
+import "net"
+import "log/slog"
+import "time"
+
+type Authority struct {
+	_ [0]func() // no ==
+}
+
+func (*Authority) Cluster() string
+func (*Authority) Encode() ([]byte, error)
+func (*Authority) Issue(s Subject, now time.Time, lasts time.Duration) (*Bundle, error)
+func (*Authority) NewToken() Token
+func (*Authority) Next(now time.Time, until time.Time, removed ...string) (*Authority, error)
+
+type Bundle struct {
+	Cluster string
+	Subject
+	From  time.Time
+	Until time.Time
+}
+
+func (*Bundle) Aged(now time.Time) bool
+func (*Bundle) Authorities() ([]byte, error)
+func (*Bundle) Encode() ([]byte, error)
+func (*Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle, error)
+func (*Bundle) Seals() bool
+
+func CheckCluster(id string) error
+
+func ClusterOf(text []byte) string
+
+type DialFunc func(ctx context.Context, network string, addr string) (net.Conn, error)
+
+type Door struct {
+	_ [0]func() // no ==
+}
+
+func (*Door) Accept(c net.Conn) (net.Conn, error)
+func (*Door) Cluster() string
+func (*Door) Dial(dial DialFunc) DialFunc
+func (*Door) DialModule(dial DialFunc, module string) DialFunc
+func (*Door) DialPlain(dial DialFunc) DialFunc
+func (*Door) Has(key uint32) bool
+func (*Door) Key() uint32
+func (*Door) Open(packet []byte, from net.Addr) ([]byte, error)
+func (*Door) Outdated() bool
+func (*Door) Plain(to string) bool
+func (*Door) Said(text []byte, p Proof) (Subject, error)
+func (*Door) Seal(packet []byte, key uint32) ([]byte, bool)
+func (*Door) Sign(text []byte) (Proof, error)
+func (*Door) Staff(p *Porter)
+func (*Door) Trusts(c net.Conn) bool
+func (*Door) Vouch(who contract.Principal, deadline time.Time) contract.Word
+
+func EncodeKey(key crypto.Signer) ([]byte, error)
+
+var ErrNoKey error
+
+func File(path string, log *slog.Logger) (Source, error)
+
+type Invitation struct {
+	Modules  []string
+	Operator bool
+	Until    time.Time
+	Uses     int
+}
+
+type Invitations struct {
+}
+
+func (Invitations) Add(t Token, i Invitation, now time.Time) error
+
+func InvitationsIn(dir string) Invitations
+
+func Issued(a *Authority, s Subject) Source
+
+func IssuedBy(present func() (*Authority, error), s Subject) Source
+
+const Lifetime time.Duration = 7776000000000000
+
+func NewAuthority(cluster string) (*Authority, error)
+
+func NewDoor(s Source, insecure bool) (*Door, error)
+
+func NewKey() (crypto.Signer, error)
+
+func NewPorter(present func() (*Authority, error), i Invitations, log *slog.Logger) *Porter
+
+func ParseAuthority(text []byte) (*Authority, error)
+
+func ParseBundle(text []byte) (*Bundle, error)
+
+func ParseKey(text []byte) (crypto.Signer, error)
+
+func ParseToken(text string) (Token, error)
+
+type Peeked struct {
+	net.Conn
+	First []byte
+}
+
+func (*Peeked) CloseWrite() error
+func (*Peeked) NetConn() net.Conn
+func (*Peeked) Read(b []byte) (int, error)
+
+type Peer struct {
+	Subject
+}
+
+func (*Peer) Admit(who contract.Principal, w contract.Word) (_ contract.Principal, proved string, err error)
+func (*Peer) Is(node string) bool
+func (*Peer) Runs(module string) bool
+func (*Peer) Speaks(caller string) bool
+func (*Peer) Stranger() error
+func (*Peer) Vouch(who contract.Principal, deadline time.Time) contract.Word
+
+func PeerOf(c net.Conn) *Peer
+
+type Porter struct {
+	_ [0]func() // no ==
+}
+
+type Proof string
+
+func (Proof) MarshalText() ([]byte, error)
+func (*Proof) UnmarshalText(text []byte) error
+
+type RefusedError struct {
+	Why string
+}
+
+func (*RefusedError) Error() string
+
+const SealedRoom = 33
+
+const Signed = "signed"
+
+type Source interface {
+	Bundle() (*Bundle, error)
+}
+
+type Subject struct {
+	Node     string
+	Modules  []string
+	Operator bool
+}
+
+type Token struct {
+	_ [0]func() // no ==
+}
+
+func (Token) ID() string
+func (Token) Join(ctx context.Context, dial DialFunc, addr string, cluster string, who Subject, key crypto.Signer) (*Bundle, error)
+func (Token) Of(a *Authority) bool
+func (Token) String() string
+
+const Unsigned = "unsigned"

@@ -1,0 +1,10 @@
+package versions
+
+type Choice struct {
+}
+
+func (Choice) Of(all []string) (chosen []int)
+
+const Latest = "latest"
+
+func Parse(text string) (Choice, error)
