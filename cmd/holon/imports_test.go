@@ -29,6 +29,7 @@ type rule struct {
 	never      []string
 	neverDeep  []string
 	but        []string
+	exempt     []string
 	onlyStdlib bool
 	why        string
 }
@@ -49,7 +50,8 @@ var rules = []rule{
 	{of: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
 	{of: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
 	{of: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
-	{of: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, why: "only the registry and the gateway look at the cluster"},
+	{of: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
+		why: "only the registry and the gateway look at the cluster"},
 	{of: "holon/modules", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the kernel knows no module"},
 	{of: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
 	{of: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
@@ -69,9 +71,6 @@ var rules = []rule{
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
 }
 
-// exempt are the fx packages that may look at the cluster.
-var exempt = []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"}
-
 // listed is what `go list` says of a package.
 type listed struct {
 	ImportPath    string
@@ -81,7 +80,7 @@ type listed struct {
 
 // listPackages asks the go command once for all tests: that takes seconds.
 var listPackages = sync.OnceValues(func() (map[string]listed, error) {
-	out, err := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports,Deps,Standard", "holon/...").Output()
+	out, err := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports,Deps,Standard", "../../...").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
@@ -109,22 +108,33 @@ func TestImports(t *testing.T) {
 	t.Parallel()
 	packages := packagesOf(t)
 	for _, r := range rules {
+		applies := false
 		for path, p := range packages {
-			module, ok := match(r.of, path, "")
-			if !ok || slices.Contains(exempt, path) {
-				continue
-			}
-			for _, imported := range p.Imports {
-				require.False(t, r.forbids(imported, module, packages[imported]), "%s imports %s: %s", path, imported, r.why)
-			}
-			for _, dep := range p.Deps {
-				for _, never := range r.neverDeep {
-					_, hit := match(never, dep, "")
-					require.False(t, hit, "%s depends on %s: %s", path, dep, r.why)
-				}
-			}
+			_, ok := match(r.of, path, "")
+			applies = applies || ok
+			require.Empty(t, r.violations(p, packages), "%s must not import these: %s", path, r.why)
+		}
+		require.True(t, applies, "no package matches the rule for %s", r.of)
+	}
+}
+
+// violations returns what a package imports against the rule.
+func (r rule) violations(p listed, packages map[string]listed) (found []string) {
+	module, ok := match(r.of, p.ImportPath, "")
+	if !ok || slices.Contains(r.exempt, p.ImportPath) {
+		return nil
+	}
+	for _, imported := range p.Imports {
+		if r.forbids(imported, module, packages[imported]) {
+			found = append(found, imported)
 		}
 	}
+	for _, dep := range p.Deps {
+		if matchesAny(r.neverDeep, dep, "") {
+			found = append(found, dep)
+		}
+	}
+	return found
 }
 
 // TestInternals holds what internal/ does not say: a module's own packages are no other module's business.
@@ -185,15 +195,31 @@ func TestNeeds(t *testing.T) {
 // TestImportRulesBite plants faults: a rule that cannot fail is no rule.
 func TestImportRulesBite(t *testing.T) {
 	t.Parallel()
-	core := rules[slices.IndexFunc(rules, func(r rule) bool { return strings.HasSuffix(r.of, "/core") })]
-	module, ok := match(core.of, "holon/modules/user/internal/core", "")
-	require.True(t, ok)
-	require.True(t, core.forbids("net/http", module, listed{Standard: true}))
-	contract := rules[slices.IndexFunc(rules, func(r rule) bool { return r.of == "holon/modules/X" })]
-	require.True(t, contract.forbids("holon/modules/order", "user", listed{}))
-	require.True(t, contract.forbids("github.com/google/uuid", "user", listed{}))
-	require.False(t, contract.forbids("holon/transport/contract", "user", listed{}))
-	require.False(t, contract.forbids("time", "user", listed{Standard: true}))
+	standard := map[string]listed{"time": {Standard: true}, "net/http": {Standard: true}}
+	refused := func(path, imported string) bool {
+		p := listed{ImportPath: path, Imports: []string{imported}, Deps: []string{imported}}
+		return slices.ContainsFunc(rules, func(r rule) bool { return len(r.violations(p, standard)) > 0 })
+	}
+	for _, name := range moduleNames() {
+		module := "holon/modules/" + name
+		for _, planted := range [][2]string{
+			{"holon/modules", module},
+			{"holon/modules/storage", module},
+			{"holon/modules/storage/eventlog", module + "/" + name + "fx"},
+			{"holon/transport/rpc", module},
+			{module, "github.com/google/uuid"},
+			{module, "holon/modules/other"},
+			{module + "/internal/core", "net/http"},
+			{module + "/internal/core", "modernc.org/sqlite"},
+			{module + "/" + name + "fx", "holon/cmd"},
+		} {
+			require.True(t, refused(planted[0], planted[1]), "%s may import %s", planted[0], planted[1])
+		}
+		require.False(t, refused(module, "holon/transport/contract"))
+		require.False(t, refused(module, "time"))
+	}
+	require.True(t, refused("holon/modules/order/orderfx", "holon/cluster"))
+	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
 }
 
 func (r rule) forbids(imported, module string, p listed) bool {
@@ -203,8 +229,12 @@ func (r rule) forbids(imported, module string, p listed) bool {
 	if r.onlyStdlib {
 		return !p.Standard
 	}
-	return slices.ContainsFunc(r.never, func(never string) bool {
-		_, hit := match(never, imported, module)
+	return matchesAny(r.never, imported, module)
+}
+
+func matchesAny(patterns []string, path, own string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		_, hit := match(pattern, path, own)
 		return hit
 	})
 }
@@ -212,21 +242,19 @@ func (r rule) forbids(imported, module string, p listed) bool {
 // match tells whether a path is what a pattern means, and the module that X stood for. In what a package never imports
 // X is any module but its own.
 func match(pattern, path, own string) (module string, ok bool) {
-	for _, name := range modules.Names(all()) {
-		if name == own {
-			continue
-		}
-		p := strings.ReplaceAll(pattern, "X", name)
-		below, tree := strings.CutSuffix(p, "/...")
-		if path == p || tree && (path == below || strings.HasPrefix(path, below+"/")) {
+	if !strings.Contains(pattern, "X") {
+		below, tree := strings.CutSuffix(pattern, "/...")
+		return "", path == below || tree && strings.HasPrefix(path, below+"/")
+	}
+	for _, name := range moduleNames() {
+		if _, ok := match(strings.ReplaceAll(pattern, "X", name), path, ""); ok && name != own {
 			return name, true
-		}
-		if p == pattern {
-			break // no X in it: once is enough
 		}
 	}
 	return "", false
 }
+
+var moduleNames = sync.OnceValue(func() []string { return modules.Names(all()) })
 
 // moduleOf returns the module a package belongs to.
 func moduleOf(path string) (string, bool) {
@@ -235,7 +263,7 @@ func moduleOf(path string) (string, bool) {
 		return "", false
 	}
 	name, _, _ := strings.Cut(rest, "/")
-	return name, slices.Contains(modules.Names(all()), name)
+	return name, slices.Contains(moduleNames(), name)
 }
 
 // TestEveryContractIsWrittenDown wants a golden file of each, without which nothing notices when it loses something.
