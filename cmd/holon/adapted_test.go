@@ -56,7 +56,6 @@ var market = sync.OnceValues(func() (string, error) {
 	with := strings.Replace(string(list), "\t\tgatewayfx.Module(),\n", "\t\tgatewayfx.Module(),\n\t\tmarketfx.Module(),\n", 1)
 	with = strings.Replace(with, "func four()", "func all()", 1)
 	with = strings.Replace(with, "\t\"holon/modules/order/orderfx\"\n", "\t\"holon/modules/market/marketfx\"\n\t\"holon/modules/order/orderfx\"\n", 1)
-	dir := filepath.Dir(binary)
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	if err != nil {
 		return "", err
@@ -66,7 +65,7 @@ var market = sync.OnceValues(func() (string, error) {
 		filepath.Join("modules", "market", "marketfx", "module.go"): module, filepath.Join("modules", "market", "market_test.go"): test,
 		filepath.Join("cmd", "holon", "modules.go"): with,
 	} {
-		put := filepath.Join(dir, strings.ReplaceAll(path, string(filepath.Separator), "_"))
+		put := filepath.Join(built, strings.ReplaceAll(path, string(filepath.Separator), "_"))
 		if err := os.WriteFile(put, []byte(text), 0o600); err != nil {
 			return "", err
 		}
@@ -76,14 +75,11 @@ var market = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	put, out := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "holon-market")
+	put := filepath.Join(built, "overlay.json")
 	if err := os.WriteFile(put, overlay, 0o600); err != nil {
 		return "", err
 	}
-	if said, err := exec.Command("go", "build", "-overlay", put, "-o", out, ".").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build: %w\n%s", err, said)
-	}
-	return out, nil
+	return goBuild(".", "holon-market", "-overlay", put)
 })
 
 // withMarket has a process be the binary with the market.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -21,6 +22,19 @@ var tested = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: four(
 // binary is the tested program for those who start and kill it: this test binary, under another name, or
 // the installed one that HOLON_TEST_BINARY names.
 var binary string
+
+// built is the folder of the binaries that tests build. It lasts as long as all tests, so that they can share them.
+var built string
+
+// goBuild builds the program in a folder, and returns its binary. With -trimpath the build cache serves copies of the source too.
+func goBuild(dir, name string, flags ...string) (string, error) {
+	file := filepath.Join(built, name)
+	build := exec.Command("go", append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-s -w", "-o", file}, flags...)...)
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
+	}
+	return file, nil
+}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(peerVariable) != "" {
@@ -39,7 +53,8 @@ func TestMain(m *testing.M) {
 	crowded := tested
 	crowded.Modules = append(four(), many()...)
 	testscript.Main(leakless{m}, map[string]func(){"holon": runAs(tested), "holon-of-many": runAs(crowded),
-		"holon-gallery": runAs(withGallery()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
+		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()),
+		"shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
 }
 
 func runAs(p program.Program) func() {
@@ -56,6 +71,7 @@ func (l leakless) Run() int {
 	if binary, err = exec.LookPath("holon"); err != nil {
 		return complain(err)
 	}
+	built = filepath.Dir(binary)
 	if installed := os.Getenv("HOLON_TEST_BINARY"); installed != "" {
 		binary = installed
 	}

@@ -53,7 +53,14 @@ func (b *lockedBuffer) String() string {
 // start runs the binary on free ports and waits until it is ready.
 func start(t testing.TB, dir string, args ...string) *process {
 	t.Helper()
-	p := launch(t, dir, append([]string{"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}, args...)...)
+	return startBinary(t, binary, dir, args...)
+}
+
+// startBinary is start for another program or release.
+func startBinary(t testing.TB, path, dir string, args ...string) *process {
+	t.Helper()
+	p := launchWith(t, dir, func(c *exec.Cmd) { c.Path, c.Args[0] = path, path },
+		append([]string{"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}, args...)...)
 	p.await()
 	return p
 }
@@ -133,6 +140,23 @@ func (p *process) settled() {
 		}
 		return !slices.ContainsFunc(backlog.Items, func(b admin.BacklogStatus) bool { return b.Open > 0 })
 	}, 30*time.Second, 10*time.Millisecond, "events wait for ever")
+}
+
+// command runs a command of the node's own binary against the node.
+func (p *process) command(args ...string) {
+	p.t.Helper()
+	runBinary(p.t, p.cmd.Path, append(args, "--config", "none", "--data-dir", p.dir, "--node", p.name)...)
+}
+
+// runBinary runs a command that must succeed, and returns its standard output.
+func runBinary(t testing.TB, path string, args ...string) []byte {
+	t.Helper()
+	var stderr bytes.Buffer
+	c := exec.CommandContext(t.Context(), path, args...)
+	c.Env, c.Stderr = cleanEnv(), &stderr
+	out, err := c.Output()
+	require.NoError(t, err, "%v: %s%s", args, out, &stderr)
+	return out
 }
 
 // kill is kill -9.

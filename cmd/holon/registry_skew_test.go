@@ -101,9 +101,8 @@ func buildSkewed(t *testing.T) string {
 		file: put("replaced.go", strings.Replace(string(text), from, to, 1)), filepath.Join(filepath.Dir(file), "shift.go"): put("shift.go", beside),
 	}})
 	require.NoError(t, err)
-	program := filepath.Join(dir, "holon")
-	out, err := exec.Command("go", "build", "-overlay", put("overlay.json", string(overlay)), "-o", program, ".").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	program, err := goBuild(".", "holon-skewed", "-overlay", put("overlay.json", string(overlay)))
+	require.NoError(t, err)
 	return program
 }
 

@@ -12,17 +12,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// keepOf is the binary of a release whose files are to be kept, keepAs the commit that it was built from.
-var (
-	keepOf = flag.String("keep-binary", "", "binary of a release that TestKeepRelease makes testdata/releases/COMMIT with")
-	keepAs = flag.String("keep-commit", "", "the commit of -keep-binary")
-)
+var keepAs = flag.String("keep-commit", "", "the release of which TestKeepRelease makes testdata/releases/COMMIT")
 
 // kept is what a release answered, for later ones to answer too.
 type kept struct {
@@ -31,6 +28,8 @@ type kept struct {
 	Key    string           `json:"key"`
 	Users  []map[string]any `json:"users"`
 	Orders []map[string]any `json:"orders"`
+	// Planned is nil for releases before 86a1bbc, which were kept without the module reminder.
+	Planned *planned `json:"planned"`
 }
 
 func releaseFolder(commit string) string { return filepath.Join("testdata", "releases", commit) }
@@ -39,35 +38,31 @@ func releaseFolder(commit string) string { return filepath.Join("testdata", "rel
 var setting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
 
 // TestKeepRelease makes what a release leaves behind, with its own binary: the data dir of a node that was killed while events
-// waited, a backup, a configuration with every setting, and what it had answered. It runs on demand; docs/releases.md has the command.
+// and timers waited, a backup, a certificate, a PostgreSQL dump, a configuration with every setting, and what it had answered.
+// It runs on demand; docs/releases.md has the command.
 func TestKeepRelease(t *testing.T) {
-	if *keepOf == "" {
-		t.Skip("on demand: -keep-binary FILE -keep-commit COMMIT")
+	if *keepAs == "" {
+		t.Skip("on demand: -keep-commit COMMIT")
 	}
-	release := func(args ...string) []byte {
-		c := exec.CommandContext(t.Context(), *keepOf, args...)
-		c.Env = cleanEnv()
-		out, err := c.Output()
-		require.NoError(t, err)
-		return out
-	}
+	old := buildRelease(t, *keepAs)
+	release := func(args ...string) []byte { return runBinary(t, old, args...) }
 	root, folder := t.TempDir(), releaseFolder(*keepAs)
 	dir, saved := filepath.Join(root, "data"), filepath.Join(root, "backup")
-	k, node := leaveBehind(t, release, dir)
+	k, node := leaveBehind(t, old, dir)
 	release("backup", "--to", saved, "--data-dir", dir, "--config", "none")
+	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
 	node.kill()
+	release("cluster", "bundle", "edge=gateway", "--ttl", "876000h", "--to", root, "--data-dir", dir, "--config", "none")
 
 	require.NoError(t, os.MkdirAll(folder, 0o755))
 	settings := setting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "holon.yaml"), settings, 0o644))
 	k.write(t, filepath.Join(folder, "answers.json"))
 	pack(t, root, filepath.Join(folder, "files.tar.gz"))
-	if !bytes.Contains(release("--help"), []byte("PostgreSQL")) {
-		return // it is from before data could be on a server
-	}
 	database := postgrestest.Database(t)
 	release("db", "init", database)
-	k, node = leaveBehind(t, release, t.TempDir(), "--database", database)
+	k, node = leaveBehind(t, old, t.TempDir(), "--database", database)
+	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
 	node.kill()
 	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
 	require.NoError(t, err)
@@ -77,10 +72,10 @@ func TestKeepRelease(t *testing.T) {
 }
 
 // leaveBehind has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
-func leaveBehind(t *testing.T, release func(args ...string) []byte, dir string, args ...string) (kept, *process) {
+func leaveBehind(t *testing.T, old, dir string, args ...string) (kept, *process) {
 	t.Helper()
-	node := launchWith(t, dir, func(c *exec.Cmd) { c.Path = *keepOf }, append([]string{"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}, args...)...)
-	node.await()
+	release := func(args ...string) []byte { return runBinary(t, old, args...) }
+	node := startBinary(t, old, dir, args...)
 
 	k := kept{Password: "correct horse"}
 	ada, bob := &person{t: t, url: node.URL}, &person{t: t, url: node.URL}
@@ -94,6 +89,7 @@ func leaveBehind(t *testing.T, release func(args ...string) []byte, dir string, 
 	ada.ask(200, "POST", "/orders/"+first.field(t, "id")+"/confirm", "")
 	second := bob.ask(201, "POST", "/orders", oneBook)
 	bob.ask(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
+	k.Planned = new(plan(t, ada, node))
 	node.settled()
 	release("drain", node.name, "--data-dir", dir, "--config", "none") // from here on events wait
 	bob.ask(201, "POST", "/orders", oneBook)
@@ -104,6 +100,7 @@ func leaveBehind(t *testing.T, release func(args ...string) []byte, dir string, 
 	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/orders", "").raw, &struct {
 		Items *[]map[string]any `json:"items"`
 	}{&k.Orders}))
+	ada.remind("overdue", time.Now().Add(10*time.Second)) // its time comes when the node is dead
 	return k, node
 }
 

@@ -2,10 +2,8 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,26 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
 )
-
-// buildRelease builds the binary of a commit from the repository's history, and skips the test where there is none.
-func buildRelease(t *testing.T, commit string) string {
-	t.Helper()
-	source, file := t.TempDir(), filepath.Join(t.TempDir(), "holon")
-	archive := exec.CommandContext(t.Context(), "git", "-C", filepath.Join("..", ".."), "archive", commit)
-	unpack := exec.CommandContext(t.Context(), "tar", "-x", "-C", source)
-	var err error
-	unpack.Stdin, err = archive.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, unpack.Start())
-	if err := errors.Join(archive.Run(), unpack.Wait()); err != nil {
-		t.Skipf("the repository's history has no commit %s to build: %v", commit, err)
-	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", file, "./cmd/holon")
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return file
-}
 
 // TestRollingUpgrade replaces the nodes of a cluster one after the other by those of this release, and goes back the same way, while
 // clients order and cancel. No client that tries again is refused, nothing that was answered is lost, and all is counted once.
@@ -40,32 +20,51 @@ func TestRollingUpgrade(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	first := buildRelease(t, "47fb551")
+	t.Run("47fb551 on files", func(t *testing.T) {
+		t.Parallel()
+		roll(t, buildRelease(t, "47fb551"), binary, []string{"gateway,registry", "user", "order"})
+	})
+	t.Run("86a1bbc on files", func(t *testing.T) {
+		t.Parallel()
+		roll(t, buildRelease(t, "86a1bbc"), reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"})
+	})
+	t.Run("86a1bbc on PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
+		t.Parallel()
+		old, database := buildRelease(t, "86a1bbc"), postgrestest.Database(t)
+		runBinary(t, old, "db", "init", database)
+		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, "--database", database)
+	})
+}
+
+// roll takes three nodes with these groups of modules from one binary to another, and back. The first is the gateway. If the last
+// runs reminder, timers are set along the way.
+func roll(t *testing.T, old, today string, groups []string, args ...string) {
 	const clients, users = 8, 3
 	dir := t.TempDir()
-	groups := [...]string{"gateway,registry", "user", "order"}
-	var nodes [len(groups)]*process
-	addrs := [len(groups)][]string{}
+	nodes, addrs := make([]*process, len(groups)), make([][]string, len(groups))
 	run := func(i int, release string) {
 		t.Helper()
-		args := append([]string{"--name", fmt.Sprintf("n%d", i+1), "-m", groups[i], "--admin-addr", "127.0.0.1:0"}, addrs[i]...)
-		nodes[i] = launchWith(t, dir, func(c *exec.Cmd) { c.Path = release }, args...)
-		nodes[i].await()
+		nodes[i] = startBinary(t, release, dir, slices.Concat([]string{"--name", fmt.Sprintf("n%d", i+1), "-m", groups[i]}, addrs[i], args)...)
 	}
-	addrs[0] = []string{"--http-addr", "127.0.0.1:0"}
-	run(0, first)
+	run(0, old)
 	seed := nodes[0].gossip()
 	// All that others know of the first node stays as it is.
 	addrs[0] = []string{"--http-addr", strings.TrimPrefix(nodes[0].URL, "http://"), "--gossip-addr", seed}
 	for i := 1; i < len(groups); i++ {
 		addrs[i] = []string{"--join", seed}
-		run(i, first)
+		run(i, old)
 	}
 
 	people, ids := make([]*person, users), make([]string, users)
 	for i := range people {
 		people[i] = &person{t: t, url: nodes[0].URL}
 		ids[i] = people[i].register(fmt.Sprintf("user%d@example.com", i))
+	}
+	reminds := strings.Contains(groups[2], "reminder")
+	var before planned
+	var timers []string
+	if reminds {
+		before = plan(t, people[0], nodes[2])
 	}
 	answered, leave := placeOrders(t, people, clients)
 	count := func() (n int) {
@@ -90,9 +89,14 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, step := range []struct {
 		to    string
 		order []int
-	}{{binary, []int{1, 2, 0}}, {first, []int{1, 0, 2}}} {
+	}{{today, []int{1, 2, 0}}, {old, []int{1, 0, 2}}} {
 		for _, i := range step.order {
 			atWork()
+			if reminds {
+				text := fmt.Sprint("timer", len(timers))
+				people[0].remind(text, time.Now().Add(time.Second))
+				timers = append(timers, text)
+			}
 			nodes[i].stop()
 			run(i, step.to)
 		}
@@ -101,6 +105,9 @@ func TestRollingUpgrade(t *testing.T) {
 	leave()
 	for _, n := range nodes {
 		n.settled()
+	}
+	if reminds {
+		before.requireKept(t, people[0], nodes[2], timers...)
 	}
 	stored := map[string]bool{}
 	for i, p := range people {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,9 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/trust"
 )
 
-// releases are the commits of which testdata/releases has files: each began a format that later releases read.
+// releases are the commits of which testdata/releases has files.
 func releases(t *testing.T) (commits []string) {
 	t.Helper()
 	entries, err := os.ReadDir(releaseFolder(""))
@@ -64,13 +66,17 @@ func TestKeptReleases(t *testing.T) {
 		t.Run(commit+"/data of a killed node", func(t *testing.T) {
 			t.Parallel()
 			dir, k := unpack(t, commit)
-			k.requireWhole(t, start(t, filepath.Join(dir, "data"), "--config", settings))
+			node := startBinary(t, k.binary(t), filepath.Join(dir, "data"), "--config", settings)
+			k.requireWhole(t, node)
+			if k.Planned != nil {
+				k.requireTrusted(t, node, filepath.Join(dir, "edge.pem"))
+			}
 		})
 		t.Run(commit+"/backup", func(t *testing.T) {
 			t.Parallel()
 			dir, k := unpack(t, commit)
-			holon(t, "restore", "--from", filepath.Join(dir, "backup"), "--data-dir", filepath.Join(dir, "restored"))
-			k.requireWhole(t, start(t, filepath.Join(dir, "restored")))
+			runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, "backup"), "--data-dir", filepath.Join(dir, "restored"))
+			k.requireWhole(t, startBinary(t, k.binary(t), filepath.Join(dir, "restored")))
 		})
 		dump, err := os.ReadFile(filepath.Join(releaseFolder(commit), "database.sql"))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -88,9 +94,33 @@ func TestKeptReleases(t *testing.T) {
 			require.NoError(t, err)
 			_, err = db.ExecContext(t.Context(), string(dump))
 			require.NoError(t, errors.Join(err, db.Close()))
-			k.requireWhole(t, start(t, t.TempDir(), "--database", database))
+			k.requireWhole(t, startBinary(t, k.binary(t), t.TempDir(), "--database", database))
 		})
 	}
+}
+
+// binary is today's program with the modules that the release had.
+func (k *kept) binary(t *testing.T) string {
+	t.Helper()
+	if k.Planned == nil {
+		return binary
+	}
+	return reminderBinary(t)
+}
+
+// requireTrusted joins a gateway with a certificate that the release has issued. On loopback a node also accepts strangers,
+// so the proof is that it renews the certificate.
+func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
+	t.Helper()
+	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.gossip())
+	(&person{t: t, url: edge.URL, token: k.Key}).ask(200, "GET", "/orders", "")
+	text, err := os.ReadFile(bundle)
+	require.NoError(t, err)
+	old, err := trust.ParseBundle(text)
+	require.NoError(t, err)
+	renewed, err := old.Renew(t.Context(), new(net.Dialer).DialContext, node.gossip())
+	require.NoError(t, err)
+	require.Equal(t, old.Subject, renewed.Subject)
 }
 
 // requireWhole holds a node to all that was answered, and to what follows from it once the events have had their effect.
@@ -124,4 +154,7 @@ func (k *kept) requireWhole(t *testing.T, node *process) {
 		require.InDelta(t, count[was["id"]], users[i]["order_count"], 0, "%v", users[i])
 	}
 	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "")
+	if k.Planned != nil {
+		k.Planned.requireKept(t, ada, node, "overdue")
+	}
 }

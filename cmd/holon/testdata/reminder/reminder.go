@@ -1,0 +1,99 @@
+// Package reminder is a module with timers and a schedule, which holon's own modules lack. The tests of releases compile it with
+// earlier releases too, so it may use only what 86a1bbc exports.
+package reminder
+
+import (
+	"context"
+	"encoding/json"
+	"io/fs"
+	"net/http"
+	"testing/fstest"
+	"time"
+
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/web"
+)
+
+// Reminder has its text written down at a time.
+type Reminder struct {
+	Text string    `json:"text"`
+	At   time.Time `json:"at"`
+}
+
+// Sweep is the name of the schedule, and the text that each run writes down. It comes once in a century, or by hand.
+const Sweep = "reminder.sweep"
+
+// IsDue is announced at the time of a reminder.
+var IsDue = contract.Topic[Reminder]{Name: "reminder.due", Schema: 1,
+	Key: func(r Reminder) string { return r.Text }, Version: func(Reminder) int64 { return 1 }}
+
+var subscriber = contract.Subscriber{Name: "reminder.notes", Topics: []contract.AnyTopic{IsDue}}
+
+var migrations = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (note text NOT NULL);\n")}}
+
+// Module sets a timer for each POST /reminders/. GET lists the texts that were written down, a duplicate twice.
+func Module() modules.Module {
+	m := modules.FromHTTP(modules.HTTP{
+		Name: "reminder", About: "timers and a schedule", Version: "1.0.0", Prefix: "/reminders/", Access: web.Public, Handler: newHandler,
+	})
+	m.Contract.Topics = []contract.AnyTopic{IsDue}
+	m.Subscribers = []contract.Subscriber{subscriber}
+	m.Offer = fx.Options(m.Offer,
+		modules.Storage(func() (fs.FS, error) { return migrations, nil }),
+		modules.Subscriptions(func(n notes) []events.Subscription {
+			return []events.Subscription{events.Subscribe(subscriber, events.On(IsDue, n.due))}
+		}),
+		modules.Schedules(func(n notes) []schedule.Schedule {
+			return []schedule.Schedule{{Name: Sweep, Cron: "@every 876000h", Run: n.sweep}}
+		}),
+		fx.Provide(func(db *storage.DB) notes {
+			return notes{storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })}
+		}, fx.Private))
+	return m
+}
+
+type notes struct{ *storage.Queries[storage.DBTX] }
+
+func (n notes) due(ctx context.Context, r Reminder) error {
+	tx, err := n.Within(ctx)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, "INSERT INTO notes VALUES ($1)", r.Text)
+	}
+	return err
+}
+
+func (n notes) sweep(ctx context.Context) error {
+	return n.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return n.due(ctx, Reminder{Text: Sweep}) })
+}
+
+func newHandler(n notes, outbox *events.Outbox) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
+		var set Reminder
+		err := json.NewDecoder(r.Body).Decode(&set)
+		if err == nil {
+			err = n.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error { return outbox.Later(ctx, set.At, IsDue.Fact(set)) })
+		}
+		if err != nil {
+			web.WriteProblem(w, r, err)
+		}
+	})
+	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
+		var texts []byte
+		err := n.Read(r.Context(), func(ctx context.Context, tx storage.DBTX) error {
+			return tx.QueryRowContext(ctx, "SELECT string_agg(note, ' ') FROM notes").Scan(&texts)
+		})
+		if err != nil {
+			web.WriteProblem(w, r, err)
+			return
+		}
+		_, _ = w.Write(texts) // the client is gone
+	})
+	return mux
+}
