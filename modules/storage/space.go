@@ -24,6 +24,8 @@ type space struct {
 	look *time.Timer
 	// given says that pages were given back and that the file does not show it yet.
 	given bool
+	// idle says that there was nothing to give back, and no write has come since. Counting again would find the same.
+	idle bool
 }
 
 func newSpace() space { return space{look: time.NewTimer(spaceLook)} }
@@ -67,7 +69,11 @@ func (w *writer) giveBack(ctx context.Context) {
 		return
 	}
 	w.boundJournal(ctx, time.Now())
+	if w.space.idle {
+		return
+	}
 	spare, err := w.db.countSpace(ctx)
+	w.space.idle = err == nil && spare <= 0
 	var gave bool
 	// What is moved goes through the journal, which only grows while a backup holds it.
 	if err == nil && spare > 0 && w.db.shrinks && sizeOf(w.journal.path) <= journalLimit {

@@ -92,6 +92,7 @@ func (w *writer) await(ctx context.Context) (*request, bool) {
 	for {
 		select {
 		case r, ok := <-w.db.queue:
+			w.space.idle = false
 			return r, ok
 		case <-w.space.look.C:
 			w.giveBack(ctx)
