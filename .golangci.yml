@@ -42,6 +42,7 @@ linters:
       forbid:
         - {pattern: '^time\.Sleep$', msg: wait for a state}
         - {pattern: '^http\.(Get|Post|Head|PostForm)$', msg: give the request a context}
+        - {pattern: '^testing\.Short$', msg: make full finds only the tests that call testenv.SkipIfShort}
         - {pattern: '^os\.Exit$', msg: only main exits}
         - {pattern: '^slog\.(Default|Info|Warn|Error|Debug)$', msg: inject a logger}
       analyze-types: true
@@ -53,6 +54,7 @@ linters:
     rules:
       - {path: main\.go, text: only main exits, linters: [forbidigo]}
       - {path: main_test\.go, text: only main exits, linters: [forbidigo]}
+      - {path: testenv\.go, text: testing.Short, linters: [forbidigo]}
       - {path: _test\.go, linters: [noctx, bodyclose, misspell]}
       # What a test leaves open is gone with it.
       - {path: _test\.go, text: 'Close|Rollback', linters: [errcheck]}

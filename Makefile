@@ -1,10 +1,15 @@
 # Every target works on a machine that has a Go toolchain and nothing else (race: and a C compiler; package: on Linux).
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
+MAKEFLAGS += --no-print-directory
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 0.1.0-dev)
 LDFLAGS := -s -w -buildid= -X main.version=$(VERSION)
-BUILD   := CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)'
+BUILD   := go build -ldflags '$(LDFLAGS)'
+
+# Every target, and every build that a test starts, compiles as the released binary is compiled. So they share one build cache.
+export CGO_ENABLED := 0
+export GOFLAGS     := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
 
 PREFIX   ?= /usr/local
 INTO     := $(DESTDIR)$(PREFIX)
@@ -24,7 +29,19 @@ VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.9.0
 FUZZTIME ?= 20000x
 COUNT    ?= 1
 
-.PHONY: help run build install uninstall test full race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
+# Many tests wait, so more of them run at once than there are cores. make lint runs vet.
+JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+TEST := go test -vet=off -p $(JOBS) -parallel 8 -timeout 20m
+# The race detector would spend most of its time in SQLite's translated C and in the arithmetic of passwords and signatures. It
+# still watches the SQLite driver, database/sql and all of holon.
+UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
+  $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
+# The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
+NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
+TEST_NESTED = HOLON_TEST_BINARY='$(CURDIR)/bin/holon' go test -vet=off -count=1 ./...
+SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
+
+.PHONY: help run build install uninstall test full nested race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -53,14 +70,22 @@ uninstall: ## remove what make install has installed
 	rm -f $(addprefix $(UNITS)/, holon.service holon.socket holon@.service)
 	rm -rf $(DOC)
 
-test: ## test the change at hand: units, contracts, a journey on one node and on three; a minute or two
-	CGO_ENABLED=0 go test -short -timeout 5m ./...
+test: ## test the change at hand: units, contracts, a journey on one node and on three
+	$(TEST) -short ./...
 
-full: ## run every test; 10 minutes on 2 cores
-	go test -timeout 25m ./...
+# testenv.SkipIfShort lists the tests that it skips, so that no test runs twice.
+full: ## make test, and then the tests that it leaves out
+	@set -eo pipefail; skipped=$$(mktemp); trap 'rm "$$skipped"' EXIT; TIMEFORMAT='== make test: %0R s'; \
+	time HOLON_TEST_SKIPPED=$$skipped $(MAKE) test; \
+	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$skipped" | sort | \
+	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -run "$$1" .'
 
-race: ## run the tests with the race detector, but for those that are too slow with it; 6 minutes
-	CGO_ENABLED=1 go test -race -shuffle=on -timeout 25m ./...
+nested: build ## test the nested Go modules: the console in a browser, the example program, the image, ACME, the peers of benchmarks
+	for dir in $(filter-out cmd/compat,$(NESTED)); do (cd $$dir && $(TEST_NESTED)) || exit 1; done
+
+# Without atexit_sleep_ms each process that a test runs would sleep for a second at its end.
+race: ## run the tests with the race detector, except those that are too slow with it
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./...
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour
@@ -68,16 +93,8 @@ prove: ## run the tests that have a longer form for as long as the promise that 
 
 lint: ## gofmt, go vet, go mod tidy, golangci-lint
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
-	go mod tidy -diff
-	go vet ./...
-	GOOS=darwin CGO_ENABLED=0 go vet ./modules/storage ./cmd/...
-	$(GOLANGCI) run
-	cd cmd/image && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
-	cd transport/rpc/peers && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
-	cd cmd/shop && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
-	cd modules/gateway/internal/acme/pebble && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
-	cd cmd/compat && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
-	cd cmd/internal/console/browser && go mod tidy -diff && go vet ./... && $(GOLANGCI) run
+	for dir in . $(NESTED); do (cd $$dir && go mod tidy -diff && go vet ./... && $(GOLANGCI) run) || exit 1; done
+	GOOS=darwin go vet ./modules/storage ./cmd/...
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \
@@ -85,9 +102,13 @@ vuln: ## look for known vulnerabilities, where their database can be reached
 	exit $$code
 
 fuzz: ## run every fuzz target for FUZZTIME
-	@for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u); do \
-	  for target in $$(grep -ho '^func Fuzz[A-Za-z]*' $$pkg/*_test.go | cut -c 6-); do \
-	    echo "$$pkg $$target"; go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg || exit 1; \
+	@set -e; dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
+	for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u); do \
+	  go test -vet=off -c -fuzz . -ldflags '-s -w' -o "$$dir/fuzz" $$pkg; \
+	  for target in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$pkg/*_test.go | cut -c 6-); do \
+	    echo "$$pkg $$target"; \
+	    (cd $$pkg && "$$dir/fuzz" -test.run '^$$' -test.fuzz "^$$target$$" -test.fuzztime $(FUZZTIME) \
+	      -test.fuzzcachedir "$$(go env GOCACHE)/fuzz/holon/$$pkg") || exit 1; \
 	  done; \
 	done
 
@@ -96,22 +117,25 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	cd transport/rpc/peers && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 
 generate: ## write generated code and files anew
-	@for f in $$(find modules -name sqlc.yaml); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
+	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
 	go run ./cmd/holon config reference > configs/examples/holon.yaml.new && mv configs/examples/holon.yaml.new configs/examples/holon.yaml
 
 generated: ## fail when generated code is not what its source gives
-	@for f in $$(find modules -name sqlc.yaml); do $(SQLC) diff -f $$f || exit 1; done
+	@for f in $(SQLC_FILES); do $(SQLC) diff -f $$f || exit 1; done
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/internal/console/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
-compat: ## hold the Go API, the OpenAPI document and a program of the first release against what is here
-	cd cmd/compat && go test -count=1 ./... # the cache of test results knows nothing of another module's source
+compat: build ## hold the Go API, the OpenAPI document and a program of the first release against what is here
+	cd cmd/compat && $(TEST_NESTED)
 
 keep: ## write down what has been added to both APIs, so that later releases keep it
 	cd cmd/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
 
-check: lint generated compat full race fuzz ## everything a change must pass; 20 minutes (FUZZTIME=3000x is enough before a commit)
+check: build ## everything a change must pass, with the time of each step (FUZZTIME=500x is enough before a commit)
+	@for step in lint generated compat full nested race fuzz; do \
+	  TIMEFORMAT="== make $$step: %0R s"; time $(MAKE) -o build $$step || exit 1; \
+	done
 
 # The image is for linux and ARCH, and neither an engine nor a registry is asked; the Dockerfile is for who has an engine.
 ARCH     ?= $(shell go env GOARCH)
@@ -119,8 +143,10 @@ REVISION ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 RELEASE = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) go run -C cmd/image . -version '$(VERSION)' -revision '$(REVISION)'
 
-image: ## build bin/holon-image.tar, for docker load and podman load (ARCH=arm64 for another machine), with its SBOM
-	GOOS=linux GOARCH=$(ARCH) $(BUILD) -o bin/linux-$(ARCH)/holon ./cmd/holon
+linux-%:
+	GOOS=linux GOARCH=$* $(BUILD) -o bin/$@/holon ./cmd/holon
+
+image: linux-$(ARCH) ## build bin/holon-image.tar, for docker load and podman load (ARCH=arm64 for another machine), with its SBOM
 	$(RELEASE) -binary $(CURDIR)/bin/linux-$(ARCH)/holon -image $(CURDIR)/bin/holon-image.tar -sbom $(CURDIR)/bin/holon-image.cdx.json
 
 sbom: build ## list what is linked into ./bin/holon, as CycloneDX: bin/holon.cdx.json
@@ -134,10 +160,10 @@ package: $(PACKAGES:%=package-%) ## build .deb, .rpm and .tar.gz for linux in bi
 
 # The files are those of `make install`. Who built them, when, and with which umask is not in the packages.
 package-%: TREE = bin/packages/holon-$(PACKAGE_VERSION)-linux-$*
-package-%: build
+package-%: build linux-%
 	rm -rf $(TREE)
 	$(MAKE) install DESTDIR= PREFIX=$(TREE)
-	GOOS=linux GOARCH=$* $(BUILD) -o $(TREE)/bin/holon ./cmd/holon
+	install -m 755 bin/linux-$*/holon $(TREE)/bin/holon
 	gzip -9nr $(TREE)/share/man
 	chmod -R u=rwX,go=rX $(TREE) && find $(TREE) -exec touch -d @$(SOURCE_DATE_EPOCH) {} +
 	for format in deb rpm; do \

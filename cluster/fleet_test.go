@@ -9,6 +9,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/modules/modulestest/testenv"
 )
 
 // sees returns a condition on views: n nodes, all of the same cluster.
@@ -24,8 +25,8 @@ const fullView = 20 * time.Second
 func TestFleet(t *testing.T) {
 	for _, size := range []int{5, 30, 100} {
 		t.Run(strconv.Itoa(size)+" nodes", func(t *testing.T) {
-			if testing.Short() && size > 30 {
-				t.Skip("slow")
+			if size > 30 {
+				testenv.SkipIfShort(t)
 			}
 			start := time.Now()
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) { fleet(t, f, size) })

@@ -9,6 +9,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
 
@@ -23,6 +24,7 @@ func doorOf(t *testing.T, a *trust.Authority, node string) *trust.Door {
 // TestMixedTrust has nodes of one data dir, of another and of a release before there were certificates in one cluster on one machine,
 // whoever of them comes first. A crash is still seen, which takes packets that arrive in every direction.
 func TestMixedTrust(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	here, there := newAuthority(t), newAuthority(t)
 	doors := map[string]*trust.Door{

@@ -14,6 +14,7 @@ import (
 // TestWakesAtAnyMoment suspends a home and wakes it at each moment while another node takes its place. Either it is still the home, and
 // the other one never becomes it, or it answers nothing any more.
 func TestWakesAtAnyMoment(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // the detector itself gives up after so many fleets in one process
 	for _, heir := range []struct {
 		name  string

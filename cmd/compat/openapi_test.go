@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,16 +38,18 @@ Where it is certain that nobody does, change %s by hand.`, file)
 func document(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
-	binary := filepath.Join(dir, "holon")
-	build := exec.Command("go", "build", "-ldflags", "-X main.version=0.1.0-dev", "-o", binary, "./cmd/holon")
-	build.Dir = root
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, string(out))
+	binary := os.Getenv("HOLON_TEST_BINARY")
+	if binary == "" {
+		binary = filepath.Join(dir, "holon")
+		out, err := exec.Command("go", "build", "-C", root, "-o", binary, "./cmd/holon").CombinedOutput()
+		require.NoError(t, err, string(out))
+	}
 	ask := exec.Command(binary, "openapi")
 	ask.Dir, ask.Env = dir, []string{"HOME=" + dir}
-	out, err = ask.Output()
+	out, err := ask.Output()
 	require.NoError(t, err)
-	return out
+	// The version of the build is not a change of the API.
+	return regexp.MustCompile(`(?m)^    "version": ".*"`).ReplaceAll(out, []byte(`    "version": "0.1.0-dev"`))
 }
 
 // strict are the rules that this API takes more seriously than the library does.

@@ -15,11 +15,13 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
 
 // TestBundles: an authority without a node makes the certificate of one, which then has its name from it.
 func TestBundles(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	ca, to := filepath.Join(t.TempDir(), "ca"), t.TempDir()
 	require.Contains(t, holon(t, "cluster", "init", "--data-dir", ca), "its authority is "+node.AuthorityPath(ca))
@@ -51,6 +53,7 @@ func TestBundles(t *testing.T) {
 
 // TestOldCertificates: a node whose certificate is old, or has ended, runs by itself, and gets a new one from a node that can give it.
 func TestOldCertificates(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca")
 	holon(t, "cluster", "init", "--data-dir", ca)
@@ -85,6 +88,7 @@ func TestOldCertificates(t *testing.T) {
 
 // TestTokenOfANodeThatDied is still good for that node: it had asked, and died before it had written down what it was given.
 func TestTokenOfANodeThatDied(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
 	var made command.NewTokenReply

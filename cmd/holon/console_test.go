@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/modulestest/testenv"
 )
 
 // atConsole runs holon console as a process, with this in its environment.
@@ -38,6 +39,7 @@ func addressOf(t testing.TB, text string) *url.URL {
 
 // TestConsoleKey holds the way in: what holon console prints becomes a key that may do what a command may.
 func TestConsoleKey(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

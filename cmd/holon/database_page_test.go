@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
 
@@ -18,6 +19,7 @@ var databaseBlock = regexp.MustCompile("(?s)<!-- database -->\n```console\n(.*?)
 
 // TestDatabasePage types the commands of docs/database.md, with a server of its own, and compares what they print.
 func TestDatabasePage(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	server, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)

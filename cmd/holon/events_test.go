@@ -67,6 +67,7 @@ func TestParkedEvents(t *testing.T) {
 
 // TestReplayedEvents holds that a replay reaches a subscriber that allows it, once, and changes nothing that was right.
 func TestReplayedEvents(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	id := o.order(3)
@@ -97,6 +98,7 @@ func TestReplayedEvents(t *testing.T) {
 
 // TestEventPages walks a list and follows what it says is the next page.
 func TestEventPages(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	o.order(3)
@@ -126,6 +128,7 @@ func TestEventPages(t *testing.T) {
 
 // TestEventToken holds that payloads and changes need the token and nothing else does.
 func TestEventToken(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	o.order(1)

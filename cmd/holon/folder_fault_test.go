@@ -14,10 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestFolderOfSomebodyElse starts a node as the user of the image, on a folder that root has made.
 func TestFolderOfSomebodyElse(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")

@@ -16,6 +16,7 @@ import (
 	"holon/cmd/holon/testdata/gallery"
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
 
@@ -89,6 +90,7 @@ func (b *browser) upload(name string, data []byte) *http.Response {
 
 // TestGallery uses a web application at / with default settings, beside the gateway and on a node of its own.
 func TestGallery(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	path, err := exec.LookPath("holon-gallery")
 	require.NoError(t, err)

@@ -15,11 +15,13 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestTwoMachines types what a person types who puts a module on a second machine. Its addresses are not loopback ones, so nobody
 // there is believed without a certificate.
 func TestTwoMachines(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		for i := range byte(2) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/modulestest/testenv"
 )
 
 // agent is a coding agent that has started holon mcp.
@@ -55,6 +56,7 @@ func (a *agent) told(tool string, arguments map[string]any) string {
 
 // TestAgentLooks holds that an agent finds its way from the map to one event and one request, and changes nothing.
 func TestAgentLooks(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
@@ -122,6 +124,7 @@ func TestAgentLooks(t *testing.T) {
 
 // TestAgentActs holds that an agent changes something only where it was allowed to.
 func TestAgentActs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,16 +13,34 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestOneModuleMore runs these tests once more with a module added to modules.go: whoever does that finds them green. Only
+// TestOneModuleMore adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
 // configs/examples/holon.yaml is written anew then, by make generate.
 func TestOneModuleMore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	withMarket(t)
-	program, err := market()
-	require.NoError(t, err)
-	overlay := filepath.Join(filepath.Dir(program), "overlay.json")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-skip", "TestReferenceFile", "-overlay", overlay, ".").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
+		"-overlay", filepath.Join(built, "overlay.json"), ".").CombinedOutput()
 	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "--- PASS: TestEveryModuleFits")
+}
+
+// testsOfAllModules returns a pattern of the tests in the files that read the list in modules.go.
+func testsOfAllModules(t *testing.T) string {
+	t.Helper()
+	files, err := filepath.Glob("*_test.go")
+	require.NoError(t, err)
+	readsList, test := regexp.MustCompile(`\b(all|moduleNames)\(\)`), regexp.MustCompile(`(?m)^func (Test\w+)`)
+	var names []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		if readsList.Match(text) {
+			for _, found := range test.FindAllSubmatch(text, -1) {
+				names = append(names, string(found[1]))
+			}
+		}
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
 }

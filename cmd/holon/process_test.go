@@ -82,7 +82,7 @@ func launchWith(t testing.TB, dir string, change func(*exec.Cmd), args ...string
 	p.cmd.Stderr = p.output
 	p.cmd.Stdout = p.output
 	p.cmd.Dir = t.TempDir()
-	p.cmd.Env = append(cleanEnv(), "GORACE=halt_on_error=1")
+	p.cmd.Env = append(cleanEnv(), "GORACE=halt_on_error=1 atexit_sleep_ms=0")
 	change(p.cmd)
 	require.NoError(t, p.cmd.Start())
 	go func() {

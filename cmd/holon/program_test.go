@@ -10,6 +10,7 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
 
@@ -26,6 +27,7 @@ func programOfPages(others ...modules.Module) program.Program {
 // TestProgramOfOneModule runs a program without user, registry and order, once with a gateway and once without. Commands that
 // ask a module which is not there say so.
 func TestProgramOfOneModule(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for name, gateway := range map[string]bool{"shop": true, "shop-alone": false} {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/trust"
 )
@@ -59,6 +60,7 @@ func unpack(t *testing.T, commit string) (dir string, k kept) {
 
 // TestKeptReleases opens what earlier releases have left behind, and reads all of it.
 func TestKeptReleases(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, commit := range releases(t) {
 		settings, err := filepath.Abs(filepath.Join(releaseFolder(commit), "holon.yaml"))

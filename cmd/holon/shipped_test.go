@@ -2,7 +2,6 @@ package main
 
 import (
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,10 +18,9 @@ func TestShippedBinary(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	shipped := filepath.Join(t.TempDir(), "holon")
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags", "-X main.version=9.8.7", "-o", shipped, ".").CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	out, err = exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
+	shipped, err := goBuild(".", "holon-shipped", "-ldflags", "-s -w -X main.version=9.8.7")
+	require.NoError(t, err)
+	out, err := exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "holon 9.8.7 ")
 	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path = shipped }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")

@@ -57,6 +57,7 @@ func (s *split) gossip() string {
 
 // TestSplitOut stops a monolith and starts three nodes in its folder: they find its data.
 func TestSplitOut(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	whole := start(t, dir)
@@ -83,6 +84,7 @@ func TestSplitOut(t *testing.T) {
 
 // TestVerbsSpeakForTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
 func TestVerbsSpeakForTheCluster(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &person{t: t, url: s.gateway.URL}

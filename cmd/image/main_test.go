@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -16,6 +17,9 @@ var holon string
 func TestMain(m *testing.M) { os.Exit(buildOnce(m)) }
 
 func buildOnce(m *testing.M) int {
+	if holon = os.Getenv("HOLON_TEST_BINARY"); holon != "" && runtime.GOOS == "linux" {
+		return m.Run()
+	}
 	dir, err := os.MkdirTemp("", "image")
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()

@@ -7,13 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/status"
 )
 
 func TestFileHeldByAnotherProgram(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits out the busy timeout")
-	}
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := params(t.TempDir())
 	s := openStore(t, p)

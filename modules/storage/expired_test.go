@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
@@ -17,6 +18,7 @@ import (
 // TestFullOfExpiredEvents has a store fill its disk to the last byte with events, and forget them there: it needs nobody
 // who makes room.
 func TestFullOfExpiredEvents(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	_, log, announce := logOn(t, smallDisk(t, 48<<20))
 	var err error

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
 
@@ -57,6 +58,7 @@ func (s store) fill(t *testing.T, round string, mib int) {
 
 // TestJournalIsBoundedWhileReadsNeverPause has reads at work at every moment, of some milliseconds each.
 func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p, metrics := params(t.TempDir()), prometheus.NewRegistry()
 	p.Metrics = metrics

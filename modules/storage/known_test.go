@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
 
@@ -76,6 +77,7 @@ func TestKnownIsBounded(t *testing.T) {
 
 // TestKnownIsWhatWouldBeRead has readers ask while writers change the same keys, more than are remembered, and undo every other change.
 func TestKnownIsWhatWouldBeRead(t *testing.T) {
+	testenv.SkipIfShort(t)
 	onBoth(t, func(t *testing.T, p storage.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
@@ -40,9 +41,7 @@ func onBoth(t *testing.T, test func(*testing.T, storage.Params)) {
 		test(t, params(t.TempDir()))
 	})
 	t.Run("server", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("each with a database of its own takes long: without -short")
-		}
+		testenv.SkipIfShort(t)
 		t.Parallel()
 		test(t, onServer(t, postgrestest.Database(t)))
 	})
@@ -50,6 +49,7 @@ func onBoth(t *testing.T, test func(*testing.T, storage.Params)) {
 
 // TestNodesShareAServer has four nodes start at once, which make the schema together, and then change the same rows.
 func TestNodesShareAServer(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := onServer(t, postgrestest.Database(t))
 	nodes := make([]store, 4)
@@ -100,6 +100,7 @@ func TestNodesShareAServer(t *testing.T) {
 
 // TestAnErrorThatIsSwallowed must not pass for a commit: the server reports success for one that it has turned into a rollback.
 func TestAnErrorThatIsSwallowed(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := openStore(t, onServer(t, postgrestest.Database(t)))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
@@ -114,6 +115,7 @@ func TestAnErrorThatIsSwallowed(t *testing.T) {
 
 // TestServerThatDies has callers told to come back while it is away, and the store go on by itself when it is there again.
 func TestServerThatDies(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	s := openStore(t, onServer(t, server.Database(t)))
@@ -137,6 +139,7 @@ func TestServerThatDies(t *testing.T) {
 
 // TestServerThatIsLate is waited for by a node that starts.
 func TestServerThatIsLate(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	p := onServer(t, server.Database(t))
@@ -152,6 +155,7 @@ func TestServerThatIsLate(t *testing.T) {
 }
 
 func TestDatabasesThatAreRefused(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := onServer(t, url)
@@ -169,6 +173,7 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 
 // TestFunctionThatEndsItsGoroutineOnAServer leaves no transaction open.
 func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := onServer(t, postgrestest.Database(t))
 	p.Server.Writers = 1
@@ -188,6 +193,7 @@ func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 
 // TestErrorOfAFunctionThatRanAgain is the function's own, not the loss of the connection that it ran on first.
 func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := onServer(t, postgrestest.Database(t))
 	p.Server.Writers = 1
@@ -211,6 +217,7 @@ func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 
 // TestConnectionThatTakesNoWrites is given up for another one, as after a switch to a standby.
 func TestConnectionThatTakesNoWrites(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := onServer(t, postgrestest.Database(t))
 	p.Server.Writers = 1

@@ -10,6 +10,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/status"
@@ -95,6 +96,7 @@ func TestRotateKeysAtOnce(t *testing.T) {
 }
 
 func TestKeysSurviveARestart(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

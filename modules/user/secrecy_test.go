@@ -11,6 +11,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 )
@@ -34,6 +35,7 @@ func (n *noted) String() string {
 }
 
 func TestPasswordIsNeverTold(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
@@ -46,6 +47,7 @@ func (h *house) requireCaughtUp(t *testing.T) {
 }
 
 func TestNewSubscriberHearsWhatAnOlderReleaseAnnounced(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.upgrade(t)

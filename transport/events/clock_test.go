@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -132,6 +133,7 @@ func TestUptime(t *testing.T) {
 
 // TestNothingIsForgottenByAJump that ends within the hour: neither events nor receipts.
 func TestNothingIsForgottenByAJump(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		c, wall, _ := newClock()

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -39,6 +40,7 @@ func TestEnvelope(t *testing.T) {
 
 // TestEnvelopeRoundTrip draws events as a module's log holds them.
 func TestEnvelopeRoundTrip(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		e := &events.Event{
@@ -106,6 +108,7 @@ func FuzzEnvelope(f *testing.F) {
 }
 
 func TestTraceparentRoundTrip(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := trace.SpanContextConfig{Remote: true}

@@ -2,8 +2,6 @@ package events_test
 
 import (
 	"flag"
-	"os"
-	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -17,11 +15,8 @@ import (
 
 func TestMain(m *testing.M) {
 	checks := "60"
-	switch {
-	case raceEnabled:
+	if testenv.Race {
 		checks = "4"
-	case slices.Contains(os.Args, "-test.short=true"): // flags are not parsed yet
-		checks = "10"
 	}
 	_ = flag.Set("rapid.checks", checks) // unless the command line says otherwise
 	// A watermill router that could not subscribe leaves this behind, whatever is done with it.
@@ -48,15 +43,17 @@ func TestLocalPubsub(t *testing.T) {
 }
 
 func TestLocalPath(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	keys, versions := 1000, 20
-	if testing.Short() || raceEnabled {
+	if testenv.Race {
 		keys, versions = 100, 20
 	}
 	eventstest.Path(t, setup(), keys, versions)
 }
 
 func TestLocalEdges(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	eventstest.Edges(t, setup())
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // lanesModel says in the plainest way what lanes promise: per key a list, of which the head alone may be taken, once it
@@ -195,6 +197,7 @@ func (m *lanesModel) check(t *rapid.T) {
 }
 
 func TestLanesKeepTheirOrder(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		m := &lanesModel{lanes: newLanes(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),

@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -79,9 +80,8 @@ func TestMarksThatAreLost(t *testing.T) {
 
 // TestTooManyMarks has the relay wait when it does not get what was delivered written down.
 func TestTooManyMarks(t *testing.T) {
-	if testing.Short() || raceEnabled {
-		t.Skip("thousands of events")
-	}
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		var handed atomic.Int64

@@ -12,6 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
@@ -75,6 +76,7 @@ func TestHopeless(t *testing.T) {
 
 // TestEventsOfALaterRelease wait for the upgrade of the subscriber's node, and then have their effect.
 func TestEventsOfALaterRelease(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for name, row := range map[string]struct {
 		// knows is the schema of sales that till knows.
 		knows int
@@ -121,6 +123,7 @@ func TestEventsOfALaterRelease(t *testing.T) {
 
 // TestLaterEventsHoldUpNobody: a thousand that wait for an upgrade keep no other key waiting.
 func TestLaterEventsHoldUpNobody(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.build(t)

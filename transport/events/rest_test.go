@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -56,7 +57,7 @@ func TestLineRests(t *testing.T) {
 		h.build(t)
 		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
 		keys := (events.Slots + 1) * events.BatchSize
-		if raceEnabled {
+		if testenv.Race {
 			keys = 2 * events.BatchSize
 		}
 		h.sellEach(t, keys, 1, 1)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -39,6 +40,7 @@ func (h *house) sellStuck(t *testing.T, n int) {
 
 // TestManyStuckKeys cost the others a pause, and once more, until they are known; then nothing.
 func TestManyStuckKeys(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.refuses()
@@ -115,6 +117,7 @@ func TestRefusedBeforeBehindStuckKey(t *testing.T) {
 // TestDiskThatFlickers has room for one event now and then, so that all the others look as if they were stuck by
 // themselves. When it has none for good, they are not asked about one by one.
 func TestDiskThatFlickers(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		var r room

@@ -15,6 +15,7 @@ import (
 
 // TestTidy forgets events and receipts that are older than what is kept, in batches, and says so when it cannot.
 func TestTidy(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // a day passes, a second at a time
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -67,6 +67,7 @@ func TestTimersOfClockThatJumpsAhead(t *testing.T) {
 
 // TestTimersOfClockThatJumpsAndReturns go off as if nothing had been.
 func TestTimersOfClockThatJumpsAndReturns(t *testing.T) {
+	testenv.SkipIfShort(t)
 	timed(t, func(t *testing.T, h *house, wall *wallClock) {
 		h.later(t, wall, 2*time.Hour, "due")
 		wall.set(24 * time.Hour)

@@ -9,11 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
 
 // TestSuccession puts another authority in the place of the first while nodes have certificates of that, and of which one is removed.
 func TestSuccession(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	first := authority(t, "shop")
 	var present atomic.Pointer[trust.Authority]

@@ -19,6 +19,7 @@ import (
 
 // TestSlowloris: five hundred clients whose headers never end keep nobody waiting, and are gone when their time is up.
 func TestSlowloris(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const drips = 500
 	e := patient(t, 0)
 	l := e.limits

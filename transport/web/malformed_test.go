@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web/webtest"
 )
 
@@ -19,12 +20,10 @@ var errTimeout = os.ErrDeadlineExceeded
 // TestMalformedRequests: of ten thousand requests that no client should send, none is answered as our fault, none
 // panics, and nothing is left of them.
 func TestMalformedRequests(t *testing.T) {
+	testenv.SkipIfShort(t)
 	e := patient(t, 0)
 	s := listen(t, e, e.limits)
 	requests, statuses := 10_000, make(map[int]int)
-	if testing.Short() {
-		requests = 1000
-	}
 	var mu sync.Mutex
 	send := func(rng *rand.Rand) {
 		raw := webtest.Malformed(rng, "GET /books", "POST /books", "GET /large", "GET /openapi.json")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
@@ -108,6 +109,7 @@ func TestRestoreOverAnotherStore(t *testing.T) {
 
 // A restore into a lost store's place is finished from wherever it was left, with the old note still there.
 func TestRestoreOfALostStoreIsFinished(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, last := range []string{"begin", "place alpha", "remember alpha", "place beta", "remember beta", "done"} {
 		t.Run(last, func(t *testing.T) {

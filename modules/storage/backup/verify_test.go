@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
@@ -29,6 +30,7 @@ func altered(change func(*backup.Manifest)) func(*testing.T, string) {
 }
 
 func TestVerifyFinds(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		spoil func(*testing.T, string)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestSubscriberOfALaterRelease gets what was announced by releases that did not know it, in its order with what is open.
@@ -39,6 +41,7 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 
 // TestEventThatIsLateForALaterSubscriber was given its id before others, and committed after the log had been looked through.
 func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	p := onServer(t, "order")
 	p.Dir = t.TempDir()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
@@ -56,9 +57,7 @@ func onBoth(t *testing.T, test func(*testing.T, module)) {
 		test(t, openModule(t, t.TempDir()))
 	})
 	t.Run("server", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("each with a database of its own takes long: without -short")
-		}
+		testenv.SkipIfShort(t)
 		t.Parallel()
 		p := onServer(t, "order")
 		p.Dir = t.TempDir()

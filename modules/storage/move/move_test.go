@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/move"
@@ -181,6 +182,7 @@ func (c copying) run(t testing.TB, dir string, server *storage.Server, before fu
 }
 
 func TestThereAndBack(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -245,6 +247,7 @@ func TestThereAndBack(t *testing.T) {
 
 // TestNewDeliveries come after those that were copied.
 func TestNewDeliveries(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -274,6 +277,7 @@ func TestNewDeliveries(t *testing.T) {
 
 // TestInterrupted ends copies at every step. The next one always comes to the same.
 func TestInterrupted(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	crash := errors.New("crash")
 	dir, server := t.TempDir(), database(t)
@@ -315,6 +319,7 @@ func TestInterrupted(t *testing.T) {
 
 // TestServerDies in the middle of a copy, in both directions. When it is back the same copy comes to its end.
 func TestServerDies(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, postgresql := t.TempDir(), postgrestest.Start(t)
 	config, err := postgres.Parse(postgresql.Database(t))
@@ -345,6 +350,7 @@ func TestServerDies(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -377,6 +383,7 @@ func TestRefusals(t *testing.T) {
 
 // TestRunningNode has data open on the server, and then only says that it delivers.
 func TestRunningNode(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	open(t, dir, nil).close(t)
@@ -399,6 +406,7 @@ func TestRunningNode(t *testing.T) {
 
 // TestUsedAfterACrash has both sides with the same store, and one of them goes on.
 func TestUsedAfterACrash(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -428,6 +436,7 @@ func TestUsedAfterACrash(t *testing.T) {
 
 // TestLaterRelease leaves data alone that a later release has changed.
 func TestLaterRelease(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	later := maps.Clone(schema)
 	later["00002_more.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE orders ADD COLUMN colour text;\n")}

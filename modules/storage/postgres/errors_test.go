@@ -8,11 +8,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
 
 // TestTablesMadeAtOnce meets with nothing but what IsThere knows.
 func TestTablesMadeAtOnce(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)

@@ -7,11 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
 
 // TestServerThatHangs is given up, and the next statement has another connection.
 func TestServerThatHangs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)
@@ -33,6 +35,7 @@ func TestServerThatHangs(t *testing.T) {
 
 // TestAddressThatAsksForWrites is also that of sessions that only read.
 func TestAddressThatAsksForWrites(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t) + "?target_session_attrs=read-write")
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
@@ -18,6 +19,7 @@ import (
 // TestNodesShareASchedule has three nodes with one database keep a schedule. A run is begun on one of them, whichever is asked for it; when that
 // node stops in the middle, another begins it again.
 func TestNodesShareASchedule(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)

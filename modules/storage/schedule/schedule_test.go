@@ -145,6 +145,7 @@ func TestNightsOfRestarts(t *testing.T) {
 // TestClockThatIsSet holds that no run comes twice by a clock that is set back, that runs which the clock jumps over are made up for by one,
 // and that a clock which was far ahead keeps none away when it is right again.
 func TestClockThatIsSet(t *testing.T) {
+	testenv.SkipIfShort(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := &house{t: t, dir: dir}
@@ -191,6 +192,7 @@ func TestClockThatIsSet(t *testing.T) {
 
 // TestTimesDuringRun are made up for by one run.
 func TestTimesDuringRun(t *testing.T) {
+	testenv.SkipIfShort(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := &house{t: t, dir: dir}

@@ -45,16 +45,18 @@ func run(m *testing.M) (int, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
 
-	holon = filepath.Join(dir, "holon")
 	if err := os.Mkdir(filepath.Join(dir, "common"), 0o755); err != nil {
 		return 0, err
 	}
-	build := exec.Command("go", "build", "-o", holon, "./cmd/holon")
-	build.Dir = filepath.Join("..", "..", "..", "..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	build.Stderr = os.Stderr
-	if err := build.Run(); err != nil {
-		return 0, fmt.Errorf("build holon: %w", err)
+	if holon = os.Getenv("HOLON_TEST_BINARY"); holon == "" {
+		holon = filepath.Join(dir, "holon")
+		build := exec.Command("go", "build", "-o", holon, "./cmd/holon")
+		build.Dir = filepath.Join("..", "..", "..", "..")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0")
+		build.Stderr = os.Stderr
+		if err := build.Run(); err != nil {
+			return 0, fmt.Errorf("build holon: %w", err)
+		}
 	}
 
 	flags := []chromedp.ExecAllocatorOption{

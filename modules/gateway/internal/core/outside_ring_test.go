@@ -232,6 +232,7 @@ func TestKeyExchangedUnderItsID(t *testing.T) {
 }
 
 func TestBadSetsLeaveTheGoodOne(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for what, raw := range refusedSets() {
 		t.Run(what, func(t *testing.T) {

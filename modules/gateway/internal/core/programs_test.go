@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/gateway/internal/core"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -76,6 +77,7 @@ func TestBusyKeyNeverWaits(t *testing.T) {
 
 // However a revocation meets the questions under way, five seconds later the key is good nowhere.
 func TestRevocationHoldsWithinFiveSeconds(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{10 * time.Millisecond, 700 * time.Millisecond, 4990 * time.Millisecond} {
 		for _, takes := range []time.Duration{0, 300 * time.Millisecond, 2900 * time.Millisecond} {

@@ -19,28 +19,24 @@ const (
 	capacity = 2500
 )
 
-// long is how long an overload lasts: the full time unless tests are to be short.
-func long() int {
-	if testing.Short() {
-		return 15
-	}
-	return 60
-}
+// long is how many seconds an overload lasts.
+const long = 60
 
 func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
 // Three times what the target can do, for a minute, and then half.
 func TestOverload(t *testing.T) {
+	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.offer(capacity/2, seconds(2))
-		s.offer(3*capacity, seconds(long()))
+		s.offer(3*capacity, seconds(long))
 		s.offer(capacity/2, seconds(6))
 		s.end()
-		during := s.between(2, 2+long())
-		require.Greater(t, during.good, capacity*long()*95/100)
+		during := s.between(2, 2+long)
+		require.Greater(t, during.good, capacity*long*95/100)
 		require.Less(t, during.mean(), 2*service)
 		require.Zero(t, during.late)
-		calm := s.between(2+long()+1, 2+long()+6)
+		calm := s.between(2+long+1, 2+long+6)
 		require.Zero(t, calm.refused)
 		require.LessOrEqual(t, calm.slowest, service+time.Millisecond)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/transport/status"
@@ -19,6 +20,7 @@ import (
 // TestGuessing lets a stranger be wrong ten times about an account, and then once a minute. Its owner signs in all the while from where
 // they did before, and from elsewhere once the stranger has stopped.
 func TestGuessing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
 	u := start(t, openStore(t), c, core.Settings{Guesses: 10, Hashes: 2})
@@ -49,6 +51,7 @@ func TestGuessing(t *testing.T) {
 
 // TestManySignInsAtOnce lets everybody in who is right, however many come together, and from wherever in their network.
 func TestManySignInsAtOnce(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	u := start(t, openStore(t), newClock(), core.Settings{Guesses: 3, Hashes: 2})
 	_, err := u.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
@@ -73,6 +76,7 @@ func TestManySignInsAtOnce(t *testing.T) {
 
 // TestGuessingFromOneAddress bounds what one address may be wrong about, whatever the accounts, and whether they exist.
 func TestGuessingFromOneAddress(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
 	u := start(t, openStore(t), c, core.Settings{Guesses: 1, Hashes: 2})
@@ -93,6 +97,7 @@ func TestGuessingFromOneAddress(t *testing.T) {
 
 // TestKnownGoFirst serves who was right before, while many who are not known ask about an account each.
 func TestKnownGoFirst(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHasher(t, 1)
@@ -121,6 +126,7 @@ func TestKnownGoFirst(t *testing.T) {
 
 // TestTurns serves somebody who comes once before those who ask all the time, and gives them a place where all are taken.
 func TestTurns(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHasher(t, 1)

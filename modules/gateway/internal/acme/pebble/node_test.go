@@ -3,6 +3,7 @@ package pebble
 import (
 	"bufio"
 	"encoding/json"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -13,6 +14,9 @@ import (
 // build makes the binary that users have.
 func build(t *testing.T) string {
 	t.Helper()
+	if built := os.Getenv("HOLON_TEST_BINARY"); built != "" {
+		return built
+	}
 	binary := filepath.Join(t.TempDir(), "holon")
 	c := exec.CommandContext(t.Context(), "go", "build", "-C", filepath.Join("..", "..", "..", "..", ".."), "-o", binary, "./cmd/holon")
 	out, err := c.CombinedOutput()
