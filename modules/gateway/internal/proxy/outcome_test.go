@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,6 +88,24 @@ func TestTLSThatFailsIsNothingSent(t *testing.T) {
 	got := f.ask("GET", "/only", "")
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "its certificate is from an unknown authority (ca_file)")
+}
+
+// TestHandshakeThatTimesOut holds that a request goes to another instance when one accepts connections and then hangs.
+func TestHandshakeThatTimesOut(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	f := newFront(t, with(to("s", "/s", newUpstream(t, echo)), func(r *routes.Route) {
+		r.Upstreams = append(r.Upstreams, routes.Upstream{URL: "https://" + silent.Addr().String()})
+	}))
+	failed := func() bool {
+		return slices.ContainsFunc(f.door.Services()[0].Instances, func(i proxy.Instance) bool { return i.Failures > 0 })
+	}
+	for i := 0; i < 100 && !failed(); i++ {
+		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+	}
+	require.True(t, failed(), "the silent instance was never chosen")
 }
 
 // TestUnaskedUpgrade holds that an upstream that changes to another protocol by itself keeps no place.
