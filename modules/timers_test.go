@@ -98,9 +98,10 @@ func TestLater(t *testing.T) {
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{w.module()})
 
 	w.later(t, time.Hour, ring{"big", 1})
-	w.later(t, 40*time.Millisecond, ring{"small", 2})
-	w.later(t, -time.Hour, ring{"late", 3})
-	require.Equal(t, []ring{{"late", 3}, {"small", 2}}, w.hears(t, 2), "what is past is at once")
+	w.later(t, -time.Hour, ring{"late", 2})
+	require.Equal(t, []ring{{"late", 2}}, w.hears(t, 1), "what is past is at once")
+	w.later(t, 40*time.Millisecond, ring{"small", 3})
+	require.Equal(t, ring{"small", 3}, w.hears(t, 2)[1])
 
 	w.later(t, time.Millisecond, ring{"big", 4}) // moved
 	require.Equal(t, ring{"big", 4}, w.hears(t, 3)[2])

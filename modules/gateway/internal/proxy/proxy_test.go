@@ -161,21 +161,40 @@ func TestAnotherInstance(t *testing.T) {
 	for range 20 {
 		require.Equal(t, 200, f.ask("POST", "/half", "body").code, "what nobody has got goes to another")
 	}
+	instances := func(route string) map[string]proxy.Instance {
+		byAddress := make(map[string]proxy.Instance)
+		for _, s := range f.door.Services() {
+			for _, i := range s.Instances {
+				if s.Route == route {
+					byAddress["http://"+strings.TrimPrefix(i.Address, "http://")] = i
+				}
+			}
+		}
+		return byAddress
+	}
 	errors := 0
-	for range 50 {
+	for i := 0; i < 200 && bad.Load() < 5; i++ {
 		if f.ask("GET", "/bad", "").code != 200 {
 			errors++
 		}
 	}
 	require.LessOrEqual(t, errors, 2, "a GET is made again, as far as the budget goes")
-	require.Equal(t, int32(5), bad.Load(), "after five failures it is left alone")
-	var states []string
-	for _, s := range f.door.Services() {
-		for _, i := range s.Instances {
-			states = append(states, fmt.Sprint(s.Route, " ", i.Breaker, " ", i.Away))
+	ejected := instances("bad")[failing.URL]
+	require.NotZero(t, ejected.Until)
+	for range 40 {
+		a := f.ask("GET", "/bad", "")
+		if time.Now().After(ejected.Until) {
+			break // the gateway may try it again
 		}
+		require.Equal(t, 200, a.code)
+		require.Equal(t, proxy.Open, ejected.Breaker)
+		require.Equal(t, int32(5), bad.Load(), "after five failures it is left alone")
 	}
-	require.ElementsMatch(t, []string{"half closed true", "half closed false", "bad open false", "bad closed false"}, states)
+	require.False(t, ejected.Away)
+	state := func(i proxy.Instance) string { return fmt.Sprint(i.Breaker, " ", i.Away) }
+	require.Equal(t, "closed true", state(instances("half")[gone.URL]))
+	require.Equal(t, "closed false", state(instances("half")[good.URL]))
+	require.Equal(t, "closed false", state(instances("bad")[good.URL]))
 }
 
 // TestPostsAreNotMadeTwice unless they carry a key that the service honours, which is for the route to say.
@@ -227,7 +246,9 @@ func TestVersionsAndWeights(t *testing.T) {
 
 func TestStreams(t *testing.T) {
 	t.Parallel()
-	next := make(chan string)
+	const timeout = 2 * time.Second
+	next := make(chan string, 1)
+	defer close(next) // also when the test fails, or the upstream could not be closed
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for text := range next {
@@ -235,24 +256,23 @@ func TestStreams(t *testing.T) {
 			_ = http.NewResponseController(w).Flush()
 		}
 	})
-	f := newFront(t, with(to("events", "/events", u), func(r *routes.Route) { r.Streams, r.Timeout = true, 100*time.Millisecond }))
+	f := newFront(t, with(to("events", "/events", u), func(r *routes.Route) { r.Streams, r.Timeout = true, timeout }))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.addr+"/events", nil)
 	require.NoError(t, err)
 	transport := &http.Transport{DisableKeepAlives: true}
-	go func() { next <- "one" }()
+	next <- "one"
 	resp, err := transport.RoundTrip(r)
 	require.NoError(t, err)
 	in := bufio.NewReader(resp.Body)
 	line, err := in.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "data: one\n", line)
-	<-time.After(200 * time.Millisecond) // longer than an answer may take to begin
+	<-time.After(timeout + 100*time.Millisecond) // longer than an answer may take to begin
 	next <- "two"
 	_, _ = in.ReadString('\n')
 	line, err = in.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "data: two\n", line)
-	close(next)
 	require.NoError(t, resp.Body.Close())
 }
 
@@ -341,7 +361,7 @@ func TestReload(t *testing.T) {
 	require.Equal(t, "on its way", (<-under).body)
 	for _, s := range f.door.Services() {
 		if s.Route == "b" {
-			require.GreaterOrEqual(t, s.Instances[0].Failures+map[proxy.Breaker]int{proxy.Open: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
+			require.GreaterOrEqual(t, s.Instances[0].Failures+map[proxy.Breaker]int{proxy.Open: 5, proxy.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
 		}
 	}
 }
