@@ -215,6 +215,9 @@ var parameter = regexp.MustCompile(`\$[0-9]+|'[^']*'|"[^"]*"|--[^\n]*|/\*(?s:.*?
 var question = regexp.MustCompile(`\?[0-9]*|'[^']*'|"[^"]*"|--[^\n]*|/\*(?s:.*?)\*/`)
 
 func unname(query string) string {
+	if !strings.Contains(query, "$") {
+		return query
+	}
 	next := 1
 	inOrder := true
 	plain := parameter.ReplaceAllStringFunc(query, func(found string) string {
