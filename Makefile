@@ -31,14 +31,14 @@ COUNT    ?= 1
 
 # Many tests wait, so more of them run at once than there are cores. make lint runs vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
-TEST := go test -vet=off -p $(JOBS) -parallel 8 -timeout 20m
+TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 15m
 # The race detector would spend most of its time in SQLite's translated C and in the arithmetic of passwords and signatures. It
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
-TEST_NESTED = HOLON_TEST_BINARY='$(CURDIR)/bin/holon' go test -vet=off -count=1 ./...
+TEST_NESTED = HOLON_TEST_BINARY="$(CURDIR)/bin/holon" go test -vet=off -count=1 ./...
 SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
 
 .PHONY: help run build install uninstall test full nested race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
@@ -73,19 +73,20 @@ uninstall: ## remove what make install has installed
 test: ## test the change at hand: units, contracts, a journey on one node and on three
 	$(TEST) -short ./...
 
-# testenv.SkipIfShort lists the tests that it skips, so that no test runs twice.
+# testenv.SkipIfShort lists the tests that it skips, so that no test runs twice. These wait the most, so more run at once.
 full: ## make test, and then the tests that it leaves out
 	@set -eo pipefail; skipped=$$(mktemp); trap 'rm "$$skipped"' EXIT; TIMEFORMAT='== make test: %0R s'; \
 	time HOLON_TEST_SKIPPED=$$skipped $(MAKE) test; \
 	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$skipped" | sort | \
-	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -run "$$1" .'
+	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
 
 nested: build ## test the nested Go modules: the console in a browser, the example program, the image, ACME, the peers of benchmarks
-	for dir in $(filter-out cmd/compat,$(NESTED)); do (cd $$dir && $(TEST_NESTED)) || exit 1; done
+	printf '%s\n' $(filter-out cmd/compat,$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
 
-# Without atexit_sleep_ms each process that a test runs would sleep for a second at its end.
+# Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
+# it waits for a minute.
 race: ## run the tests with the race detector, except those that are too slow with it
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./...
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./transport/web ./...
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour

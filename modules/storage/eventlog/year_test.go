@@ -37,6 +37,8 @@ func TestYear(t *testing.T) {
 	y := yearly{module: newModule(t, "order", dir), orders: 100}
 	if testenv.Proving() {
 		y.orders = 2_000
+	} else if testenv.Race {
+		y.orders = 10
 	}
 	require.NoError(t, y.db.Open(t.Context()))
 	var first, last state
