@@ -1,6 +1,8 @@
 package trust
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -69,7 +71,7 @@ func sameUser(tables []string, at netip.AddrPort, meant func(fields []string) bo
 	}
 	// Who closes a socket has it shown as root's. It stays closed, so what is seen twice is true.
 	for range 2 {
-		uid, err := ownerOf(tables, meant)
+		uid, err := ownerOf(tables, at.Port(), meant)
 		if err != nil {
 			return fmt.Errorf("whose process is at %s: %w", at, err)
 		}
@@ -82,19 +84,33 @@ func sameUser(tables []string, at netip.AddrPort, meant func(fields []string) bo
 
 // ownerOf returns the user of the first socket that is meant. A line has "sl local_address rem_address st tx_queue:rx_queue
 // tr:tm->when retrnsmt uid timeout inode"; a socket without an inode was closed.
-func ownerOf(tables []string, meant func(fields []string) bool) (uid int, err error) {
+func ownerOf(tables []string, port uint16, meant func(fields []string) bool) (uid int, err error) {
 	for _, table := range tables {
-		text, err := os.ReadFile(table)
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(text)) {
-			if f := strings.Fields(line); len(f) >= 10 && f[9] != "0" && meant(f) {
-				return strconv.Atoi(f[7])
-			}
+		if f := findSocket(table, port, meant); f != nil {
+			return strconv.Atoi(f[7])
 		}
 	}
 	return 0, fmt.Errorf("it cannot be seen in %s", strings.Join(tables, " or "))
+}
+
+// findSocket returns the fields of the first open socket on a port that is meant, or nil. It reads no further than it must: a busy
+// machine has tens of thousands of sockets, and the kernel writes the listeners first.
+func findSocket(table string, port uint16, meant func(fields []string) bool) []string {
+	file, err := os.Open(table)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	onPort := fmt.Appendf(nil, ":%04X ", port)
+	for lines := bufio.NewScanner(file); lines.Scan(); {
+		if !bytes.Contains(lines.Bytes(), onPort) {
+			continue
+		}
+		if f := strings.Fields(lines.Text()); len(f) >= 10 && f[9] != "0" && meant(f) {
+			return f
+		}
+	}
+	return nil
 }
 
 // parseAddr reads an address as the kernel writes it: words of the machine's byte order, and the port.

@@ -36,3 +36,28 @@ func TestSameUser(t *testing.T) {
 		})
 	}
 }
+
+// BenchmarkSameUser looks at both ends of a connection on a machine that has just closed 10,000 others.
+func BenchmarkSameUser(b *testing.B) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(b, err)
+	defer ln.Close()
+	connect := func(look bool) {
+		dialed, err := net.Dial("tcp", ln.Addr().String())
+		require.NoError(b, err)
+		defer dialed.Close()
+		accepted, err := ln.Accept()
+		require.NoError(b, err)
+		defer accepted.Close()
+		if look {
+			require.NoError(b, sameListener(dialed.RemoteAddr()))
+			require.NoError(b, sameCaller(accepted))
+		}
+	}
+	for range 10_000 {
+		connect(false)
+	}
+	for b.Loop() {
+		connect(true)
+	}
+}
