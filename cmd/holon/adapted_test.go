@@ -97,7 +97,6 @@ func withMarket(t *testing.T) func(*exec.Cmd) {
 func TestModuleTestAsShown(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	withMarket(t)
 	run := filepath.Join(t.TempDir(), "market.test")
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(built, "overlay.json"), "-o", run, "holon/modules/market").CombinedOutput()

@@ -16,8 +16,8 @@ import (
 func TestMachinesAreUpgraded(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	before := buildRelease(t, "487fb83")
+	t.Parallel()
 	onMachine(t, func(m *machine) {
 		const web, admin = "127.0.0.1:8000", "127.0.0.1:8101"
 		type place struct{ name, folder, modules, ip string }

@@ -27,6 +27,7 @@ var binary string
 var built string
 
 // goBuild builds the program in a folder, and returns its binary. With -trimpath the build cache serves copies of the source too.
+// Tests build before they call t.Parallel: a compiler takes all cores, and the nodes of other tests would miss their deadlines.
 func goBuild(dir, name string, flags ...string) (string, error) {
 	file := filepath.Join(built, name)
 	build := exec.Command("go", append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-s -w", "-o", file}, flags...)...)

@@ -19,7 +19,6 @@ import (
 func TestProgramOfItsOwn(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	home := t.TempDir()
 	host := fmt.Sprintf("git%d.example.com", os.Getpid())
 	source := filepath.Join(home, "holon.git")

@@ -18,7 +18,6 @@ import (
 func TestOneModuleMore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	withMarket(t)
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
 		"-overlay", filepath.Join(built, "overlay.json"), ".").CombinedOutput()

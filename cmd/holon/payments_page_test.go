@@ -22,7 +22,6 @@ var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)
 func TestPaymentsPage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	source, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	raw, err := os.ReadFile(filepath.Join(source, "docs", "payments.md"))
@@ -41,11 +40,7 @@ func TestPaymentsPage(t *testing.T) {
 	in := filepath.Join(home, "holon")
 	require.NoError(t, os.MkdirAll(filepath.Join(in, "bin"), 0o755))
 	require.NoError(t, os.Symlink(binary, filepath.Join(in, "bin", "holon")))
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	bank := free.Addr().String()
-	require.NoError(t, free.Close())
-	addr := "127.0.0.1:0"
+	bank, addr := "127.0.0.1:0", "127.0.0.1:0"
 	here := func(line string) string {
 		return strings.NewReplacer("--from .", "--from "+source, "cmd/shop", source+"/cmd/shop", "127.0.0.1:8080", addr, "127.0.0.1:9090", bank).
 			Replace(strings.TrimSpace(line))
@@ -56,6 +51,11 @@ func TestPaymentsPage(t *testing.T) {
 		require.Contains(t, said, "it is done", "%s", c.line)
 	}
 
+	t.Parallel()
+	free, err := net.Listen("tcp", bank)
+	require.NoError(t, err)
+	bank = free.Addr().String()
+	require.NoError(t, free.Close())
 	require.Equal(t, "./teller\n", blocks[1].commands[0].line)
 	teller := exec.CommandContext(t.Context(), filepath.Join(home, "shop", "teller"), "--addr", bank, "--silent", "5s")
 	require.NoError(t, teller.Start())

@@ -16,8 +16,8 @@ import (
 func TestPulseOfTheFirstRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	first, dir := buildRelease(t, "47fb551"), t.TempDir()
+	t.Parallel()
 	node := start(t, dir, "-m", "gateway,registry")
 	old := launchWith(t, dir, func(c *exec.Cmd) { c.Path = first }, "--name", "old", "-m", "user", "--admin-addr", "127.0.0.1:0", "--join", node.gossip())
 	old.await()

@@ -25,10 +25,10 @@ import (
 func TestRegistryClockSkew(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
+	program := buildSkewed(t)
 	t.Parallel()
 	const ttl, beat = 10, 2 * time.Second
 	shifts := []time.Duration{time.Hour, 0, -time.Hour}
-	program := buildSkewed(t)
 	r := startRegistriesWith(t, len(shifts), func(i int, c *exec.Cmd) {
 		c.Path = program
 		c.Env = append(c.Env, "CLOCK_SHIFT="+shifts[i].String())

@@ -19,20 +19,21 @@ import (
 func TestRollingUpgrade(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
+	first, last := buildRelease(t, "47fb551"), buildRelease(t, "86a1bbc")
 	t.Parallel()
 	t.Run("47fb551 on files", func(t *testing.T) {
 		t.Parallel()
-		roll(t, buildRelease(t, "47fb551"), binary, []string{"gateway,registry", "user", "order"})
+		roll(t, first, binary, []string{"gateway,registry", "user", "order"})
 	})
 	t.Run("86a1bbc on files", func(t *testing.T) {
 		t.Parallel()
-		roll(t, buildRelease(t, "86a1bbc"), reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"})
+		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"})
 	})
 	t.Run("86a1bbc on PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
 		t.Parallel()
-		old, database := buildRelease(t, "86a1bbc"), postgrestest.Database(t)
-		runBinary(t, old, "db", "init", database)
-		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, "--database", database)
+		database := postgrestest.Database(t)
+		runBinary(t, last, "db", "init", database)
+		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, "--database", database)
 	})
 }
 

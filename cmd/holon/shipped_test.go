@@ -17,7 +17,6 @@ import (
 func TestShippedBinary(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	shipped, err := goBuild(".", "holon-shipped", "-ldflags", "-s -w -X main.version=9.8.7")
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
