@@ -84,9 +84,9 @@ nested: build ## test the nested Go modules: the console in a browser, the examp
 	printf '%s\n' $(filter-out cmd/compat,$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
 
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
-# it waits for a minute.
+# it waits for a minute. Property tests try all of their 100 cases in make full.
 race: ## run the tests with the race detector, except those that are too slow with it
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./transport/web ./...
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./transport/web ./...
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour

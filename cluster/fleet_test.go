@@ -27,6 +27,7 @@ func TestFleet(t *testing.T) {
 		t.Run(strconv.Itoa(size)+" nodes", func(t *testing.T) {
 			if size > 30 {
 				testenv.SkipIfShort(t)
+				testenv.SkipIfRace(t)
 			}
 			start := time.Now()
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) { fleet(t, f, size) })

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/cluster"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
 
@@ -51,6 +52,7 @@ func table(m map[string]cluster.Home) []cluster.Home {
 
 // TestMergeOfHomes holds that all nodes come to the same homes, in whatever order and however often they hear of them.
 func TestMergeOfHomes(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		set := rapid.SliceOfN(anyHome(), 0, 6)
@@ -80,6 +82,7 @@ func TestHomesThatWin(t *testing.T) {
 }
 
 func TestHomesRoundTrip(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		homes := rapid.SliceOfN(anyHome(), 1, 6).Draw(t, "homes")

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/cluster"
+	"holon/modules/modulestest/testenv"
 )
 
 func anyRun() *rapid.Generator[cluster.Run] {
@@ -25,6 +26,7 @@ func anyRun() *rapid.Generator[cluster.Run] {
 // TestViewOfRoster holds that a view says what is in the roster, however it came there: each name once, the run that has
 // claimed the name before others, the newer before the older, and always this very run of this node.
 func TestViewOfRoster(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	self := cluster.Run{Node: "me", Boot: "b2", State: cluster.Ready}
 	rapid.Check(t, func(t *rapid.T) {

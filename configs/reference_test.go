@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/configs"
+	"holon/modules/modulestest/testenv"
 )
 
 func TestReferenceDocumentsEverySetting(t *testing.T) {
@@ -59,6 +60,7 @@ func TestSecretDefaultIsRefused(t *testing.T) {
 
 // Whatever a setting holds, its line in the listing reads back as that.
 func TestListedValuesReadBack(t *testing.T) {
+	testenv.SkipIfShort(t)
 	type bag struct {
 		Text string   `yaml:"text" help:"h"`
 		List []string `yaml:"list" help:"h"`

@@ -61,6 +61,7 @@ func unpack(t *testing.T, commit string) (dir string, k kept) {
 // TestKeptReleases opens what earlier releases have left behind, and reads all of it.
 func TestKeptReleases(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, commit := range releases(t) {
 		settings, err := filepath.Abs(filepath.Join(releaseFolder(commit), "holon.yaml"))

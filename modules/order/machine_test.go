@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -18,6 +19,7 @@ import (
 // TestAgainstModel sends what clients send, in any order, with keys that are used again rightly and wrongly, and
 // compares every answer with what a few maps say.
 func TestAgainstModel(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
 		root := admin(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 )
 
@@ -21,6 +22,7 @@ type bubbled struct{ rapid.TB }
 // TestFollowerWhateverHappens has nodes go, come back with nothing, learn and tell in parts: who lives is never said to be gone,
 // nothing is told that was so before, and once it is quiet the follower knows what the nodes do.
 func TestFollowerWhateverHappens(t *testing.T) {
+	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		rapid.Check(bubbled{t}, func(t *rapid.T) {
 			names := []string{"a", "b", "c"}

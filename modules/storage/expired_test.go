@@ -19,6 +19,7 @@ import (
 // who makes room.
 func TestFullOfExpiredEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	_, log, announce := logOn(t, smallDisk(t, 48<<20))
 	var err error

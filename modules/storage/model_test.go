@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
 
@@ -35,6 +36,7 @@ func drawPlan(t *rapid.T) plan {
 // TestWritersAgainstModel lets writers that fail in all ways run at once, and expects exactly the rows of those that
 // were told committed, also after the store was closed and opened again.
 func TestWritersAgainstModel(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, run := t.TempDir(), 0
 	rapid.Check(t, func(r *rapid.T) {

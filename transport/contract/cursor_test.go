@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 )
 
 func TestCursorRoundTrip(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		list := rapid.StringMatching(`[a-z_.]{0,20}`).Draw(t, "list")
@@ -25,6 +27,7 @@ func TestCursorRoundTrip(t *testing.T) {
 }
 
 func TestAnotherListsCursorIsRefused(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		lists := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-z_.]{0,20}`), 2, 2, rapid.ID).Draw(t, "lists")

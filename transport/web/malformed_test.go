@@ -24,6 +24,9 @@ func TestMalformedRequests(t *testing.T) {
 	e := patient(t, 0)
 	s := listen(t, e, e.limits)
 	requests, statuses := 10_000, make(map[int]int)
+	if testenv.Race {
+		requests = 1000
+	}
 	var mu sync.Mutex
 	send := func(rng *rand.Rand) {
 		raw := webtest.Malformed(rng, "GET /books", "POST /books", "GET /large", "GET /openapi.json")

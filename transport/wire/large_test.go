@@ -14,11 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/wire"
 )
 
 // TestEveryMessageArrivesAsItWasSent, of any size, among others.
 func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	// A reply has as many bytes as the request says in front; it begins with what the request hashes to.
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {

@@ -167,6 +167,7 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 // Wherever a restore is interrupted amid the exchange, no module opens, and running it again finishes it.
 func TestRestoreIsFinished(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	steps := []string{
 		"move alpha.db", "move alpha.db-wal", "move alpha.store", "place alpha", "remember alpha",

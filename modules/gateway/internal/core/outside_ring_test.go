@@ -72,6 +72,7 @@ func TestRotationUnderLoad(t *testing.T) {
 
 func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -233,6 +234,7 @@ func TestKeyExchangedUnderItsID(t *testing.T) {
 
 func TestBadSetsLeaveTheGoodOne(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for what, raw := range refusedSets() {
 		t.Run(what, func(t *testing.T) {

@@ -78,6 +78,7 @@ func TestBusyKeyNeverWaits(t *testing.T) {
 // However a revocation meets the questions under way, five seconds later the key is good nowhere.
 func TestRevocationHoldsWithinFiveSeconds(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{10 * time.Millisecond, 700 * time.Millisecond, 4990 * time.Millisecond} {
 		for _, takes := range []time.Duration{0, 300 * time.Millisecond, 2900 * time.Millisecond} {

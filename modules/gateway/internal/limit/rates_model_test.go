@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/gateway/internal/limit"
+	"holon/modules/modulestest/testenv"
 )
 
 // rate is the rate of a policy, and burst what it allows at once, as the documentation has them, without rounding.
@@ -61,6 +62,7 @@ func within(t *rapid.T, allowed []time.Time, burst int, rate *big.Rat) {
 
 // The model keeps the times of what was allowed, and adds up tokens one by one.
 func TestRatesAsTheModel(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		p, share := policies().Draw(t, "policy"), rapid.IntRange(1, 5).Draw(t, "share")
@@ -114,6 +116,7 @@ func TestRatesAsTheModel(t *testing.T) {
 
 // Whatever policy and share turn into, together they allow no more than the most generous would.
 func TestChangesAsTheModel(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r, k, now := limit.NewRates(0), limit.Named("user", "u"), time.Now()

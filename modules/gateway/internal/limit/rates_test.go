@@ -172,6 +172,7 @@ func TestRatesTogether(t *testing.T) {
 // What a table keeps does not depend on how many keys there are, or how long. Not parallel: it looks at the heap.
 func TestMemory(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	heap := func() uint64 {
 		runtime.GC()
 		var m runtime.MemStats

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order/internal/core"
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -15,6 +16,7 @@ import (
 // TestNewsInAnyOrder delivers a user's events late, twice and out of order, among orders of the user, and compares
 // what is known and who may order with a maximum and a flag.
 func TestNewsInAnyOrder(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s, p := openStore(t), &people{answer: exists}
 	o := core.New(s, p, &notebook{}, newClock().now)

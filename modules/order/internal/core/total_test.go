@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
 	"holon/transport/status"
@@ -24,6 +25,7 @@ func amounts(least int64) *rapid.Generator[int64] {
 }
 
 func TestTotalIsExactOrRefused(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		items := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) order.Item {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/catalog"
 	"holon/transport/status"
@@ -42,6 +43,7 @@ func (f *follower) follow(c *catalog.Catalog, limit int) (snapshots int) {
 // TestFollowersKnowWhatThereIs holds that whoever applies changes, in pages of any size and as late as may be, knows what
 // the catalogue holds.
 func TestFollowersKnowWhatThereIs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		c, is := catalog.New(), make(map[string]registry.Instance)
 		followers := []*follower{{}, {}, {}}

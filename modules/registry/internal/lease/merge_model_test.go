@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
 )
@@ -44,6 +45,7 @@ func records() *rapid.Generator[registry.Record] {
 
 // However records come, in whatever order, by how many ways and how often: what is known at the end is the same.
 func TestMergeIsAJoin(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		all := rapid.SliceOfN(records(), 1, 8).Draw(t, "records")

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
 )
@@ -125,6 +126,7 @@ func names() *rapid.Generator[lease.Key] {
 // Whatever instances do at whichever node, and whatever becomes of what nodes tell each other: when they have told each
 // other everything once more, they agree.
 func TestTablesAgree(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)
@@ -243,6 +245,7 @@ type instance struct {
 
 // Who beats in time is known where it beats, and who died is known nowhere when its time and five seconds are over.
 func TestTheLivingAndTheDead(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
 	"holon/transport/status"
@@ -17,6 +18,7 @@ import (
 
 // Whatever one owner does to fill a table, others find room.
 func TestNobodyTakesAllTheRoom(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newClock()
@@ -134,6 +136,7 @@ func TestGuardJudgesEachOwner(t *testing.T) {
 
 // Whoever has most of its instances beat loses the others in time, and nobody loses any while nobody is heard.
 func TestGuardWhateverOthersDo(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		sizes := rapid.SliceOfN(rapid.IntRange(1, 30), 1, 6).Draw(t, "sizes")

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // bubbled hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline. Rapid stops when a day has gone
@@ -20,6 +22,7 @@ type bubbled struct{ rapid.TB }
 // TestWhateverGoesWrong holds that after any faults, on nodes whose clocks differ by hours, all agree once it is quiet and
 // everybody has said again what is so, and that who then falls silent is gone everywhere in time.
 func TestWhateverGoesWrong(t *testing.T) {
+	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		rapid.Check(bubbled{t}, func(t *rapid.T) {
 			skews := func(node string) time.Duration {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/transport/status"
@@ -72,6 +73,7 @@ func (m *keyModel) create(t *rapid.T, u *core.Core, now time.Time) {
 }
 
 func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
 	s, u := keyed(t, c)

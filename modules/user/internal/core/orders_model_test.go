@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
@@ -88,6 +89,7 @@ func (n *news) wants(id string) (count int64, totals map[string]int64) {
 }
 
 func TestOrdersAreCountedWhateverTheWayTheyAreHeard(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s, u := counting(t)
 	undone := errors.New("undone")

@@ -8,12 +8,14 @@ import (
 	"pgregory.net/rapid"
 
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/transport/status"
 )
 
 func TestEmailKey(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	t.Run("one for all spellings of an address", func(t *testing.T) {
 		t.Parallel()
