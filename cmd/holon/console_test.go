@@ -94,13 +94,13 @@ func TestConsoleOpensTheBrowser(t *testing.T) {
 	node := start(t, dir)
 	opened, closed := filepath.Join(tools, "opened"), filepath.Join(tools, "closed")
 	require.NoError(t, syscall.Mkfifo(closed, 0o600))
-	browser := "#!/bin/sh\necho \"$1\" > '" + opened + ".new' && mv '" + opened + ".new' '" + opened + "'\nread line < '" + closed + "'\n"
+	browser := "#!/bin/sh\necho \"$1\" > '" + opened + "'\nread line < '" + closed + "'\n"
 	for _, name := range []string{"xdg-open", "open"} {
 		require.NoError(t, os.WriteFile(filepath.Join(tools, name), []byte(browser), 0o700))
 	}
 	env := []string{"DISPLAY=:99", "PATH=" + tools + ":" + os.Getenv("PATH")}
 	require.Contains(t, atConsole(t, dir, env, "--look"), "opens in the browser")
-	require.Eventually(t, func() bool { _, err := os.Stat(opened); return err == nil }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { info, err := os.Stat(opened); return err == nil && info.Size() > 0 }, 10*time.Second, 10*time.Millisecond)
 	address, err := os.ReadFile(opened)
 	require.NoError(t, err)
 	require.Equal(t, "http://"+node.Admin+"/console/\n", string(address), "who only looks gets no code")

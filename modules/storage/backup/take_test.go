@@ -143,7 +143,7 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 	require.NoError(t, os.Symlink(behind, linked+".partial"))
 	owned := filepath.Join(t.TempDir(), "x")
 	require.NoError(t, os.Mkdir(owned+".partial", 0o700))
-	if os.Chown(owned+".partial", 65534, 65534) != nil { // only root can
+	if os.Chown(owned+".partial", os.Geteuid()+1, -1) != nil { // only root can
 		owned = linked
 	}
 	require.NoError(t, os.MkdirAll(filepath.Join(storage.Restoring(dir), "a"), 0o700))
