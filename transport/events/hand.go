@@ -138,7 +138,7 @@ func (l *line) settle(it *item, e *Event, failure error) {
 		l.done(it)
 		return
 	}
-	v := verdictOf(failure)
+	v, reason := verdictOf(failure), brief(failure.Error(), maxReason) // the subscriber's node may be of a release that cleans less
 	l.mu.Lock()
 	attempts := it.Attempts + 1 // of which an operator may set the first part to zero
 	l.mu.Unlock()
@@ -161,12 +161,12 @@ func (l *line) settle(it *item, e *Event, failure error) {
 		l.metrics.parked()
 		o.log.Error("event parked", "subscriber", l.name, "event", it.EventID, "key", it.Key, "attempts", attempts,
 			"err", failure, "hint", "holon events retry --id "+it.EventID)
-		o.marks.add(Outcome{ID: it.ID, State: Parked, line: l, Attempts: attempts, Reason: failure.Error()})
+		o.marks.add(Outcome{ID: it.ID, State: Parked, line: l, Attempts: attempts, Reason: reason})
 		l.done(it)
 	default:
 		l.metrics.retried()
 		due := now.Add(jitter(o.settings.Retry[attempts-1]))
-		o.marks.add(Outcome{ID: it.ID, State: Retrying, Attempts: attempts, Reason: failure.Error(), Due: due})
+		o.marks.add(Outcome{ID: it.ID, State: Retrying, Attempts: attempts, Reason: reason, Due: due})
 		l.later(it, func() time.Time {
 			it.Attempts = attempts
 			return due

@@ -85,9 +85,9 @@ const (
 	maxWhy    = 200
 )
 
-// brief is the first line of a text, at most n bytes of it.
+// brief is the first line of a text, at most n bytes of it, without what PostgreSQL cannot store: NUL and invalid UTF-8.
 func brief(text string, n int) string {
-	first, _, _ := strings.Cut(text, "\n")
+	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\x00", ""), "\n")
 	return strings.ToValidUTF8(first[:min(len(first), n)], "")
 }
 
