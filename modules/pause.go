@@ -42,12 +42,21 @@ func (g *gate) Ask(ctx context.Context, subscriber string, q events.Question) (e
 	return g.direct.Ask(ctx, subscriber, q)
 }
 
-// PauseRelays hands no more events over until ResumeRelays. What is under way is finished.
-func (h *Host) PauseRelays() { h.gate.closed.Store(true) }
+// PauseRelays hands no more events over until ResumeRelays. What is under way is finished. Other nodes that share a module's
+// database take over this node's events.
+func (h *Host) PauseRelays() {
+	h.gate.closed.Store(true)
+	for _, o := range h.outboxes {
+		o.SetDraining(true)
+	}
+}
 
 // ResumeRelays hands over again, at once.
 func (h *Host) ResumeRelays() {
 	h.gate.closed.Store(false)
+	for _, o := range h.outboxes {
+		o.SetDraining(false)
+	}
 	for _, m := range h.all {
 		h.office.Wake(m)
 	}

@@ -111,7 +111,7 @@ const (
 func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
 	log, comparable := l.outbox.store.(ComparedLog)
 	side, inquired := l.publisher.(Inquired)
-	if !comparable || !inquired || !l.outbox.leads() {
+	if !comparable || !inquired || !l.outbox.leads() || l.outbox.draining.Load() {
 		return
 	}
 	l.mu.Lock()

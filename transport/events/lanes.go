@@ -23,6 +23,8 @@ type item struct {
 	probe bool
 	// removed says that the delivery was dropped while it was in flight.
 	removed bool
+	// outdated says that a shared log was read anew while the delivery was in flight.
+	outdated bool
 }
 
 // lanes keep one subscriber's open deliveries in order: those of a key one after the other, keys side by side. A lane's
@@ -36,6 +38,8 @@ type lanes struct {
 	waiting      byDue
 	size         int
 	loaded       int // items that hold their event
+	// outdated says that an outdated item was put back.
+	outdated bool
 }
 
 func newLanes(limit int) *lanes { return &lanes{limit: limit, byKey: make(map[string][]*item)} }
@@ -116,7 +120,7 @@ func (l *lanes) later(it *item, due time.Time) {
 		l.done(it)
 		return
 	}
-	it.Due = due
+	it.Due, l.outdated = due, l.outdated || it.outdated
 	l.stand(it)
 }
 
@@ -209,7 +213,7 @@ func (l *lanes) forget() (ids []int64) {
 			here[it] = true
 		}
 	}
-	l.ready, l.tried, l.waiting = heads{}, heads{}, nil
+	l.ready, l.tried, l.waiting, l.outdated = heads{}, heads{}, nil, false
 	for key, lane := range l.byKey {
 		kept := 0
 		if !here[lane[0]] {

@@ -35,6 +35,8 @@ type Outbox struct {
 	clock  *Clock
 	// share is nil where no other node delivers from the log.
 	share *share
+	// draining says that the node leaves its share to others.
+	draining atomic.Bool
 	// present may be nil.
 	present Present
 	// refused counts what was not admitted.

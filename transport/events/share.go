@@ -94,6 +94,9 @@ func (o *Outbox) leads() bool { return o.share == nil || o.share.has(0) }
 // one of them has died or was frozen there may be none, or two.
 func (o *Outbox) Leads() bool { return o.leads() }
 
+// SetDraining has the other nodes of a shared log take over this node's keys and timers, within two seconds, or ends that.
+func (o *Outbox) SetDraining(on bool) { o.draining.Store(on) }
+
 // keepShare says that this node delivers until ctx ends, and finds out which part is its own.
 func (o *Outbox) keepShare(ctx context.Context) {
 	s := o.share
@@ -109,7 +112,11 @@ func (o *Outbox) keepShare(ctx context.Context) {
 	first := true
 	var failing trouble
 	for {
-		nodes, changes, err := s.log.Enlist(ctx, s.node, enlisted)
+		during := enlisted
+		if o.draining.Load() {
+			during = 0
+		}
+		nodes, changes, err := s.log.Enlist(ctx, s.node, during)
 		switch {
 		case err == nil && first && len(nodes) > 1:
 			first = false // the others deliver for this node's part until they notice it
@@ -164,9 +171,20 @@ type reading struct {
 	deep map[string]bool
 }
 
-// readAnew forgets what is not in flight, and reads it from the log.
+// readAnew forgets what is not in flight, and reads it from the log. What is in flight follows if it comes back undelivered: by then it
+// may be dropped, or another node's.
 func (l *line) readAnew() {
 	l.mu.Lock()
+	l.forgetRead()
+	for _, lane := range l.lanes.byKey {
+		lane[0].outdated = true
+	}
+	l.mu.Unlock()
+	l.nudge()
+}
+
+// forgetRead forgets what is not in flight, and how far the log was read. The caller holds mu.
+func (l *line) forgetRead() {
 	s := &l.shared
 	for _, id := range l.lanes.forget() {
 		delete(s.known, id)
@@ -174,12 +192,15 @@ func (l *line) readAnew() {
 	s.tail, s.sweep, s.tailAt, s.sweepAt = 0, 0, time.Time{}, time.Time{}
 	clear(s.deep)
 	l.changes++
-	l.mu.Unlock()
-	l.nudge()
 }
 
 // fillShared reads what is this node's to deliver, as far as it is time to and there is room.
 func (l *line) fillShared(ctx context.Context) {
+	l.mu.Lock()
+	if l.lanes.outdated {
+		l.forgetRead()
+	}
+	l.mu.Unlock()
 	shards := l.outbox.share.shards.Load()
 	if shards == nil || len(*shards) == 0 {
 		return

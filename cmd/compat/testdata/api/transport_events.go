@@ -304,6 +304,7 @@ func (*Outbox) Module() string
 func (*Outbox) Presents(p Present)
 func (*Outbox) Replay(ctx context.Context, subscriber string, replay string, f Filter) (int, error)
 func (*Outbox) Retry(ctx context.Context, f Filter) (int, error)
+func (*Outbox) SetDraining(on bool)
 func (*Outbox) Start(ctx context.Context) error
 func (*Outbox) Stop()
 

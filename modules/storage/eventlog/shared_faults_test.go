@@ -1,0 +1,73 @@
+package eventlog_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/transport/events"
+)
+
+const counters = "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"
+
+// TestReasonWithNUL parks the one event whose handler's error PostgreSQL could not store, and marks those that follow.
+func TestReasonWithNUL(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	local := events.NewLocal()
+	t.Cleanup(func() { require.NoError(t, local.Close()) })
+	messages, err := local.Subscribe(t.Context(), counter)
+	require.NoError(t, err)
+	go func() {
+		for m := range messages {
+			if m.Metadata["subject"] != "bad" {
+				m.Ack()
+				continue
+			}
+			m.Metadata["holon-reason"] = "the bank said: \x00no\xff"
+			m.Nack()
+		}
+	}()
+	r := startRelay(t, onServer(t, "order"), local)
+	require.NoError(t, r.exec(t.Context(), counters))
+	require.NoError(t, r.count(t.Context(), "bad", 0))
+	require.NoError(t, r.count(t.Context(), "good", 0))
+	require.Eventually(t, func() bool { return len(r.open(t, t.Context())) == 0 }, 10*time.Second, 10*time.Millisecond)
+	parked := r.list(t, t.Context(), events.Filter{State: events.Parked})
+	require.Len(t, parked, 1)
+	require.Equal(t, "the bank said: no", parked[0].Reason)
+}
+
+// publishing is a Publisher of one function.
+type publishing func(...*message.Message) error
+
+func (p publishing) Publish(_ string, messages ...*message.Message) error { return p(messages...) }
+func (publishing) Close() error                                           { return nil }
+
+// TestDroppedInFlight drops an event while its subscriber works on it. When that fails, the event does not come again.
+func TestDroppedInFlight(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	arrived, fail := make(chan string, 100), make(chan struct{})
+	r := startRelay(t, onServer(t, "order"), publishing(func(messages ...*message.Message) error {
+		version := messages[0].Metadata["keyversion"]
+		if arrived <- version; version == "1" {
+			<-fail
+			return errors.New("not now")
+		}
+		return nil
+	}))
+	require.NoError(t, r.exec(t.Context(), counters))
+	require.NoError(t, r.count(t.Context(), "a", 0))
+	require.Equal(t, "1", <-arrived)
+	n, err := r.out.Drop(t.Context(), events.Filter{Key: "a"})
+	require.NoError(t, err)
+	require.Equal(t, 1, n)
+	require.NoError(t, r.count(t.Context(), "a", 0))
+	close(fail)
+	require.Equal(t, "2", <-arrived)
+}
