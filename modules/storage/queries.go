@@ -70,6 +70,9 @@ func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Q
 // the neighbours' work with it. A ctx that ends while fn still waits for its turn makes Write return ctx's error, and
 // fn never runs; once fn has begun, Write waits for the outcome.
 //
+// On a server with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read gives
+// no such promise: look for the result of an earlier request with Write, if the answer says that it was done.
+//
 // Errors: fn's own, as it is; ErrInTransaction from within a write function, StorageFull when there is no room,
 // Unavailable when the database is not open or another program holds it, ErrCorrupt, and Internal for a panic and for
 // a commit that failed. After any of them nothing of fn is visible; only after an Internal one may a crash of the

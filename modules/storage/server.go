@@ -194,13 +194,13 @@ func (s *server) explain(err error) error {
 	}
 	if _, unknown := errors.AsType[*unknownError](err); unknown {
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
-			"module %s lost its database server while that committed: the change was made, or it was not", s.db.module).Because(err)
+			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.db.module).Because(err)
 	}
 	switch postgres.KindOf(err) {
 	case postgres.Again, postgres.Busy:
 		return unavailable("storage_busy", "is busy with other changes to the same data", 1)
 	case postgres.Away:
-		return unavailable("storage_away", "cannot reach its database server", serverRetryAfter)
+		return unavailable("storage_away", "cannot reach its database server or that server's synchronous standby", serverRetryAfter)
 	case postgres.Full:
 		return s.db.full(err)
 	default:

@@ -54,9 +54,13 @@ func (s *server) identify(ctx context.Context) error {
 	if err := postgres.CheckOrder(ctx, patient); err != nil {
 		return err
 	}
-	var there bool
-	if err := patient.QueryRowContext(ctx, `SELECT current_schema() IS NOT NULL`).Scan(&there); err != nil {
+	var there, syncs bool
+	if err := patient.QueryRowContext(ctx, `SELECT current_schema() IS NOT NULL, current_setting('fsync')::bool`).Scan(&there, &syncs); err != nil {
 		return err
+	}
+	if !syncs {
+		s.db.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
+			"at", s.where.Where(), "hint", "set fsync=on in its postgresql.conf")
 	}
 	if !there {
 		none := &NoSchemaError{Module: s.db.module, Where: s.where.Where()}

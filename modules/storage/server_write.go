@@ -27,7 +27,7 @@ func (s *server) write(ctx context.Context, r *request) error {
 	m, began := s.db.metrics, time.Now()
 	m.wait.Observe(began.Sub(queued).Seconds())
 	r.slot = slot.n
-	err := s.again(ctx, func(ctx context.Context) error { return s.attempt(ctx, slot, r) })
+	err := s.again(ctx, func(ctx context.Context, seen *postgres.Seen) error { return s.attempt(ctx, seen, slot, r) })
 	m.commit.Observe(time.Since(began).Seconds())
 	if r.err = err; err != nil {
 		m.failed.Inc()
@@ -42,9 +42,9 @@ func (s *server) write(ctx context.Context, r *request) error {
 }
 
 // attempt runs a request, and once more on a new connection when the old one turned out to be lost and nothing of it was kept.
-func (s *server) attempt(ctx context.Context, slot *writeSlot, r *request) error {
+func (s *server) attempt(ctx context.Context, seen *postgres.Seen, slot *writeSlot, r *request) error {
 	old := slot.conn != nil
-	err := s.transact(ctx, slot, r)
+	err := s.transact(ctx, seen, slot, r)
 	if lost, unknown := errors.AsType[*unknownError](err); unknown {
 		switch s.findOut(ctx, slot, r) {
 		case kept:
@@ -55,7 +55,7 @@ func (s *server) attempt(ctx context.Context, slot *writeSlot, r *request) error
 		}
 	}
 	if _, unknown := errors.AsType[*unknownError](err); old && postgres.KindOf(err) == postgres.Away && !unknown {
-		err = s.transact(ctx, slot, r)
+		err = s.transact(ctx, seen, slot, r)
 	}
 	return err
 }
@@ -69,13 +69,16 @@ const (
 	undone
 )
 
-// findOut asks the server, once it is back, what became of a request. One without a statement that proves it stays unknown.
+// findOut asks the server, once it is back, what became of a request. One without a statement that proves it stays unknown, and so
+// does one that the primary has and its synchronous standby does not confirm.
 func (s *server) findOut(ctx context.Context, slot *writeSlot, r *request) fate {
 	at := slices.IndexFunc(r.last, func(l postgres.Last) bool { return l.Proof != "" })
 	if at < 0 {
 		return untold
 	}
-	for over := s.patienceOf(ctx); time.Now().Before(over); {
+	ctx, cancel := context.WithDeadline(ctx, s.patienceOf(ctx))
+	defer cancel()
+	for {
 		s.drop(slot)
 		if err := s.connect(ctx, slot); err == nil {
 			session := postgres.Session{Conn: slot.conn.Conn}
@@ -83,14 +86,17 @@ func (s *server) findOut(ctx context.Context, slot *writeSlot, r *request) fate 
 				// While the server still commits, this waits for it.
 				_, err = slot.conn.ExecContext(ctx, r.last[at].Proof, r.last[at].Proven...)
 			}
-			there := postgres.IsUnique(err)
+			if postgres.IsUnique(err) {
+				if session.Confirm(ctx) == nil {
+					return kept
+				}
+				s.drop(slot)
+				return untold
+			}
 			if session.Rollback(ctx) != nil {
 				s.drop(slot)
 			}
-			switch {
-			case there:
-				return kept
-			case err == nil:
+			if err == nil {
 				return undone
 			}
 		}
@@ -100,7 +106,6 @@ func (s *server) findOut(ctx context.Context, slot *writeSlot, r *request) fate 
 		case <-time.After(awaitEvery / 10):
 		}
 	}
-	return untold
 }
 
 // patienceOf returns until when a caller waits.
@@ -112,7 +117,7 @@ func (s *server) patienceOf(ctx context.Context) time.Time {
 	return over
 }
 
-func (s *server) transact(ctx context.Context, slot *writeSlot, r *request) error {
+func (s *server) transact(ctx context.Context, seen *postgres.Seen, slot *writeSlot, r *request) error {
 	clear(r.after)
 	clear(r.last)
 	r.after, r.last = r.after[:0], r.last[:0]
@@ -136,8 +141,25 @@ func (s *server) transact(ctx context.Context, slot *writeSlot, r *request) erro
 			}
 		}
 	}
-	if ended = true; err != nil && (postgres.KindOf(err) == postgres.Away || session.Rollback(ctx) != nil) {
+	ended = true
+	switch kind := postgres.KindOf(err); {
+	case err == nil || kind == postgres.Other && postgres.KindOf(seen.Err()) == postgres.Other:
+		return s.confirm(ctx, slot, err)
+	case kind == postgres.Away || session.Rollback(ctx) != nil:
 		s.drop(slot)
+	}
+	return err
+}
+
+// confirm returns the outcome of a write function once a failover cannot change what the function has read. Its own error counts too:
+// a caller may take "it is there already" for success. This must be the connection that it ran on, as another may be to a new primary.
+func (s *server) confirm(ctx context.Context, slot *writeSlot, outcome error) error {
+	err := postgres.Session{Conn: slot.conn.Conn}.Confirm(ctx)
+	if err == nil {
+		return outcome
+	}
+	if s.drop(slot); outcome == nil {
+		return &unknownError{err}
 	}
 	return err
 }
@@ -145,7 +167,8 @@ func (s *server) transact(ctx context.Context, slot *writeSlot, r *request) erro
 // look runs reads. After the server was away each connection of the pool finds out for itself.
 func (s *server) look(ctx context.Context, work func(context.Context) error) (err error) {
 	for range serverReaders + 1 {
-		if err = s.again(ctx, work); !postgres.Lost(err) || !postgres.WasConnected(err) {
+		err = s.again(ctx, func(ctx context.Context, _ *postgres.Seen) error { return work(ctx) })
+		if !postgres.Lost(err) || !postgres.WasConnected(err) {
 			break
 		}
 	}
@@ -153,11 +176,11 @@ func (s *server) look(ctx context.Context, work func(context.Context) error) (er
 }
 
 // again runs work, and once more when the server says that others have come first. What the work itself returns may hide that.
-func (s *server) again(ctx context.Context, work func(context.Context) error) error {
+func (s *server) again(ctx context.Context, work func(context.Context, *postgres.Seen) error) error {
 	over := s.patienceOf(ctx)
 	for pause := time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		watched, seen := postgres.Watch(ctx)
-		err := work(watched)
+		err := work(watched, seen)
 		if err == nil {
 			return nil
 		}
@@ -188,10 +211,8 @@ func (s *server) again(ctx context.Context, work func(context.Context) error) er
 	}
 }
 
-// unknownError is a connection that was lost while the server committed.
+// unknownError is a commit that was not confirmed: the connection was lost, or the wait for the standby was cancelled.
 type unknownError struct{ cause error }
 
-func (e *unknownError) Error() string {
-	return "the connection was lost during the commit: " + e.cause.Error()
-}
+func (e *unknownError) Error() string { return "the commit was not confirmed: " + e.cause.Error() }
 func (e *unknownError) Unwrap() error { return e.cause }

@@ -112,7 +112,7 @@ type Role struct {
 // Open returns a pool of sessions, which connects when it is used.
 func (c Config) Open(r Role, size int) *sql.DB {
 	config := c.pgx.Copy()
-	config.Tracer = tracer{}
+	config.Tracer, config.OnNotice = tracer{}, noteWarning
 	silence := c.silence
 	if r.Patient {
 		silence = 0
@@ -139,6 +139,9 @@ func (c Config) Open(r Role, size int) *sql.DB {
 	}
 	if r.Reads {
 		p["default_transaction_read_only"] = "on"
+	} else {
+		p["client_min_messages"] = "warning" // for noteWarning
+		config.AfterConnect = commitSynchronously
 	}
 	if !r.Patient {
 		p["statement_timeout"] = fmt.Sprint(statementTimeout.Milliseconds())

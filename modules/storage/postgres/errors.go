@@ -24,7 +24,7 @@ const (
 	Again
 	// Busy means that something took too long: a lock, a statement.
 	Busy
-	// Away means that the server cannot be reached, is starting or stopping, or takes no writes.
+	// Away means that the server cannot be reached, is starting or stopping, takes no writes, or lacks its synchronous standby.
 	Away
 	// Full means that its disk is.
 	Full
@@ -54,7 +54,7 @@ func KindOf(err error) Kind {
 		}
 		return Other
 	}
-	if Lost(err) {
+	if Lost(err) || errors.Is(err, errUnconfirmed) {
 		return Away
 	}
 	return Other
@@ -133,14 +133,15 @@ func (s *Seen) Err() error {
 	return s.err
 }
 
-// tracer is how pgx tells of errors.
+// tracer is how pgx tells of the results of statements.
 type tracer struct{}
 
 func (tracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
 	return ctx
 }
 
-func (tracer) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryEndData) {
+func (tracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
+	noteResult(conn.PgConn(), data.CommandTag)
 	s, watched := ctx.Value(seenKey{}).(*Seen)
 	if data.Err == nil || !watched {
 		return

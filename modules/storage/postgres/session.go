@@ -37,7 +37,8 @@ var (
 
 // Begin begins a transaction with its first statement. A loose one has no place in the one order that the others are in.
 func (s Session) Begin(loose bool) error {
-	return s.wire(func(_ *pgx.Conn, e *eager) error {
+	return s.wire(func(conn *pgx.Conn, e *eager) error {
+		*durabilityOf(conn.PgConn()) = durability{}
 		e.hold("BEGIN")
 		if loose {
 			e.hold("BEGIN ISOLATION LEVEL READ COMMITTED")
@@ -47,11 +48,13 @@ func (s Session) Begin(loose bool) error {
 }
 
 // Commit runs the last statements and commits, in one message. A commit that the server turns into a rollback is an error, though it
-// reports success for it.
+// reports success for it. So is one whose wait for the standby was cancelled: its Kind is Away, and a failover may lose it or not.
 func (s Session) Commit(ctx context.Context, last []Last) error {
 	return s.wire(func(conn *pgx.Conn, e *eager) error {
+		d := durabilityOf(conn.PgConn())
 		if len(last) == 0 && e.release() {
-			return nil // nothing was said
+			d.confirmed = true // nothing was said
+			return nil
 		}
 		// Idle is also a connection whose BEGIN goes with this message.
 		if conn.PgConn().TxStatus() == idle && !e.holds() {
@@ -60,6 +63,7 @@ func (s Session) Commit(ctx context.Context, last []Last) error {
 		var done pgconn.CommandTag
 		b := &pgx.Batch{}
 		for _, l := range last {
+			d.changed = d.changed || l.Proof != "" // a proof meets a row that this one inserts
 			queued := b.Queue(l.SQL, l.Args...)
 			if l.Row != nil {
 				queued.Query(func(rows pgx.Rows) error {
@@ -79,6 +83,10 @@ func (s Session) Commit(ctx context.Context, last []Last) error {
 		if done.String() != "COMMIT" {
 			return fmt.Errorf("%w (%s)", ErrUndone, done)
 		}
+		if d.cancelled {
+			return errUnconfirmed
+		}
+		d.confirmed = d.changed
 		return nil
 	})
 }

@@ -84,6 +84,7 @@ type Session struct {
 
 func (Session) Begin(loose bool) error
 func (Session) Commit(ctx context.Context, last []Last) error
+func (Session) Confirm(ctx context.Context) error
 func (Session) Rollback(ctx context.Context) error
 
 func WasConnected(err error) bool

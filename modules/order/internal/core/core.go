@@ -15,9 +15,11 @@ import (
 var ErrNotFound = errors.New("not found")
 
 // Store keeps the rows. View reads, Update writes: what fn did is kept when fn and Update return nil, and never
-// otherwise. Join runs fn in the transaction that ctx belongs to; whoever gets an error returns it.
+// otherwise. Join runs fn in the transaction that ctx belongs to; whoever gets an error returns it. ViewDurable is View
+// for what an answer of success rests on: when it returns nil, no failover can undo what fn has read.
 type Store interface {
 	View(ctx context.Context, fn func(context.Context, Rows) error) error
+	ViewDurable(ctx context.Context, fn func(context.Context, Rows) error) error
 	Update(ctx context.Context, fn func(context.Context, Rows) error) error
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }

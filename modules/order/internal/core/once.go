@@ -69,6 +69,9 @@ func (c *Core) once(ctx context.Context, o once, change func(context.Context, Ro
 	if refusal == nil {
 		return result, nil
 	}
+	if status.CodeOf(refusal) == status.DeadlineExceeded {
+		return order.Result{}, refusal // it may have been committed, which an error of the look-up would deny
+	}
 	before, found, err := c.answered(ctx, o)
 	switch {
 	case err != nil:
@@ -93,7 +96,7 @@ func (c *Core) answered(ctx context.Context, o once) (before order.Order, found 
 		return order.Order{}, false, nil
 	}
 	var a Answer
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+	err = c.store.ViewDurable(ctx, func(ctx context.Context, rows Rows) (err error) {
 		a, err = rows.Answer(ctx, o.scope)
 		return err
 	})

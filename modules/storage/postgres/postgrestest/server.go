@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -48,7 +49,7 @@ func Database(t testing.TB) string {
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
-		s, err := start(bin)
+		s, err := start(bin, initdb)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,10 +77,15 @@ func Database(t testing.TB) string {
 // as "fsync=on": without it commits do not wait for the disk.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	s, err := start(find(t), settings...)
+	s, err := start(find(t), initdb, settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return s.closedAfter(t)
+}
+
+// closedAfter has the server closed when the test ends.
+func (s *Server) closedAfter(t testing.TB) *Server {
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Error(err)
@@ -101,6 +107,9 @@ func (s *Server) Database(t testing.TB) string {
 func find(t testing.TB) string {
 	t.Helper()
 	if path, err := exec.LookPath("initdb"); err == nil {
+		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may have no link
+			path = target
+		}
 		return filepath.Dir(path)
 	}
 	for _, pattern := range []string{"/usr/lib/postgresql/*/bin/initdb"} {
@@ -115,7 +124,11 @@ func find(t testing.TB) string {
 	return ""
 }
 
-func start(bin string, settings ...string) (_ *Server, err error) {
+// initdb is the command that makes the data folder of a new server.
+var initdb = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
+
+// start runs a server on the data folder that the command fill makes.
+func start(bin string, fill []string, settings ...string) (_ *Server, err error) {
 	s := &Server{bin: bin, settings: settings}
 	if s.dir, err = os.MkdirTemp("", "holon-postgres-"); err != nil {
 		return nil, err
@@ -131,8 +144,8 @@ func start(bin string, settings ...string) (_ *Server, err error) {
 		}
 	}
 	data := filepath.Join(s.dir, "data")
-	if out, err := s.command("initdb", "-D", data, "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("initdb: %w: %s", err, out)
+	if out, err := s.command(fill[0], slices.Concat(fill[1:], []string{"-D", data, "--no-sync"})...).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%s: %w: %s", fill[0], err, out)
 	}
 	free, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -215,12 +228,6 @@ func (s *Server) url(database string) string {
 
 // make makes a database.
 func (s *Server) make() (string, error) {
-	db, err := sql.Open("pgx", s.url("postgres"))
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = db.Close() }() // the statement has told
 	name := "test_" + strings.ToLower(rand.Text())
-	_, err = db.ExecContext(context.Background(), "CREATE DATABASE "+name)
-	return s.url(name), err
+	return s.url(name), s.exec("CREATE DATABASE " + name)
 }

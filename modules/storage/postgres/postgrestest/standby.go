@@ -1,0 +1,78 @@
+package postgrestest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Pair is a primary whose commits wait for a synchronous standby.
+type Pair struct {
+	Primary, Standby *Server
+	// Database is the address of a new, empty database, with both servers as its hosts.
+	Database string
+}
+
+// StartPair returns two servers that are the test's alone. Settings are the primary's, as in Start.
+func StartPair(t testing.TB, settings ...string) *Pair {
+	t.Helper()
+	primary := Start(t, append(settings, "synchronous_standby_names=*")...)
+	standby, err := start(primary.bin, []string{"pg_basebackup", "-d", primary.url("postgres"), "--write-recovery-conf", "--checkpoint=fast"},
+		"wal_retrieve_retry_interval=100ms")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &Pair{Primary: primary, Standby: standby.closedAfter(t)}
+	host := fmt.Sprintf("127.0.0.1:%d", primary.port)
+	p.Database = strings.Replace(primary.Database(t), host, fmt.Sprintf("%s,127.0.0.1:%d", host, standby.port), 1)
+	return p
+}
+
+// CancelWaits cancels every wait of a commit for the standby, as a client does that times out, until stop is called or the test ends.
+func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			// It fails while the primary is down, and then nothing waits.
+			_ = p.Primary.exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
+			select {
+			case <-ctx.Done():
+			case <-time.After(50 * time.Millisecond):
+			}
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
+	return stop
+}
+
+// FailOver crashes the primary and promotes the standby. A standby that was killed is started for that, after the crash.
+func (p *Pair) FailOver(t testing.TB) {
+	t.Helper()
+	err := p.Primary.Kill()
+	if err == nil && p.Standby.run.ProcessState != nil {
+		err = p.Standby.Run()
+	}
+	if err == nil {
+		err = p.Standby.exec(`SELECT pg_promote()`)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// exec runs one statement on a connection of its own.
+func (s *Server) exec(statement string) error {
+	db, err := sql.Open("pgx", s.url("postgres"))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = db.Close() }() // the statement has told
+	_, err = db.ExecContext(context.Background(), statement)
+	return err
+}

@@ -1,0 +1,127 @@
+package storage_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/status"
+)
+
+// TestStandbyThatIsAway leaves commits on the primary that the standby lacks. No write takes its outcome from them: not on the node that
+// made them, not on another, and not after a restart of the primary.
+func TestStandbyThatIsAway(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	pair := postgrestest.StartPair(t)
+	p := onServer(t, pair.Database)
+	p.Server.Writers = 1
+	first := openStore(t, p)
+	require.NoError(t, first.insert(t.Context(), "before", "1"))
+
+	const insert = `INSERT INTO notes (id, body) VALUES ($1, '1')`
+	errDone := errors.New("done before")
+	// repeats are the ways in which a write finds that a note is there already. They return nil or errDone then.
+	repeats := map[string]func(ctx context.Context, q *notes, id string) error{
+		"reads": func(ctx context.Context, q *notes, id string) error {
+			_, err := q.Body(ctx, id)
+			return err
+		},
+		"inserts nothing": func(ctx context.Context, q *notes, id string) error {
+			_, err := q.db.ExecContext(ctx, insert+" ON CONFLICT DO NOTHING", id)
+			return err
+		},
+		"meets a unique index": func(ctx context.Context, q *notes, id string) error {
+			if err := q.Insert(ctx, id, "1"); !storage.IsUnique(err) {
+				return err
+			}
+			return errDone
+		},
+		"writes, reads and rolls back": func(ctx context.Context, q *notes, id string) error {
+			if err := q.Insert(ctx, "rolled back", "1"); err != nil {
+				return err
+			}
+			if _, err := q.Body(ctx, id); err != nil {
+				return err
+			}
+			return errDone
+		},
+	}
+	requireDone := func(want bool, s store, id string) {
+		t.Helper()
+		for name, repeat := range repeats {
+			err := s.Write(t.Context(), func(ctx context.Context, q *notes) error { return repeat(ctx, q, id) })
+			if done := err == nil || errors.Is(err, errDone); done != want {
+				t.Errorf("a write that %s: %v", name, err)
+			} else if !done {
+				require.Contains(t, []status.Code{status.Unavailable, status.DeadlineExceeded}, status.CodeOf(err), "%v", err)
+			}
+		}
+	}
+	requireUnknown := func(err error) {
+		t.Helper()
+		if err == nil || status.From(err).Reason != "outcome_unknown" {
+			t.Errorf("a commit that the standby lacks: %v", err)
+		}
+	}
+
+	require.NoError(t, pair.Standby.Kill())
+	stop := pair.CancelWaits(t)
+	requireUnknown(first.insert(t.Context(), "late", "1"))
+	requireDone(false, first, "late")
+	stop()
+	require.NoError(t, pair.Standby.Run())
+	requireDone(true, first, "late")
+
+	require.NoError(t, pair.Standby.Kill())
+	pair.CancelWaits(t)
+	requireUnknown(first.Write(t.Context(), func(ctx context.Context, _ *notes) error {
+		return storage.WithCommit(ctx, postgres.Last{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
+	}))
+	require.NoError(t, pair.Primary.Kill())
+	require.NoError(t, pair.Primary.Run())
+	p.Dir = t.TempDir()
+	second := openStore(t, p)
+	require.Contains(t, second.all(t, t.Context()), "lost", "reads go on without the standby")
+	requireDone(false, first, "lost")
+	requireDone(false, second, "lost")
+
+	pair.FailOver(t)
+	require.Equal(t, map[string]string{"before": "1", "late": "1"}, second.all(t, t.Context()))
+	requireDone(true, first, "late")
+}
+
+// TestCommitsAreSynchronous whatever the database's default is, and a stronger setting stays.
+func TestCommitsAreSynchronous(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	url := postgrestest.Database(t)
+	p := onServer(t, url)
+	admin := p.Server.Database.Open(postgres.Role{Name: "test", Loose: true}, 1)
+	defer func() { require.NoError(t, admin.Close()) }()
+	var name string
+	require.NoError(t, admin.QueryRowContext(t.Context(), "SELECT current_database()").Scan(&name))
+	var log bytes.Buffer
+	p.Log, p.Server.Writers = slog.New(slog.NewTextHandler(&log, nil)), 1
+	for set, want := range map[string]string{"off": "on", "local": "on", "remote_write": "remote_write", "remote_apply": "remote_apply"} {
+		_, err := admin.ExecContext(t.Context(), "ALTER DATABASE "+name+" SET synchronous_commit = "+set)
+		require.NoError(t, err)
+		s := newStore(t, p)
+		require.NoError(t, s.Open(t.Context()))
+		var got string
+		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+			return q.db.QueryRowContext(ctx, "SHOW synchronous_commit").Scan(&got)
+		}))
+		require.NoError(t, s.Close(t.Context()))
+		require.Equal(t, want, got, "the database has %s", set)
+	}
+	require.Contains(t, log.String(), "fsync=off", "which a session cannot change")
+}
