@@ -35,7 +35,7 @@ var (
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	// bridges are certificates of the same key by former authorities, for nodes that know only those.
+	// bridges are certificates of this key and of former ones, each by the authority before it, for nodes that know only that.
 	bridges []certificate
 	// former are the authorities before this one, and secrets theirs.
 	former  []certificate
@@ -95,10 +95,10 @@ func ParseAuthority(text []byte) (*Authority, error) {
 		switch own := key.PublicKey.Equal(c.PublicKey); {
 		case !c.IsCA:
 			return nil, errors.New("one of the certificates is a node's, not an authority's")
-		case own && c.CheckSignatureFrom(c.Certificate) == nil:
-			a.cert = c.Certificate
-		case own:
+		case !selfSigned(c.Certificate):
 			a.bridges = append(a.bridges, c)
+		case own:
+			a.cert = c.Certificate
 		default:
 			a.former = append(a.former, c)
 		}

@@ -19,7 +19,7 @@ type Bundle struct {
 	From, Until time.Time
 
 	pair tls.Certificate
-	// shown are the certificates of pair, one after the other.
+	// shown are the certificates of pair, one after the other, as far as they are passed on.
 	shown string
 	seals []*seal
 	text  blocks
@@ -50,7 +50,7 @@ func newBundle(b blocks) (*Bundle, error) {
 			own = c.Certificate
 		case c.IsCA:
 			authorities++
-			if !bytes.Equal(c.RawSubject, c.RawIssuer) {
+			if !selfSigned(c.Certificate) {
 				between = append(between, c.Raw)
 			}
 		}
@@ -77,8 +77,13 @@ func newBundle(b blocks) (*Bundle, error) {
 	}
 	out.From, out.Until = own.NotBefore, own.NotAfter
 	out.pair = tls.Certificate{Certificate: append([][]byte{own.Raw}, between...), PrivateKey: b.key, Leaf: own}
-	out.shown = string(slices.Concat(out.pair.Certificate...))
+	out.shown = string(slices.Concat(out.pair.Certificate[:min(len(out.pair.Certificate), maxPassedOn)]...))
 	return out, nil
+}
+
+// selfSigned goes by the signature too: earlier releases gave two authorities of one second the same name.
+func selfSigned(c *x509.Certificate) bool {
+	return bytes.Equal(c.RawSubject, c.RawIssuer) && c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }
 
 // Encode returns the bundle as PEM text, with its key.
@@ -114,7 +119,9 @@ func (b *Bundle) recall(shown []*x509.Certificate, at, believed time.Time) (Subj
 		}
 	}
 	for _, c := range shown[1:] {
-		between.AddCert(c)
+		if !b.knows(c) { // or it is among the roots, unless it has ended
+			between.AddCert(c)
+		}
 	}
 	_, err := shown[0].Verify(x509.VerifyOptions{
 		Roots: roots, Intermediates: between, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},

@@ -97,7 +97,7 @@ func (d *Door) config(who *Peer) *tls.Config {
 				return &unprovedError{err}
 			}
 			who.shown = s.PeerCertificates
-			for _, c := range who.shown {
+			for _, c := range who.shown[:min(len(who.shown), maxPassedOn)] {
 				who.chain += string(c.Raw)
 			}
 			if slices.ContainsFunc(who.shown[1:], func(c *x509.Certificate) bool { return c.IsCA && !b.knows(c) }) {

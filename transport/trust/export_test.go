@@ -86,3 +86,15 @@ func (d *Door) Given() int { return len(d.given.known) }
 
 // Forget has a door give and check all words anew.
 func (d *Door) Forget() { d.given.known, d.checked.known = nil, nil }
+
+// NameOf returns the name in the certificate of an authority.
+func NameOf(a *Authority) string { return a.cert.Subject.CommonName }
+
+// Verify checks the certificate of a bundle as a handshake does, whether or not its node would take that of the door.
+func (d *Door) Verify(of *Bundle) (Subject, error) {
+	b, err := d.source.Bundle()
+	if err != nil {
+		return Subject{}, err
+	}
+	return b.verify([]*x509.Certificate{of.pair.Leaf}, time.Now())
+}

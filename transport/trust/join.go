@@ -78,7 +78,7 @@ func ask(
 		return nil, err
 	}
 	var reply joinReply
-	if err := json.NewDecoder(io.LimitReader(secured, maxJoin)).Decode(&reply); err != nil {
+	if err := json.NewDecoder(io.LimitReader(secured, maxJoinReply)).Decode(&reply); err != nil {
 		return nil, fmt.Errorf("the answer of %s: %w", addr, err)
 	}
 	if reply.Refused != "" {

@@ -17,7 +17,7 @@ type Peer struct {
 	// believed is why a process may speak for all without a certificate; stranger is why another may not speak at all.
 	believed bool
 	stranger error
-	// shown are its certificates, and chain the same one after the other; own is what this node has shown.
+	// shown are its certificates, and chain those that are passed on, one after the other; own is what this node has shown.
 	shown []*x509.Certificate
 	chain string
 	own   *Bundle

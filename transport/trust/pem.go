@@ -19,6 +19,8 @@ const (
 	minSecret = 16
 	// headUntil is a header of what is left over from a former authority, with the time until which it counts.
 	headUntil = "Trusted-Until"
+	// headLast is a header of a removed node, with the fingerprint of the authority that the removal replaced.
+	headLast = "Last-Authority"
 )
 
 // blocks are the parts of PEM text that this package knows.
@@ -34,6 +36,8 @@ type blocks struct {
 type removal struct {
 	node string
 	at   time.Time
+	// last is the fingerprint of the newest authority that signed before then. Earlier releases did not write it.
+	last string
 }
 
 // certificate counts for as long as it says itself, and where until is set no longer than that.
@@ -82,42 +86,52 @@ func parseBlocks(text []byte) (b blocks, err error) {
 			}
 			b.secrets = append(b.secrets, secret{block.Bytes, until})
 		case blockRemoved:
-			b.removed = append(b.removed, removal{string(block.Bytes), until})
+			b.removed = append(b.removed, removal{node: string(block.Bytes), at: until, last: block.Headers[headLast]})
 		}
 	}
 	if len(b.certs) == 0 {
 		return b, errors.New("there is no certificate in PEM form (-----BEGIN CERTIFICATE-----)")
 	}
+	endInOrder(b.certs, b.secrets) // earlier releases did not
 	return b, nil
 }
 
 func (b blocks) encode() ([]byte, error) {
 	var out bytes.Buffer
 	var err error
-	add := func(kind string, raw []byte, until time.Time) {
-		one := pem.Block{Type: kind, Bytes: raw}
-		if !until.IsZero() {
-			one.Headers = map[string]string{headUntil: until.UTC().Format(time.RFC3339)}
-		}
-		err = errors.Join(err, pem.Encode(&out, &one))
+	add := func(kind string, raw []byte, headers map[string]string) {
+		err = errors.Join(err, pem.Encode(&out, &pem.Block{Type: kind, Headers: headers, Bytes: raw}))
 	}
 	for _, c := range b.certs {
-		add(blockCertificate, c.Raw, c.until)
+		add(blockCertificate, c.Raw, headersOf(c.until))
 	}
 	if b.key != nil {
 		key, err := x509.MarshalPKCS8PrivateKey(b.key)
 		if err != nil {
 			return nil, err
 		}
-		add(blockKey, key, time.Time{})
+		add(blockKey, key, nil)
 	}
 	for _, s := range b.secrets {
-		add(blockSecret, s.text, s.until)
+		add(blockSecret, s.text, headersOf(s.until))
 	}
 	for _, r := range b.removed {
-		add(blockRemoved, []byte(r.node), r.at)
+		headers := headersOf(r.at)
+		if r.last != "" {
+			headers[headLast] = r.last
+		}
+		add(blockRemoved, []byte(r.node), headers)
 	}
 	return out.Bytes(), err
+}
+
+// headersOf returns those of a block with an end, or with none.
+func headersOf(until time.Time) map[string]string {
+	headers := make(map[string]string)
+	if !until.IsZero() {
+		headers[headUntil] = until.UTC().Format(time.RFC3339)
+	}
+	return headers
 }
 
 // EncodeKey returns a private key as PEM text.

@@ -16,8 +16,9 @@ import (
 const (
 	// protocolJoin is spoken by who asks for a certificate. The rest of the port's protocols name none.
 	protocolJoin = "holon-join/1"
-	// maxJoin bounds a question and its answer, in bytes.
-	maxJoin = 64 << 10
+	// maxJoin bounds a request, in bytes, and maxJoinReply its reply, which grows by 1.5 KB with each authority of the last year.
+	maxJoin      = 64 << 10
+	maxJoinReply = 1 << 20
 	// renewable is how long after its end a certificate can still be exchanged for a new one: its node may have been off.
 	renewable = 365 * 24 * time.Hour
 	// clocksApart is by how much two clocks may differ before it is said.
@@ -164,10 +165,8 @@ func (p *Porter) former(a *Authority, shown []*x509.Certificate, now time.Time) 
 	if err != nil {
 		return who, err
 	}
-	for _, r := range a.removed {
-		if r.node == who.Node && !own.NotBefore.Add(backdated).After(r.at) { // it may have come back with a token since
-			return who, fmt.Errorf("node %s was removed at %s: it needs a token to come back", r.node, r.at.UTC().Format(time.RFC3339))
-		}
+	if r := a.removalOf(who.Node, own); r != nil {
+		return who, fmt.Errorf("node %s was removed at %s: it needs a token to come back", r.node, r.at.UTC().Format(time.RFC3339))
 	}
 	return who, nil
 }

@@ -26,6 +26,9 @@ const (
 	longestWord  = 24 * time.Hour
 	// maxWords is how many are remembered of each kind.
 	maxWords = 8192
+	// maxPassedOn is how many of a gateway's certificates go with its word. It shows one more after each rotation, and the header of a
+	// call has little room. A node needs only those of authorities that it does not know yet.
+	maxPassedOn = 8
 )
 
 // How somebody was proved for whom a node without a gateway asks.
