@@ -24,7 +24,8 @@ type Schedule struct {
 	// Cron has five fields: minute, hour, day of the month, month, day of the week; or it is @daily, or @every 10m. Zone is that of its
 	// hours, such as Europe/Berlin; empty means UTC.
 	Cron, Zone string
-	// Run does the work. Its context ends when the node stops; the run is begun again then at the next start.
+	// Run does the work. Its context ends when the node stops, or has not reached its database server for 7 s; the run is begun again
+	// then, at the next start or on another node. Run has 3 s to return, or it may overlap with that one.
 	Run func(ctx context.Context) error
 }
 
@@ -216,7 +217,7 @@ func (b *Book) run(ctx context.Context, e *entry) error {
 		return ctx.Err() // the next start finds that it has not ended
 	}
 	if err != nil {
-		s.Fault = err.Error()
+		s.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL stores no other text
 		b.log.Error("scheduled run failed", "schedule", e.Name, "err", err)
 	}
 	if s.Ended = b.now(); s.Ended.Before(s.Began) { // the clock was set back
@@ -232,6 +233,9 @@ func work(ctx context.Context, e *entry) (err error) {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
 		}
 	}()
+	if err := ctx.Err(); err != nil { // the write before it may have outlasted the claim
+		return err
+	}
 	return e.Run(ctx)
 }
 
@@ -254,6 +258,9 @@ func (b *Book) read(ctx context.Context, e *entry) (s State, spec string, err er
 
 func (b *Book) write(ctx context.Context, e *entry, s State) error {
 	return b.queries.Write(ctx, func(ctx context.Context, q storage.DBTX) error {
+		if err := b.fence(ctx, q, e); err != nil {
+			return err
+		}
 		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
 				outcome = excluded.outcome`, e.Name, e.spec(), micros(s.Next), micros(s.Began), micros(s.Ended), s.Fault)

@@ -1,0 +1,202 @@
+package schedule
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/url"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+const nightly = "shop.nightly"
+
+// sharedDatabase returns the address of a new database, and a connection to it.
+func sharedDatabase(t *testing.T) (string, *sql.DB) {
+	t.Helper()
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	database, err := postgres.Parse(address)
+	require.NoError(t, err)
+	_, err = postgres.Prepare(t.Context(), database, database, []string{"shop"})
+	require.NoError(t, err)
+	direct, err := sql.Open("pgx", address)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, direct.Close()) })
+	return address, direct
+}
+
+// startNode keeps one schedule, with a clock that is ahead by so much.
+func startNode(t *testing.T, address string, ahead time.Duration, run func(context.Context) error) *Book {
+	t.Helper()
+	database, err := postgres.Parse(address)
+	require.NoError(t, err)
+	log := slog.New(slog.DiscardHandler)
+	db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: log, Server: &storage.Server{Database: database},
+		Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})
+	require.NoError(t, err)
+	b, err := New(db, []Schedule{{Name: nightly, Cron: "@every 240h", Run: run}}, log, func() time.Time { return time.Now().Add(ahead) })
+	require.NoError(t, err)
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	require.NoError(t, b.Start(t.Context()))
+	t.Cleanup(b.Stop)
+	return b
+}
+
+// relay passes connections on to a database. While silent is locked it passes no byte on, and closes nothing.
+func relay(t *testing.T, address string, silent *sync.RWMutex) string {
+	t.Helper()
+	u, err := url.Parse(address)
+	require.NoError(t, err)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	var all sync.WaitGroup
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(gatedWriter{to, silent}, from) // either side may go
+		_ = to.Close()
+	}
+	server := u.Host
+	all.Go(func() {
+		for {
+			in, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			out, err := net.Dial("tcp", server)
+			if err != nil {
+				t.Error(errors.Join(err, in.Close()))
+				return
+			}
+			all.Go(func() { pass(in, out) })
+			all.Go(func() { pass(out, in) })
+		}
+	})
+	t.Cleanup(func() {
+		require.NoError(t, ln.Close())
+		all.Wait()
+	})
+	u.Host = ln.Addr().String()
+	return u.String()
+}
+
+type gatedWriter struct {
+	to     io.Writer
+	silent *sync.RWMutex
+}
+
+func (w gatedWriter) Write(p []byte) (int, error) {
+	w.silent.RLock()
+	defer w.silent.RUnlock()
+	return w.to.Write(p)
+}
+
+// stubborn starts a run that ignores its context until finish is called, and returns that context.
+func stubborn(t *testing.T, address string) (b *Book, run context.Context, finish func()) {
+	t.Helper()
+	began, done := make(chan context.Context, 8), make(chan struct{})
+	b = startNode(t, address, 0, func(ctx context.Context) error {
+		began <- ctx
+		<-done
+		return nil
+	})
+	finish = sync.OnceFunc(func() { close(done) })
+	t.Cleanup(finish)
+	require.True(t, b.Run(nightly))
+	return b, <-began, finish
+}
+
+func claimEnd(t *testing.T, direct *sql.DB) (end time.Time) {
+	t.Helper()
+	require.NoError(t, direct.QueryRowContext(t.Context(), "SELECT until FROM shop.schedule_keepers").Scan(&end))
+	return end
+}
+
+// requireRenewed waits until the claim has been renewed twice: one renewal may have been under way.
+func requireRenewed(t *testing.T, direct *sql.DB) {
+	t.Helper()
+	for range 2 {
+		before := claimEnd(t, direct)
+		require.Eventually(t, func() bool { return claimEnd(t, direct).After(before) }, kept, 20*time.Millisecond, "the claim is not renewed")
+	}
+}
+
+// TestSilentDatabase: a run's context ends before another node begins it again, whatever the clock of that node says. When the
+// connection is back and the run has still not returned, its result does not replace that of the other node.
+func TestSilentDatabase(t *testing.T) {
+	address, _ := sharedDatabase(t)
+	var silent sync.RWMutex
+	first, run, finish := stubborn(t, relay(t, address, &silent))
+	found := make(chan error, 8)
+	second := startNode(t, address, time.Hour, func(context.Context) error {
+		found <- run.Err()
+		return errors.New("of the second node")
+	})
+	func() {
+		silent.Lock()
+		defer silent.Unlock()
+		require.Error(t, <-found, "two runs at once")
+	}()
+	fault := func() string {
+		states, err := second.States(t.Context())
+		require.NoError(t, err)
+		return states[0].Fault
+	}
+	require.Eventually(t, func() bool { return fault() != "" }, time.Minute, 20*time.Millisecond)
+	finish()
+	first.Stop()
+	require.Equal(t, "of the second node", fault())
+}
+
+// TestResultAfterTheClaimIsLost is what a node finds that was frozen: another has the claim, and has begun the run again.
+func TestResultAfterTheClaimIsLost(t *testing.T) {
+	address, direct := sharedDatabase(t)
+	b, run, finish := stubborn(t, address)
+	_, err := direct.ExecContext(t.Context(), "UPDATE shop.schedule_keepers SET node = 'other', until = now() + interval '1 hour'")
+	require.NoError(t, err)
+	<-run.Done()
+	finish()
+	b.Stop()
+	states, err := b.States(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, states[0].Ended, "the run of the other node has not ended")
+}
+
+// TestClaimLastsUntilTheRunReturns, also on a node that stops.
+func TestClaimLastsUntilTheRunReturns(t *testing.T) {
+	address, direct := sharedDatabase(t)
+	b, run, finish := stubborn(t, address)
+	var stopping sync.WaitGroup
+	defer stopping.Wait()
+	defer finish()
+	stopping.Go(b.Stop)
+	<-run.Done()
+	requireRenewed(t, direct)
+	finish()
+	stopping.Wait()
+	require.False(t, claimEnd(t, direct).After(time.Now()), "the claim is given up")
+}
+
+// TestErrorThatIsNotText must be stored all the same, or the run would pass for interrupted and be begun again for ever.
+func TestErrorThatIsNotText(t *testing.T) {
+	address, _ := sharedDatabase(t)
+	b := startNode(t, address, 0, func(context.Context) error { return errors.New("read a\x00b\xffc") })
+	require.True(t, b.Run(nightly))
+	require.Eventually(t, func() bool {
+		states, err := b.States(t.Context())
+		return err == nil && states[0].Fault == "read a\uFFFDb\uFFFDc"
+	}, kept, 20*time.Millisecond)
+}
