@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,6 +82,17 @@ type use struct {
 	Node string    `json:"node"`
 	Key  []byte    `json:"key"` // SHA-256 of the public key
 	At   time.Time `json:"at"`
+}
+
+// Nodes returns the names of the nodes that have joined with the tokens that are still kept. It leaves out what cannot be read.
+func (s Invitations) Nodes() (names []string) {
+	paths, _ := fs.Glob(os.DirFS(s.dir), "*/[0-9]*.json") // the pattern is good
+	for _, path := range paths {
+		if u, err := readUse(filepath.Join(s.dir, path)); err == nil {
+			names = append(names, u.Node)
+		}
+	}
+	return names
 }
 
 // take has a node join by the secret of a token, for as many as the token is for.

@@ -50,12 +50,17 @@ type Porter struct {
 	invitations Invitations
 	log         *slog.Logger
 	clock       func() time.Time
+	admitted    func(Subject)
 }
 
 // NewPorter returns the porter of an authority that may be followed by another.
 func NewPorter(present func() (*Authority, error), i Invitations, log *slog.Logger) *Porter {
-	return &Porter{authority: present, invitations: i, log: log, clock: time.Now}
+	return &Porter{authority: present, invitations: i, log: log, clock: time.Now, admitted: func(Subject) {}}
 }
+
+// OnAdmit sets a function that is called before a node gets a certificate, by token or as a renewal. Set it before the porter is used.
+// It may be called by several goroutines at once.
+func (p *Porter) OnAdmit(f func(Subject)) { p.admitted = f }
 
 // joining is the config of a door for those who ask for a certificate: they may have none, and get to see the authority's, which
 // their token names.
@@ -94,6 +99,7 @@ func (p *Porter) answer(q *joinRequest, shown []*x509.Certificate, from net.Addr
 	if err != nil {
 		return joinReply{Refused: err.Error()}, fmt.Errorf("node %.64q gets no certificate: %w", q.Node, err)
 	}
+	p.admitted(who)
 	by := "its former certificate"
 	if len(q.Secret) > 0 {
 		by = "token " + idOf(q.Secret)

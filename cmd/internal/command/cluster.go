@@ -102,6 +102,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("write the bundle of %s: %w", name, err)
 				}
+				recordBundle(c, s.Config.Data.Dir, b)
 				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(placed, ", "), b.Until.Format(time.RFC3339)); err != nil {
 					return err
 				}
@@ -114,6 +115,17 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 	c.Flags().Var(&ttl, "ttl", "how long the certificates are valid")
 	c.Flags().BoolVar(&operator, "operator", false, "let operators of these nodes control other nodes, and create admins and API keys")
 	return c
+}
+
+// recordBundle only warns when it fails: the authority may be on a disk that is read-only.
+func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
+	err := node.RecordIssued(dir, node.Issued{Node: b.Node, How: node.IssuedAsBundle, Until: b.Until})
+	if err == nil {
+		err = giveToOwner(dir)
+	}
+	if err != nil {
+		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)
+	}
 }
 
 func newClusterInspect(e program.Environment) *cobra.Command {

@@ -2,6 +2,9 @@ package command
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,7 +12,14 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
-	"holon/transport/formats"
+)
+
+// rotationTTL is for how long nodes with a certificate of the former authority are believed, removalTTL when one of them is to go.
+const (
+	rotationTTL = 24 * time.Hour
+	removalTTL  = 10 * time.Minute
+	// shortestTTL is enough for a few nodes.
+	shortestTTL = 40 * time.Second
 )
 
 func newClusterRotate(e program.Environment) *cobra.Command {
@@ -20,65 +30,62 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 			"failed request. Nodes that are off get theirs when they come back. Write new files for --bundle within --ttl.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return succeed(c, e, time.Duration(ttl))
+			dir, err := dirToRotate(c, e, ttl)
+			if err != nil {
+				return err
+			}
+			return succeed(c, dir, ttl, nil)
 		},
 	}
 	onlyDataDir(c)
-	c.Flags().Var(&ttl, "ttl", "how long certificates of the old authority stay valid")
+	c.Flags().Var(&ttl, "ttl", "how long certificates of old authorities stay valid at most")
 	return c
 }
 
-func newClusterRemove(e program.Environment) *cobra.Command {
-	ttl := lifetime(removalTTL)
-	c := &cobra.Command{
-		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",
-		Long: "remove creates a new authority and gives new certificates to all nodes except the named ones. After --ttl the cluster refuses\n" +
-			"the named nodes. They need a token to come back. Nodes of this data dir cannot be locked out: they can read the authority's key.",
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return succeed(c, e, time.Duration(ttl), args...)
-		},
-	}
-	onlyDataDir(c)
-	c.Flags().Var(&ttl, "ttl", "how long the other nodes have to get new certificates")
-	return c
-}
-
-// succeed puts another authority in the place of that of the data dir.
-func succeed(c *cobra.Command, e program.Environment, ttl time.Duration, removed ...string) error {
-	if ttl < shortestTTL {
-		return exit.Misuse(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
+// dirToRotate returns the data dir of a command, which has the key of an authority.
+func dirToRotate(c *cobra.Command, e program.Environment, ttl lifetime) (string, error) {
+	if time.Duration(ttl) < shortestTTL {
+		return "", exit.Misuse(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
 	}
 	s, err := node.LoadSettings(c, e)
 	if err != nil {
-		return err
+		return "", err
 	}
-	dir := s.Config.Data.Dir
-	a, err := signing(dir)
-	if err != nil {
-		return err
-	}
-	now := time.Now()
-	next, err := a.Next(now, now.Add(ttl), removed...)
-	if err != nil {
-		return err
-	}
-	text, err := next.Encode()
-	if err == nil {
-		err = formats.Replace(node.AuthorityPath(dir), text)
-	}
-	if err != nil {
-		return fmt.Errorf("write the authority: %w", err)
-	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "cluster %s has a new authority; certificates of the old one are valid until %s\nReplace your copy of %s.\n",
-		next.Cluster(), now.Add(ttl).UTC().Format(time.RFC3339), node.AuthorityPath(dir))
-	return err
+	_, err = signing(s.Config.Data.Dir)
+	return s.Config.Data.Dir, err
 }
 
-// rotationTTL is for how long nodes with a certificate of the former authority are believed, removalTTL when one of them is to go.
-const (
-	rotationTTL = 24 * time.Hour
-	removalTTL  = 10 * time.Minute
-	// shortestTTL is enough for a few nodes.
-	shortestTTL = 40 * time.Second
-)
+// succeed puts another authority in the place of that of the data dir, and says who is out and what is left to do.
+func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error {
+	next, end, err := replaceAuthority(c.Context(), dir, time.Duration(ttl), removed)
+	if err != nil {
+		return err
+	}
+	issued, err := node.ReadIssued(dir)
+	if err != nil {
+		return err
+	}
+	var before, bundles []string
+	for _, name := range slices.Sorted(maps.Keys(issued)) {
+		switch one := issued[name]; {
+		case one.How == node.IssuedNoMore && !slices.Contains(removed, name):
+			before = append(before, name)
+		case one.How == node.IssuedAsBundle && one.Until.After(end):
+			bundles = append(bundles, name)
+		}
+	}
+	var out strings.Builder
+	until := end.UTC().Format(time.RFC3339)
+	fmt.Fprintf(&out, "cluster %s has a new authority; certificates of older ones are valid until %s at most\n", next.Cluster(), until)
+	if len(removed) > 0 {
+		fmt.Fprintf(&out, "Locked out from then on: %s\n", strings.Join(removed, ", "))
+	}
+	if len(removed) > 0 && len(before) > 0 {
+		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(before, ", "))
+	}
+	if len(bundles) > 0 {
+		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then: %s\n", strings.Join(bundles, ", "))
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, node.AuthorityPath(dir))
+	return err
+}

@@ -65,7 +65,10 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			now := time.Now()
 			invitation.Until = now.Add(time.Duration(ttl)).UTC().Truncate(time.Second)
 			token := a.NewToken()
-			if err := node.InvitationsOf(s.Config.Data.Dir).Add(token, invitation, now); err != nil {
+			if err = node.InvitationsOf(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
+				err = giveToOwner(s.Config.Data.Dir)
+			}
+			if err != nil {
 				return fmt.Errorf("keep the token: %w", err)
 			}
 			reply := NewTokenReply{Token: token.String(), Invitation: invitation, Join: gossipHere(c.Context(), e.Program, s.Config.Data.Dir)}

@@ -25,7 +25,7 @@ const (
 	renewalPatience = 5 * time.Second
 	// renewalPause is the time between two attempts while the certificate still counts.
 	renewalPause = time.Hour
-	// renewalAgain is the time between two where the cluster has another authority.
+	// renewalAgain is the time after one that brought no new authority, where the cluster has another.
 	renewalAgain = 30 * time.Second
 	// trustPause is how often a node looks whom it believes.
 	trustPause = 5 * time.Second
@@ -188,7 +188,9 @@ func (n *node) lookAfterTrust() {
 		due := n.in.Network.door.Outdated() || time.Now().After(b.Until) || b.Aged(time.Now()) && time.Since(tried) > renewalPause
 		if due && (n.in.Credentials.own == "" || len(n.others()) > 0) { // one that has just started knows of none
 			tried = time.Now()
-			n.renewed(ctx, b)
+			if n.renewed(ctx, b); n.hasNewAuthority(b) {
+				tried = time.Time{} // another removal may follow at once, and leave little time
+			}
 		}
 	}
 }
@@ -206,18 +208,31 @@ func (n *node) renewed(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// others are the gossip addresses of the nodes that are there, or of all that were told or remembered where none is: nobody speaks to
-// a node whose certificate has ended.
+// hasNewAuthority reports whether the node trusts other authorities now than it did with a bundle.
+func (n *node) hasNewAuthority(before *trust.Bundle) bool {
+	b, err := n.in.Credentials.source.Bundle()
+	if err != nil {
+		return false
+	}
+	then, _ := before.Authorities() // both were read from such text
+	now, _ := b.Authorities()
+	return !slices.Equal(then, now)
+}
+
+// others are the gossip addresses of the nodes that are there, and then of all that were told or remembered: a node whose certificate
+// has ended sees nobody, or only others that were away with it.
 func (n *node) others() (addrs []string) {
 	for _, at := range n.in.Network.cluster.View().Nodes {
 		if at.Name != n.in.Node.Name {
 			addrs = append(addrs, at.Gossip)
 		}
 	}
-	if len(addrs) > 0 {
-		return addrs
+	for _, seed := range known(n.in.Settings, n.in.Folder) {
+		if addr := cluster.SeedAddr(seed); !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
 	}
-	return known(n.in.Settings, n.in.Folder)
+	return addrs
 }
 
 // known are the seeds of a node and the nodes that it has seen last.

@@ -1,14 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"holon/cmd/internal/exit"
 	"holon/transport/formats"
@@ -41,16 +45,21 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 }
 
 // presentAuthority returns the authority of a data dir as it is now: an operator may put another in its place at any time.
-func presentAuthority(dataDir string, first *trust.Authority) func() (*trust.Authority, error) {
+func presentAuthority(dataDir string, first *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
 	var mu sync.Mutex
-	kept, stamp := first, stampOf(AuthorityPath(dataDir))
+	kept, stamp := first, "" // it may have been replaced since it was read
+	warn := rate.Sometimes{First: 1, Interval: time.Minute}
 	return func() (*trust.Authority, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if now := stampOf(AuthorityPath(dataDir)); now != stamp {
 			a, err := ReadAuthority(dataDir)
 			if a == nil || err != nil {
-				return kept, nil //nolint:nilerr // it goes on with the one that it has; the next start says what is wrong
+				warn.Do(func() {
+					log.Warn("cannot use the authority's file, continuing with the old one: a rotation or removal has no effect",
+						"file", AuthorityPath(dataDir), "err", cmp.Or(err, os.ErrNotExist))
+				})
+				return kept, nil
 			}
 			kept, stamp = a, now
 		}

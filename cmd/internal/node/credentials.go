@@ -109,11 +109,20 @@ func (l *life) credentialsOf(ctx context.Context, f *folder) (credentials, error
 	if err != nil {
 		return credentials{}, err
 	}
-	present := presentAuthority(s.Config.Data.Dir, a)
-	return credentials{
-		source: trust.IssuedBy(present, trust.Subject{Node: f.name, Modules: s.Placed, Operator: true}),
-		porter: trust.NewPorter(present, InvitationsOf(s.Config.Data.Dir), l.log),
-	}, nil
+	return l.signer(a, f.name), nil
+}
+
+// signer returns the credentials of a node whose data dir has the key of the authority.
+func (l *life) signer(a *trust.Authority, node string) credentials {
+	dir := l.settings.Config.Data.Dir
+	present := presentAuthority(dir, a, l.log)
+	porter := trust.NewPorter(present, InvitationsOf(dir), l.log)
+	porter.OnAdmit(func(who trust.Subject) {
+		if err := RecordIssued(dir, Issued{Node: who.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
+			l.log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
+		}
+	})
+	return credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: l.settings.Placed, Operator: true}), porter: porter}
 }
 
 // needed returns the token that the node was started with, nil where it has none or is of that cluster already.

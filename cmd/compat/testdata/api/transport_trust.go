@@ -74,6 +74,7 @@ type Invitations struct {
 }
 
 func (Invitations) Add(t Token, i Invitation, now time.Time) error
+func (Invitations) Nodes() (names []string)
 
 func InvitationsIn(dir string) Invitations
 
@@ -124,6 +125,8 @@ func PeerOf(c net.Conn) *Peer
 type Porter struct {
 	_ [0]func() // no ==
 }
+
+func (*Porter) OnAdmit(f func(Subject))
 
 type Proof string
 
