@@ -17,6 +17,8 @@ type BackupTaken struct {
 	Dir string `json:"dir"`
 	// SameDisk says that the backup is lost with the disk of the data.
 	SameDisk bool `json:"same_disk"`
+	// Aside is the folder that has the modules' files after a backup for a move.
+	Aside string `json:"aside,omitempty"`
 	backup.Manifest
 }
 

@@ -1,10 +1,12 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"io"
-	"net"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,62 +18,140 @@ import (
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
+	"holon/configs"
+	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
 
+// backingUp is a backup as it was typed.
+type backingUp struct {
+	at            targeting
+	to            string
+	stopped, move bool
+	only          []string
+	output        text.Format
+}
+
 func newBackup(e program.Environment) *cobra.Command {
-	var at targeting
-	var output text.Format
-	var to string
+	var b backingUp
 	c := &cobra.Command{
-		Use: "backup --to DIR", Short: "back up a running node into a new folder, as of one instant",
+		Use: "backup --to DIR", Short: "back up a node into a new folder, as of one instant",
 		Long: "backup has a running node copy the databases of all its modules, with their event logs, into a folder that is not\n" +
 			"there yet. Writes pause for the milliseconds that it takes to fix the instant, and go on while the copy is written and\n" +
-			"verified. The folder gets its name only after that.",
-		Example: "  holon backup --to /backups/$(date +%F-%H%M)",
-		Args:    cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if to == "" {
+			"verified. The folder gets its name only after that.\n\n" +
+			"--stopped backs up the files of a node that was stopped or killed. No node can start with them until the backup is done.\n" +
+			"--move does the same, and then sets the files aside, so that the old node cannot go on with them. Use it to move a module.",
+		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
+			"  holon backup --move --only order --to /backups/order    after its node has stopped",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			b.stopped = b.stopped || b.move
+			switch {
+			case b.to == "":
 				return exit.Misuse(c, "backup needs --to DIR, a folder that is not there yet")
+			case b.stopped && (b.at.node != "" || b.at.admin != ""):
+				return exit.Misuse(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
+			case !b.stopped && len(b.only) > 0:
+				return exit.Misuse(c, "--only needs --stopped or --move: a running node backs up all its modules")
 			}
-			dir, err := filepath.Abs(to)
-			if err != nil {
-				return fmt.Errorf("find %s: %w", to, err)
+			if b.to, err = filepath.Abs(b.to); err != nil {
+				return fmt.Errorf("find the folder for the backup: %w", err)
 			}
-			n, err := at.find(c, e, false)
-			if err != nil {
-				return err
+			if b.stopped {
+				return b.ofStopped(c, e)
 			}
-			var taken admin.BackupTaken
-			if err := n.ChangeWithin(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: dir}, &taken); err != nil {
-				return err
-			}
-			if output == "json" {
-				return text.PrintJSON(c, taken)
-			}
-			var now admin.NodeStatus
-			if err := n.Look(c.Context(), "/status", &now); err != nil {
-				return err
-			}
-			if err := writeBackup(taken, c.OutOrStdout(), now.DataDir); err != nil {
-				return err
-			}
-			return writeElsewhere(now, c.OutOrStdout())
+			return b.ofRunning(c, e)
 		},
 	}
-	c.Flags().StringVar(&to, "to", "", "folder to make; the node itself writes it, on its own machine")
-	at.addTo(c)
-	output.AddTo(c)
+	c.Flags().StringVar(&b.to, "to", "", "folder to make; a running node writes it itself, on its own machine")
+	c.Flags().BoolVar(&b.stopped, "stopped", false, "back up the files of a stopped node")
+	c.Flags().BoolVar(&b.move, "move", false, "back up the files of a stopped node, and set them aside: another node is to run the modules")
+	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
+	b.at.addTo(c)
+	b.output.AddTo(c)
 	return c
 }
 
-// writeBackup tells of a backup of a data dir.
-func writeBackup(b admin.BackupTaken, w io.Writer, dataDir string) error {
-	held := time.Duration(b.HeldMicros) * time.Microsecond
-	fmt.Fprintf(w, "node %s is backed up to %s: %s of %s, as of %s\n", b.Node, b.Dir, text.Size(b.Bytes()), text.Counted(len(b.Stores), "module", "modules"),
-		b.TakenAt.Format(time.RFC3339Nano))
-	fmt.Fprintf(w, "verified; writes paused for %s\n\n", held)
+func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
+	n, err := b.at.find(c, e, false)
+	if none, ok := errors.AsType[*exit.Error](err); ok && b.at.admin == "" && strings.HasPrefix(none.Text, "no node ") {
+		return exit.Errorf(none.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+text.Quoted(b.to), "%v", err)
+	}
+	if err != nil {
+		return err
+	}
+	var now admin.NodeStatus
+	if err := n.Look(c.Context(), "/status", &now); err != nil {
+		return err
+	}
+	onServer, dump := dumpOf(now)
+	if dump != "" && !slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Server == nil }) {
+		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", now.Node, onServer)
+	}
+	var taken admin.BackupTaken
+	if err := n.ChangeWithin(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: b.to}, &taken); err != nil {
+		return err
+	}
+	if b.output == "json" {
+		return text.PrintJSON(c, taken)
+	}
+	w := c.OutOrStdout()
+	fmt.Fprintf(w, "node %s is backed up to %s\nverified; writes paused for %s\n\n", taken.Node, whereAndWhen(taken), time.Duration(taken.HeldMicros)*time.Microsecond)
+	if err := writeBackup(w, taken, now.DataDir); err != nil {
+		return err
+	}
+	if dump != "" {
+		fmt.Fprintf(w, "\nnot in it: %s, whose data is on a database server. To save that: %s\n", onServer, dump)
+	}
+	return nil
+}
+
+func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
+	s, err := node.LoadSettings(c, e)
+	if err != nil {
+		return err
+	}
+	dir := s.Config.Data.Dir
+	modules, err := storedIn(dir, b.only, "the same with")
+	if err != nil {
+		return err
+	}
+	log, _, err := node.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+	if err != nil {
+		return err
+	}
+	taken, err := node.BackUpStopped(c.Context(), s, backup.Stopped{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
+	if err != nil {
+		return err
+	}
+	if b.output == "json" {
+		return text.PrintJSON(c, taken)
+	}
+	w := c.OutOrStdout()
+	fmt.Fprintf(w, "%s is backed up to %s\nverified\n\n", dir, whereAndWhen(taken))
+	if err := writeBackup(w, taken, dir); err != nil {
+		return err
+	}
+	for _, name := range s.Program.Names() {
+		if id, _ := storage.Remembered(dir, name); id != "" && len(b.only) == 0 && !slices.Contains(modules, name) {
+			fmt.Fprintf(w, "\nnot in it: %s, which has no file here. Its data is on a database server, was moved, or is missing\n", name)
+		}
+	}
+	return nil
+}
+
+func whereAndWhen(b admin.BackupTaken) string {
+	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, text.Size(b.Bytes()), text.Counted(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
+}
+
+// writeBackup tells what a backup of a data dir holds, and what to do with it.
+func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
+		return err
+	}
+	if b.Aside != "" {
+		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.Aside)
+		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", text.Quoted(b.Dir))
 		return err
 	}
 	if b.SameDisk {
@@ -81,24 +161,27 @@ func writeBackup(b admin.BackupTaken, w io.Writer, dataDir string) error {
 	return err
 }
 
-// writeElsewhere names what a backup of the node does not have, and how to save it.
-func writeElsewhere(s admin.NodeStatus, w io.Writer) error {
+// dumpOf names the modules of a node whose data is on a database server, and returns the command that saves them as of one instant.
+// Both are empty when there are none.
+func dumpOf(s admin.NodeStatus) (modules, command string) {
+	var names []string
+	var server, schemas string
 	for _, m := range s.Modules {
-		if m.Store == nil || m.Store.Server == nil {
-			continue
-		}
-		at, database, _ := strings.Cut(m.Store.Server.At, "/")
-		host, port, err := net.SplitHostPort(at)
-		if err != nil {
-			return fmt.Errorf("read the address of the database server: %w", err)
-		}
-		if _, err := fmt.Fprintf(w, "\nnot in it: module %s, whose data is on a database server. To save that: pg_dump -h %s -p %s -d %s -n '\"%s\"' -Fc -f %s.dump\n",
-			m.Name, host, port, database, m.Name, m.Name); err != nil {
-			return err
+		if m.Store != nil && m.Store.Server != nil {
+			names, server, schemas = append(names, m.Name), m.Store.Server.At, schemas+` -n '"`+m.Name+`"'`
 		}
 	}
-	return nil
+	if len(names) == 0 {
+		return "", ""
+	}
+	// The host may be the folder of a socket, and the name of the database may have a colon.
+	if at := serverAddress.FindStringSubmatch(server); at != nil {
+		server = fmt.Sprintf("-h %s -p %s -d %s", text.Quoted(at[1]), at[2], text.Quoted(at[3]))
+	}
+	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
 }
+
+var serverAddress = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)
 
 // writeStores lists what a backup holds.
 func writeStores(w io.Writer, m backup.Manifest) error {

@@ -30,7 +30,7 @@ func newCompact(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			modules, err := storedIn(s.Config.Data.Dir, only)
+			modules, err := storedIn(s.Config.Data.Dir, only, "holon compact")
 			if err != nil {
 				return err
 			}
@@ -61,8 +61,8 @@ func newCompact(e program.Environment) *cobra.Command {
 	return c
 }
 
-// storedIn returns the modules that have data in a data dir, or those of them that are asked for.
-func storedIn(dir string, only []string) ([]string, error) {
+// storedIn returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
+func storedIn(dir string, only []string, verb string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, exit.Errorf("name the folder that has the data with --data-dir", "look for data: %v", err)
@@ -78,7 +78,7 @@ func storedIn(dir string, only []string) ([]string, error) {
 	}
 	for _, module := range only {
 		if !slices.Contains(stored, module) {
-			return nil, exit.Errorf("holon compact --only "+strings.Join(stored, ","), "module %q has no data in %s", module, dir)
+			return nil, exit.Errorf(verb+" --only "+strings.Join(stored, ","), "module %q has no data in %s", module, dir)
 		}
 	}
 	if len(only) > 0 {

@@ -39,7 +39,7 @@ func newBackupDesk(n *node, r prometheus.Registerer) (*backupDesk, error) {
 	d := &backupDesk{n: n, end: make(chan struct{}), failed: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
 	})}
-	d.last.Store(readLastBackup(n.in.Folder.path))
+	d.last.Store(n.lastBackup())
 	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
 	}, func() float64 {

@@ -19,9 +19,10 @@ func writeLastBackup(l *admin.LastBackup, f *folder) error {
 	return f.write(lastBackupFile, raw)
 }
 
-// readLastBackup returns what a node's folder says, nil for nothing.
-func readLastBackup(nodeFolder string) *admin.LastBackup {
-	raw, err := os.ReadFile(filepath.Join(nodeFolder, lastBackupFile))
+// readLastBackup returns what a folder says, nil for nothing. That of a node knows its last backup, and the data dir the last one of
+// stopped modules.
+func readLastBackup(folder string) *admin.LastBackup {
+	raw, err := os.ReadFile(filepath.Join(folder, lastBackupFile))
 	var l admin.LastBackup
 	if err != nil || json.Unmarshal(raw, &l) != nil {
 		return nil
@@ -29,14 +30,37 @@ func readLastBackup(nodeFolder string) *admin.LastBackup {
 	return &l
 }
 
-// newestBackup returns the last backup that a node of the data dir took of all these modules and that is still there,
+// lastBackup returns the last backup of this node, running or stopped, nil for none.
+func (n *node) lastBackup() *admin.LastBackup {
+	var files []string
+	for _, d := range n.in.Host.Stores() {
+		if !d.Shared() {
+			files = append(files, d.Module())
+		}
+	}
+	own, stopped := readLastBackup(n.in.Folder.path), readLastBackup(n.in.Node.DataDir)
+	if len(files) > 0 && holdsAll(stopped, files) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
+		return stopped
+	}
+	return own
+}
+
+func holdsAll(l *admin.LastBackup, modules []string) bool {
+	return l != nil && !slices.ContainsFunc(modules, func(m string) bool { return !slices.Contains(l.Modules, m) })
+}
+
+// newestBackup returns the last backup that was taken in the data dir of all these modules and that is still there,
 // nil for none.
 func newestBackup(dataDir string, of []string) *admin.LastBackup {
+	folders := []string{dataDir}
+	nodes, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // where none can be read, none is known
+	for _, f := range nodes {
+		folders = append(folders, filepath.Join(dataDir, admin.NodesDir, f.Name()))
+	}
 	var newest *admin.LastBackup
-	folders, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // where none can be read, none is known
-	for _, f := range folders {
-		l := readLastBackup(filepath.Join(dataDir, admin.NodesDir, f.Name()))
-		if l == nil || slices.ContainsFunc(of, func(m string) bool { return !slices.Contains(l.Modules, m) }) {
+	for _, folder := range folders {
+		l := readLastBackup(folder)
+		if !holdsAll(l, of) {
 			continue
 		}
 		if _, err := os.Stat(l.Dir); err == nil && (newest == nil || l.TakenAt.After(newest.TakenAt)) {

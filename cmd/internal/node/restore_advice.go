@@ -34,6 +34,27 @@ func AdviseRestore(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + kept + newStore(err)}
 }
 
+// adviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
+func adviseMoved(err error, s *Settings) error {
+	lost, ok := errors.AsType[*storage.LostStoreError](err)
+	if !ok || lost.Server != "" {
+		return err
+	}
+	m, aside := backup.MovedAway(s.Config.Data.Dir, lost.StoreID)
+	if aside == "" {
+		return err
+	}
+	next := "leave this node stopped"
+	if rest := slices.DeleteFunc(slices.Clone(s.Placed), func(p string) bool { return slices.Contains(m.Modules(), p) }); len(rest) > 0 {
+		next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
+	}
+	return &exit.Error{
+		Code: exit.Corrupt,
+		Text: fmt.Sprintf("the data of module %s was moved away from %s at %s, by holon backup --move", lost.Module, s.Config.Data.Dir, m.TakenAt.Format(time.RFC3339)),
+		Next: next + "\n    If no other node has run the module since, you can undo the move: put its files in " + aside + " back into the data dir.",
+	}
+}
+
 // lessThan returns the modules where the backup has others too, nil where it has just these.
 func lessThan(dir string, modules []string) []string {
 	m, err := backup.Read(dir)

@@ -96,7 +96,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 	}
 	if stopped, err := startApp(ctx, app, n, l.signals); stopped || err != nil {
 		refused = n.refused.modules()
-		return stopped, AdviseRestore(adviseDatabase(n.explainReplaced(ctx, err), s), s.Config.Data.Dir, n.storesHere())
+		return stopped, AdviseRestore(adviseMoved(adviseDatabase(n.explainReplaced(ctx, err), s), s), s.Config.Data.Dir, n.storesHere())
 	}
 	if err := l.sockets.close(); err != nil {
 		log.Warn("inherited sockets not closed", "err", err) // the node has its own copies

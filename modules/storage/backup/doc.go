@@ -1,11 +1,12 @@
-// Package backup copies the databases of a running node into a folder, as they all were at one instant, and puts such a
+// Package backup copies the databases of a node into a folder, as they all were at one instant, and puts such a
 // copy in the place of a stopped node's databases. It knows no module and does not decide when a backup is due.
 //
 // # A backup
 //
 // It is a folder with one file for each module, <module>.db, and manifest.json. Each file is a whole database by itself,
 // without a journal. The manifest, a JSON object of format 1, says of the backup: format, holon (the version that took
-// it), node, taken_at and held_us (how long writers stood still, in microseconds); and in stores of each file: module,
+// it), node, taken_at, held_us (how long writers stood still, in microseconds) and stopped (true, and node empty, when no
+// node ran the modules); and in stores of each file: module,
 // file, store_id, bytes, sha256, schema (versions by module and part), rows (by table) and summary (what the module's
 // parts count of themselves: of the event log events, open, parked, receipts, and, where a delivery is open or parked,
 // oldest_open_us, the time of the oldest such event in microseconds since 1970; it is missing in a file without an event
@@ -17,6 +18,8 @@
 //
 // Stores are copied one after the other. Those that come later keep their snapshots, and their journals grow, until their
 // turn; a backup gives up before the disk of the data dir gets low.
+//
+// A backup for a move then puts the modules' files into <data dir>/replaced-<time>, with a copy of its manifest.
 //
 // # A restore
 //

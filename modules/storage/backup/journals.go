@@ -11,6 +11,9 @@ const (
 // checkJournals fails when a disk that holds one of the stores is about to get low. As long as a store is copied its
 // journal only grows, and a node without a backup is better than one that takes no writes.
 func (p *Params) checkJournals() error {
+	if p.stopped != nil {
+		return nil // nobody writes, and a low disk is a good reason to move
+	}
 	for _, d := range p.Stores {
 		free, err := d.Free()
 		if err != nil {

@@ -33,8 +33,10 @@ type Manifest struct {
 	Node    string    `json:"node"`
 	TakenAt time.Time `json:"taken_at"`
 	// HeldMicros is how long writers stood still for it, in microseconds.
-	HeldMicros int64   `json:"held_us"`
-	Stores     []Store `json:"stores"`
+	HeldMicros int64 `json:"held_us"`
+	// Stopped says that no node ran the modules when the backup was taken. Node is empty then.
+	Stopped bool    `json:"stopped,omitempty"`
+	Stores  []Store `json:"stores"`
 }
 
 // Store is one module's file in a backup.
@@ -140,10 +142,10 @@ func (s Store) validate() error {
 }
 
 // write puts the manifest into dir, on disk.
-func (m Manifest) write(dir string) error {
+func (m Manifest) write(dir string, heir storage.Heir) error {
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return err
 	}
-	return writeFile(filepath.Join(dir, manifestFile), append(text, '\n'), storage.Heir{})
+	return writeFile(filepath.Join(dir, manifestFile), append(text, '\n'), heir)
 }

@@ -31,6 +31,9 @@ type Params struct {
 
 	// published is called by tests just before and after the folder gets its name.
 	published func(after bool)
+	// stopped is the cut of stores that no node runs, and heir who gets their backup.
+	stopped *storage.Cut
+	heir    storage.Heir
 }
 
 // Take makes a backup of running stores in the folder p.To. Writers stand still for a moment at its beginning and reads
@@ -76,7 +79,10 @@ func take(ctx context.Context, p Params, t *target) (Manifest, error) {
 			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.damaged(m.Stores[i].Module, err))
 		}
 	}
-	return m, m.write(t.partial)
+	if err := m.write(t.partial, p.heir); err != nil {
+		return Manifest{}, err
+	}
+	return m, t.give(m, p.heir)
 }
 
 // describe reads all of a copy and notes what it holds.
@@ -102,9 +108,11 @@ func (s *Store) describe(ctx context.Context, p Params, t *target) error {
 
 // copyAll copies all stores as of one instant.
 func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
-	cut, err := storage.TakeCut(ctx, p.Stores)
-	if err != nil {
-		return Manifest{}, err
+	cut := p.stopped
+	if cut == nil {
+		if cut, err = storage.TakeCut(ctx, p.Stores); err != nil {
+			return Manifest{}, err
+		}
 	}
 	defer func() { err = errors.Join(err, cut.Close(ctx)) }()
 	var total int64
@@ -120,7 +128,7 @@ func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
 	}
 	p.Log.Info("taking a backup", "dir", t.dir, "bytes", total, "held", cut.Held.String())
 	m := Manifest{
-		Format: Format, Holon: p.Version, Node: p.Node, TakenAt: cut.At, HeldMicros: cut.Held.Microseconds(),
+		Format: Format, Holon: p.Version, Node: p.Node, TakenAt: cut.At, HeldMicros: cut.Held.Microseconds(), Stopped: p.stopped != nil,
 	}
 	for _, s := range cut.Snapshots {
 		one := Store{Module: s.Module(), File: storage.FileOf(s.Module())}

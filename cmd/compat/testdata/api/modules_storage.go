@@ -55,6 +55,8 @@ type Cut struct {
 
 func (*Cut) Close(ctx context.Context) error
 
+func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error)
+
 type DB struct {
 	_ [0]func() // no ==
 }
@@ -245,6 +247,8 @@ type Params struct {
 	Server     *Server
 	Twice      bool
 }
+
+func Peek(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
 
 type Queries[Q any] struct {
 	_ [0]func() // no ==

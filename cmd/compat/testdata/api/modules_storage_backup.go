@@ -38,11 +38,14 @@ type Manifest struct {
 	Node       string
 	TakenAt    time.Time
 	HeldMicros int64
+	Stopped    bool
 	Stores     []Store
 }
 
 func (Manifest) Bytes() (n int64)
 func (Manifest) Modules() []string
+
+func MovedAway(dataDir string, storeID string) (m Manifest, aside string)
 
 type Params struct {
 	Stores   []*storage.DB
@@ -94,6 +97,12 @@ type RoomError struct {
 
 func (*RoomError) Error() string
 
+type Stopped struct {
+	DataDir string
+	Modules []string
+	Move    bool
+}
+
 type Store struct {
 	Module  string
 	File    string
@@ -106,6 +115,8 @@ type Store struct {
 }
 
 func Take(ctx context.Context, p Params) (m Manifest, err error)
+
+func TakeStopped(ctx context.Context, p Params, s Stopped) (m Manifest, aside string, err error)
 
 type TargetError struct {
 	Dir    string
