@@ -42,9 +42,11 @@ func newRestore(e program.Environment) *cobra.Command {
 			"Events that had not reached all their subscribers when the backup was taken are delivered after the next start. A module\n" +
 			"remembers which events it has handled, for a day longer than delivery.keep, so none takes effect twice. If the backup is older\n" +
 			"than that, and has such events for a module that is not restored with it, restore refuses. --redeliver restores nevertheless:\n" +
-			"these events may then take effect a second time in that module.",
+			"these events may then take effect a second time in that module.\n\n" +
+			"What the modules wrote after the backup is lost. restore names each subscriber that has handled later events, and says whether\n" +
+			"holon corrects it. --dry-run names them too.",
 		Example: "  holon restore --from /backups/2026-11-23-0300\n" +
-			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it and change nothing",
+			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.from == "" {
@@ -55,7 +57,7 @@ func newRestore(e program.Environment) *cobra.Command {
 				return err
 			}
 			if r.dryRun {
-				return r.verify(c)
+				return r.verify(c, s)
 			}
 			log, _, err := node.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
 			if err != nil {
@@ -69,12 +71,12 @@ func newRestore(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&r.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
-	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup and change nothing")
+	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup, name the subscribers that are ahead of it, and change nothing")
 	r.output.AddTo(c)
 	return c
 }
 
-func (r *restoring) verify(c *cobra.Command) error {
+func (r *restoring) verify(c *cobra.Command, s *node.Settings) error {
 	m, err := backup.Verify(c.Context(), r.from)
 	if err != nil {
 		return restoreRefused(err, r, "")
@@ -82,11 +84,35 @@ func (r *restoring) verify(c *cobra.Command) error {
 	if err := r.known(m); err != nil {
 		return err
 	}
+	now := time.Now()
+	stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
+	ahead := stayed.ahead(c.Context(), r.from, m, s.Config.Data.Dir, now)
 	if r.output == "json" {
-		return text.PrintJSON(c, m)
+		return text.PrintJSON(c, struct {
+			backup.Manifest
+			Ahead []subscriberAhead `json:"subscribers_ahead,omitempty"`
+		}{m, ahead})
 	}
-	fmt.Fprintf(c.OutOrStdout(), "backup %s is good: node %s as of %s\n\n", r.from, m.Node, m.TakenAt.Format(time.RFC3339))
-	return writeStores(c.OutOrStdout(), m)
+	of := "node " + m.Node
+	if m.Stopped {
+		of = "a stopped node"
+	}
+	w := c.OutOrStdout()
+	fmt.Fprintf(w, "backup %s is good: %s as of %s\n\n", r.from, of, m.TakenAt.Format(time.RFC3339))
+	if err := writeStores(w, m); err != nil {
+		return err
+	}
+	writeLoss(w, m, ahead)
+	stayed.writeCatchUp(w, m, r.modules(m), now)
+	return nil
+}
+
+// modules are those that are restored.
+func (r *restoring) modules(m backup.Manifest) []string {
+	if len(r.only) > 0 {
+		return r.only
+	}
+	return m.Modules()
 }
 
 // known refuses --only with modules that the backup does not have.
@@ -108,14 +134,12 @@ func (r *restoring) do(c *cobra.Command, s *node.Settings, log *slog.Logger) err
 	if err := r.known(m); err != nil {
 		return err
 	}
-	restored := m.Modules()
-	if len(r.only) > 0 {
-		restored = r.only
-	}
+	restored := r.modules(m)
 	stayed := othersThan(s.Program, restored, s.Config.Delivery.Keep)
 	if err := stayed.check(m, restored, now); err != nil && !r.redeliver {
 		return err
 	}
+	ahead := stayed.ahead(c.Context(), r.from, m, dir, now) // while the files are there that are to be replaced
 	done, err := backup.Restore(c.Context(), backup.RestoreParams{
 		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log,
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
@@ -126,11 +150,15 @@ func (r *restoring) do(c *cobra.Command, s *node.Settings, log *slog.Logger) err
 		return restoreRefused(err, r, dir)
 	}
 	if r.output == "json" {
-		return text.PrintJSON(c, done)
+		return text.PrintJSON(c, struct {
+			backup.Restored
+			Ahead []subscriberAhead `json:"subscribers_ahead,omitempty"`
+		}{done, ahead})
 	}
 	if err := writeRestored(c.OutOrStdout(), done, r, dir); err != nil {
 		return err
 	}
+	writeLoss(c.OutOrStdout(), done.Manifest, ahead)
 	stayed.writeCatchUp(c.OutOrStdout(), done.Manifest, restored, now)
 	return nil
 }

@@ -5,6 +5,10 @@ import "holon/transport/events"
 import "holon/modules/storage"
 import "time"
 
+func End(ctx context.Context, db storage.DBTX) (event string, err error)
+
+func HandledAfter(ctx context.Context, db storage.DBTX, subscriber string, event string) (n int, err error)
+
 type Log struct {
 	_ [0]func() // no ==
 }
