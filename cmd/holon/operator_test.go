@@ -1,0 +1,193 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/exit"
+)
+
+var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
+
+// procedure returns the commands under a heading of a page in docs, block by block, without prompts, comments and output.
+func procedure(t *testing.T, page, heading string) (blocks [][]string) {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
+	require.NoError(t, err)
+	_, section, found := strings.Cut(string(raw), "# "+heading+"\n")
+	require.True(t, found, "%s has no heading %q", page, heading)
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, block := range commandBlock.FindAllStringSubmatch(section, -1) {
+		var commands []string
+		for line := range strings.Lines(strings.ReplaceAll(block[2], "\\\n", "")) {
+			line, prompted := strings.CutPrefix(line, "$ ")
+			if line, _, _ = strings.Cut(line, " # "); prompted || block[1] == "sh" {
+				commands = append(commands, strings.TrimSpace(line))
+			}
+		}
+		blocks = append(blocks, commands)
+	}
+	require.NotEmpty(t, blocks, "%s has no commands under %q", page, heading)
+	return blocks
+}
+
+// operator types the commands of the manual into a shell while customers order. Its folder has the default data dir, and stands in
+// for /backups and /usr/local/bin.
+type operator struct {
+	*customers
+	t         *testing.T
+	home, dir string
+	sh        *shell
+	// words are what the pages write and what is typed for it, by turns. Later pairs win.
+	words []string
+	nodes map[string]*process
+	// prepare changes the command of each node before it runs; it may be nil.
+	prepare func(*exec.Cmd)
+}
+
+func newOperator(t *testing.T) *operator {
+	t.Helper()
+	return newOperatorIn(t, t.TempDir())
+}
+
+func newOperatorIn(t *testing.T, home string) *operator {
+	t.Helper()
+	o := &operator{t: t, home: home, dir: filepath.Join(home, "holon-data"), nodes: map[string]*process{}, customers: &customers{t: t}}
+	bin, backups := filepath.Join(home, "bin"), filepath.Join(home, "backups")
+	require.NoError(t, os.Mkdir(bin, 0o755))
+	require.NoError(t, os.Mkdir(backups, 0o755))
+	require.NoError(t, os.Symlink(binary, filepath.Join(bin, "holon")))
+	o.means("sudo ", "", " /backups/", " "+backups+"/", "/usr/local/bin", bin)
+	o.sh = openShell(t, home, "PATH="+bin+":"+os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0")
+	t.Cleanup(func() { _ = o.sh.cmd.Wait() }) // the test's context has ended it
+	return o
+}
+
+// means sets what is typed for words of the pages, by turns.
+func (o *operator) means(words ...string) { o.words = slices.Concat(words, o.words) }
+
+// follow types the commands of a block, each of which must succeed, and returns what they print. While the shop is open, orders are
+// answered before each command and after the last.
+func (o *operator) follow(commands []string) (printed string) {
+	o.t.Helper()
+	for _, line := range commands {
+		o.serve()
+		printed += o.enter(exit.OK, line)
+	}
+	o.serve()
+	return printed
+}
+
+// enter types a command and expects an exit code. holon run gets a terminal of its own.
+func (o *operator) enter(code int, line string) string {
+	o.t.Helper()
+	line = strings.NewReplacer(o.words...).Replace(line)
+	if flags, ok := strings.CutPrefix(line, "holon run "); ok {
+		p := o.launch(strings.Fields(flags)...)
+		if code == exit.OK {
+			o.await(p)
+		} else {
+			require.Equal(o.t, code, p.wait(), "%s: %s", line, p.output)
+		}
+		return p.output.String()
+	}
+	out := o.sh.must(code, line)
+	if words := strings.Fields(line); slices.Contains(words, "drain") && slices.Contains(words, "--exit") {
+		require.Equal(o.t, exit.OK, o.nodes[words[2]].wait())
+	}
+	return out
+}
+
+// must types a command and expects an exit code.
+func (s *shell) must(code int, line string) string {
+	s.t.Helper()
+	out, got, _ := strings.Cut(s.run("{ "+line+"; } </dev/null; echo \"exit code $?\""), "exit code ")
+	require.Equal(s.t, strconv.Itoa(code), strings.TrimSpace(got), "%s: %s", line, out)
+	return out
+}
+
+// run starts a node with these flags.
+func (o *operator) run(flags string) {
+	o.t.Helper()
+	o.enter(exit.OK, "holon run "+flags)
+}
+
+// launch starts the installed binary on free ports. The default gossip address stands for that of a node which runs.
+func (o *operator) launch(flags ...string) *process {
+	o.t.Helper()
+	dir := o.dir
+	if i := slices.Index(flags, "--data-dir"); i >= 0 {
+		dir = flags[i+1]
+	}
+	if i := slices.Index(flags, "127.0.0.1:7946"); i >= 0 {
+		flags[i] = o.running()[0].gossip()
+	}
+	return launchWith(o.t, dir, func(c *exec.Cmd) {
+		c.Path = filepath.Join(o.home, "bin", "holon")
+		c.Args[0] = c.Path
+		if o.prepare != nil {
+			o.prepare(c)
+		}
+	}, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...)
+}
+
+// await waits for a node, and sends the customers to it if it is the gateway.
+func (o *operator) await(p *process) {
+	o.t.Helper()
+	p.await()
+	o.nodes[p.name] = p
+	if p.runs("gateway") {
+		o.url.Store(&p.URL)
+	}
+}
+
+// runs reports whether the node was started with a module.
+func (p *process) runs(module string) bool {
+	i := slices.Index(p.cmd.Args, "-m")
+	return i < 0 || slices.Contains(strings.Split(p.cmd.Args[i+1], ","), module)
+}
+
+// running are the nodes that have not ended, by name.
+func (o *operator) running() (nodes []*process) {
+	for _, p := range o.nodes {
+		select {
+		case <-p.done:
+		default:
+			nodes = append(nodes, p)
+		}
+	}
+	slices.SortFunc(nodes, func(a, b *process) int { return cmp.Compare(a.name, b.name) })
+	return nodes
+}
+
+// serve waits for more orders to be answered, unless a module is away.
+func (o *operator) serve() {
+	o.t.Helper()
+	for _, module := range []string{"gateway", "user", "order"} {
+		if !slices.ContainsFunc(o.running(), func(p *process) bool { return p.runs(module) }) {
+			return
+		}
+	}
+	o.more(10)
+}
+
+// check sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
+func (o *operator) check() {
+	o.t.Helper()
+	o.serve()
+	o.leave()
+	o.requireKept()
+	for _, p := range o.running() {
+		p.settled()
+	}
+	o.requireKept() // also when no event is left to come
+}
