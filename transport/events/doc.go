@@ -31,5 +31,6 @@
 //
 // A message's payload is the event as JSON. Its metadata are CloudEvents 1.0 attributes: id (UUIDv7), source, type (the
 // topic), subject (the key), time, specversion, datacontenttype, traceparent; and as extensions keyversion (the key's
-// version), schemaversion, cause (the id of the event whose handling announced this one), replayid and release (of the publisher).
+// version), schemaversion, cause (the id of the event whose handling announced this one), timerid, replayid and release (of the
+// publisher).
 package events

@@ -29,6 +29,9 @@ type Event struct {
 	Trace string `json:"trace,omitempty"`
 	// Cause is the id of the event whose handling announced this one, "" when a request did.
 	Cause string `json:"cause,omitempty"`
+	// Timer is the id of the timer that announced this event, "" for none. A timer that is restored from a backup announces another
+	// event with the same Timer.
+	Timer string `json:"-"`
 	// Data is the payload, JSON.
 	Data []byte `json:"-"`
 }
@@ -83,13 +86,14 @@ const (
 	attrKeyVersion = "keyversion"
 	attrSchema     = "schemaversion"
 	attrCause      = "cause"
+	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	attrRelease    = "release"
 )
 
 const (
 	// attributes is how many there are at most.
-	attributes = 13
+	attributes = 14
 
 	specVersion = "1.0"
 	contentType = "application/json"
@@ -110,6 +114,9 @@ func toMessage(e *Event, replay string) *message.Message {
 	if e.Cause != "" {
 		meta[attrCause] = e.Cause
 	}
+	if e.Timer != "" {
+		meta[attrTimer] = e.Timer
+	}
 	if replay != "" {
 		meta[attrReplay] = replay
 	}
@@ -129,7 +136,7 @@ func fromMessage(m *message.Message) (e *Event, replay string, err error) {
 	at = at.UTC() // what is read may have an offset that cannot be written
 	e = &Event{
 		ID: meta[attrID], Topic: meta[attrType], Key: meta[attrSubject], Version: version, Schema: schema, Time: at,
-		Trace: meta[attrTrace], Cause: meta[attrCause], Data: m.Payload,
+		Trace: meta[attrTrace], Cause: meta[attrCause], Timer: meta[attrTimer], Data: m.Payload,
 	}
 	switch {
 	case meta[attrSpec] != specVersion:

@@ -130,7 +130,10 @@ func (h *handling) once(ctx context.Context, e *Event, replay, release string) (
 		}
 	}
 	r := Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
-	if h.forget != nil && !strings.HasPrefix(replay, asIs) {
+	switch {
+	case h.forget == nil:
+		r.Timer = e.Timer // a subscriber that forgets loses the timer's first effect after a restore, and needs the second
+	case !strings.HasPrefix(replay, asIs):
 		r.Key = e.Key
 	}
 	return h.intake.applier.once(ctx, r,

@@ -125,4 +125,6 @@ type Receipt struct {
 	Subscriber, Event, Replay string
 	// Key is the event's, where the subscriber can forget it.
 	Key string
+	// Timer is the event's, where another event of the same timer must have no effect.
+	Timer string
 }

@@ -25,12 +25,14 @@ type TimedLog interface {
 	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
 	// MoveTimer gives a timer another time, or removes it where that is the zero time, and reports whether it was there.
 	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
-	// Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped meanwhile is passed over.
+	// Fire removes timers and runs fn for each as it is by then, all in one transaction. One that was moved or dropped meanwhile is passed over.
 	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
 }
 
 // Timer is an event that is to be announced at a time.
 type Timer struct {
+	// ID is given by the log when the timer is set. It stays when an operator moves the timer.
+	ID         string
 	Topic, Key string
 	Due        time.Time
 	Version    int64
@@ -164,7 +166,8 @@ func (o *Outbox) goOff(ctx context.Context, t Timer) error {
 		return o.store.(TimedLog).SetTimer(ctx, t, func() {})
 	}
 	e := &Event{
-		Topic: t.Topic, Key: t.Key, Version: t.Version, Schema: t.Schema, Time: time.Now().UTC().Truncate(time.Microsecond), Data: t.Data,
+		Topic: t.Topic, Key: t.Key, Version: t.Version, Schema: t.Schema, Time: time.Now().UTC().Truncate(time.Microsecond),
+		Timer: t.ID, Data: t.Data,
 	}
 	return o.store.Append(ctx, e, topic.subscribers, topic.committed)
 }

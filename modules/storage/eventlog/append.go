@@ -12,8 +12,8 @@ import (
 
 // The parameters of what is done for every event have no numbers: the driver looks numbered ones up by name each time.
 const (
-	insertEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''))`
+	insertEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`
 	insertDelivery = `INSERT INTO deliveries (id, event, subscriber, key, replay, attempts, due, parked, reason)
 		VALUES (?, ?, ?, ?, ?, 0, 0, 0, '')`
 )
@@ -34,7 +34,7 @@ func (l *Log) Append(ctx context.Context, e *events.Event, subscribers []string,
 		return l.appendShared(ctx, &kept, subscribers, committed)
 	}
 	_, err = q.insertEvent.ExecContext(ctx, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
-		strings.Join(subscribers, ","), kept.Data)
+		strings.Join(subscribers, ","), kept.Data, e.Timer)
 	if err != nil {
 		return fmt.Errorf("append event: %w", err)
 	}

@@ -227,7 +227,7 @@ func TestCountersThatCannotBeRead(t *testing.T) {
 	dir := t.TempDir()
 	m := newModule(t, "order", dir)
 	require.NoError(t, m.db.Open(t.Context()))
-	require.NoError(t, m.exec(t.Context(), `INSERT INTO events VALUES ('rubbish', '', '', 0, 0, 0, '', '', '', '')`))
+	require.NoError(t, m.exec(t.Context(), `INSERT INTO events VALUES ('rubbish', '', '', 0, 0, 0, '', '', '', '', '')`))
 	require.NoError(t, m.db.Close(t.Context()))
 	require.ErrorContains(t, newModule(t, "order", dir).db.Open(t.Context()),
 		`read the last ids of the event log: "rubbish" is not a UUIDv7`)

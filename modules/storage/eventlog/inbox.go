@@ -44,12 +44,15 @@ func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// once reports whether the receipt is new. The caller is inside a write function.
+// once reports whether the receipt is new, and that of its timer too. The caller is inside a write function.
 func (l *Log) once(ctx context.Context, q *statements, r events.Receipt) (bool, error) {
 	result, err := q.insertReceipt.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, l.now().UnixMicro(), r.Key)
 	if err != nil {
 		return false, fmt.Errorf("add to the inbox: %w", err)
 	}
 	n, err := result.RowsAffected()
-	return n > 0, err
+	if n == 0 || err != nil || r.Timer == "" {
+		return n > 0, err
+	}
+	return l.once(ctx, q, events.Receipt{Subscriber: r.Subscriber, Event: r.Timer, Replay: r.Replay})
 }

@@ -12,7 +12,7 @@ import (
 const (
 	selectOpen = `SELECT id, event, subscriber, key, replay, attempts, due
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`
-	selectEvents = `SELECT id, topic, key, version, schema, time, trace, cause, data
+	selectEvents = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 		FROM events WHERE id IN (SELECT value FROM json_each($1))`
 	selectBacklog = `SELECT b.subscriber, b.open, b.replays, b.parked, e.time FROM (
 			SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,

@@ -29,10 +29,10 @@ func all[T any](ctx context.Context, stmt *sql.Stmt, scan func(row) (T, error), 
 	return out, rows.Err()
 }
 
-// scanEvent takes id, topic, key, version, schema, time, trace, cause, data.
+// scanEvent takes id, topic, key, version, schema, time, trace, cause, data, timer.
 func scanEvent(r row) (e events.Event, err error) {
 	var at int64
-	err = r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data)
+	err = r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
 	e.Time = fromMicros(at)
 	return e, err
 }

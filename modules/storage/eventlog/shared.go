@@ -19,8 +19,8 @@ import (
 const (
 	// appendShared writes an event and its deliveries in one message. $9 are the subscribers between commas, $11 is the shard.
 	appendShared = `WITH event AS (
-			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea)))
+			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
 		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
 		SELECT nextval('delivery_ids'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`
 	// proveEvent fails when there is such an event, and is undone otherwise.
@@ -104,7 +104,7 @@ func (l *Log) appendShared(ctx context.Context, e *events.Event, subscribers []s
 	err := storage.WithCommit(ctx, postgres.Last{
 		SQL: appendShared,
 		Args: []any{e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
-			events.ShardOf(e.Key)},
+			events.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
 			d := events.Delivery{EventID: e.ID, Key: e.Key, Event: e}
 			err := scan(&d.ID, &d.Subscriber)

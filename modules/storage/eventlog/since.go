@@ -9,7 +9,8 @@ import (
 	"holon/transport/events"
 )
 
-const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data FROM events WHERE id >= $1 ORDER BY id`
+// selectSince also reads files from before events named their timers.
+const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
 
 // Since calls fn for each event that a module's file has from a time on, oldest first. It is for a file that nobody has open.
 func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	selectTail = `SELECT id, topic, key, version, schema, time, trace, cause, data
+	selectTail = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 		FROM events WHERE id > $1 ORDER BY id LIMIT $2`
-	selectNewest = `SELECT id, topic, key, version, schema, time, trace, cause, data FROM events ORDER BY id DESC LIMIT 1`
+	selectNewest = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`
 )
 
 // Tail returns events with ids above after, with their payload, oldest first, at most limit. With after "" it returns

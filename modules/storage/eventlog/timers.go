@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	upsertTimer = `INSERT INTO timers (topic, key, due, version, schema, data) VALUES (?, ?, ?, ?, ?, ?)
-		ON CONFLICT (topic, key) DO UPDATE SET due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`
+	timerColumns = `id, topic, key, due, version, schema, data`
+
+	upsertTimer = `INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
+		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`
 	deleteTimer     = `DELETE FROM timers WHERE topic = ? AND key = ?`
-	deleteDueTimer  = `DELETE FROM timers WHERE topic = ? AND key = ? AND due = ?`
-	selectTimers    = `SELECT topic, key, due, version, schema, data FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`
-	selectSetTimers = `SELECT topic, key, due, version, schema, data FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+	deleteDueTimer  = `DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns
+	selectTimers    = `SELECT ` + timerColumns + ` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`
+	selectSetTimers = `SELECT ` + timerColumns + ` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 		ORDER BY due, rowid LIMIT $3`
-	selectTimer   = `SELECT topic, key, due, version, schema, data FROM timers WHERE topic = ? AND key = ?`
+	selectTimer   = `SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`
 	updateTimer   = `UPDATE timers SET due = ? WHERE topic = ? AND key = ?`
 	countTimers   = `SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`
 	selectNextDue = `SELECT min(due) FROM timers WHERE due > $1`
@@ -32,7 +34,10 @@ func (l *Log) SetTimer(ctx context.Context, t events.Timer, committed func()) er
 	if err != nil {
 		return err
 	}
-	if _, err := q.upsertTimer.ExecContext(ctx, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
+	if t.ID == "" {
+		t.ID = l.nextEvent() // subscribers keep it among the ids of events
+	}
+	if _, err := q.upsertTimer.ExecContext(ctx, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
 	return storage.AfterCommit(ctx, committed)
@@ -81,7 +86,7 @@ func (l *Log) DueTimers(ctx context.Context, by time.Time, limit int) (due []eve
 
 func scanTimer(r row) (t events.Timer, err error) {
 	var due int64
-	err = r.Scan(&t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
+	err = r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
 	t.Due = fromMicros(due)
 	return t, err
 }
@@ -130,18 +135,19 @@ func (l *Log) MoveTimer(ctx context.Context, topic, key string, due time.Time) (
 	return was, err
 }
 
-// Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over.
+// Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
+// one that was set again for the same time goes off with its new payload.
 func (l *Log) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
 	return l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
 		for _, t := range due {
-			there, err := changed(ctx, q.deleteDueTimer, t.Topic, t.Key, t.Due.UnixMicro())
-			if err != nil {
-				return err
-			}
-			if !there {
+			removed, err := scanTimer(q.deleteDueTimer.QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()))
+			if errors.Is(err, sql.ErrNoRows) {
 				continue
 			}
-			if err := fn(ctx, t); err != nil {
+			if err != nil {
+				return fmt.Errorf("remove timer: %w", err)
+			}
+			if err := fn(ctx, removed); err != nil {
 				return err
 			}
 		}
