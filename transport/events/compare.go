@@ -68,6 +68,8 @@ type Question struct {
 	Gaps []Gap `cbor:"3,keyasint,omitempty"`
 	// Events asks which of them were not handled.
 	Events []string `cbor:"4,keyasint,omitempty"`
+	// HandledAfter asks for the events after this one that were handled.
+	HandledAfter *string `cbor:"6,keyasint,omitempty"`
 }
 
 // Reply is what the side answers.
@@ -82,6 +84,9 @@ type Reply struct {
 	Missed []string `cbor:"5,keyasint,omitempty"`
 	// Shared says that several nodes may have the side's data at once.
 	Shared bool `cbor:"6,keyasint,omitempty"`
+	// Lists says that the side answers HandledAfter, and Handled is that answer, oldest first. There may be more.
+	Lists   bool     `cbor:"7,keyasint,omitempty"`
+	Handled []string `cbor:"8,keyasint,omitempty"`
 }
 
 // Inquired is a Publisher that brings questions to a subscriber's side.
@@ -106,8 +111,8 @@ const (
 	askTimeout = time.Minute
 )
 
-// compare compares the log with the subscriber's side, unless that is away or has been compared since either started. hands are those
-// at work on the line; nothing may be in flight while keys are corrected.
+// compare compares the log with the subscriber's side, unless that is away or has been compared since either may have gone back. hands are
+// those at work on the line; none of them is while keys are corrected.
 func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
 	log, comparable := l.outbox.store.(ComparedLog)
 	side, inquired := l.publisher.(Inquired)
@@ -122,24 +127,57 @@ func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
 	}
 	side = patient{side}
 	is, err := side.Ask(ctx, l.name, Question{Compared: l.compared})
-	if err != nil || is.Run == "" || is.Run == l.compared {
-		return // it cannot be compared, or need not, or is asked again soon
+	if err != nil || is.Run == "" {
+		return // it is asked again soon, or cannot be compared
 	}
-	if is.Shared && l.outbox.share != nil {
-		return // a server keeps both, and is put back as a whole
+	epoch, err := l.outbox.epoch(ctx)
+	if err == nil && (is.Run != l.compared || epoch != l.comparedIn) {
+		err = l.correct(ctx, log, side, is, hands)
 	}
-	err = l.takeBack(ctx, log, side, hands)
-	if err == nil {
-		err = l.makeUp(ctx, log, side, is.Known)
+	if err == nil && is.Lists { // or the checkpoint waits for the upgrade of the subscriber's node
+		err = l.setCheckpoint(ctx, epoch)
 	}
 	if err != nil {
-		if l.uncompared.again(err) {
+		if ctx.Err() == nil && l.uncompared.again(err) {
 			l.outbox.log.WarnContext(ctx, "could not compare a subscriber with the log, trying again", "subscriber", l.name, "err", err)
 		}
 		return
 	}
 	l.uncompared.over()
-	l.compared = is.Run
+	l.compared, l.comparedIn = is.Run, epoch
+}
+
+// correct takes back what the subscriber has and the log does not, and makes up for what it has lost.
+func (l *line) correct(ctx context.Context, log ComparedLog, side Inquired, is Reply, hands *sync.WaitGroup) error {
+	keys := 0
+	takeBack := func(gaps []Gap) error {
+		n, err := l.takeBack(ctx, gaps, side, hands)
+		keys += n
+		return err
+	}
+	gaps, err := log.Gaps(ctx)
+	if err == nil {
+		err = takeBack(gaps)
+	}
+	if err != nil {
+		return err
+	}
+	from := is.Known
+	if c := l.outbox.checkpoints; c != nil && is.Lists {
+		after, err := c.Checkpoint(ctx, logCheckpoint(l.name))
+		if err != nil {
+			return err
+		}
+		if err := l.strays(ctx, side, after, takeBack); err != nil {
+			return err
+		}
+		from = min(from, after)
+	}
+	if keys > 0 {
+		l.outbox.log.WarnContext(ctx, "corrected a subscriber that had handled events which this data does not have: one of them was restored from a backup",
+			"subscriber", l.name, "keys", keys)
+	}
+	return l.makeUp(ctx, log, side, from)
 }
 
 // patient gives each question its time.
@@ -151,40 +189,30 @@ func (p patient) Ask(ctx context.Context, subscriber string, q Question) (Reply,
 	return p.Inquired.Ask(ctx, subscriber, q)
 }
 
-// takeBack has the subscriber forget what it has heard of and the log does not have.
-func (l *line) takeBack(ctx context.Context, log ComparedLog, side Inquired, hands *sync.WaitGroup) error {
-	gaps, err := log.Gaps(ctx)
-	if err != nil || len(gaps) == 0 {
-		return err
-	}
-	for n := 0; ; {
+// takeBack has the subscriber forget what it has heard of in the gaps, and returns of how many keys.
+func (l *line) takeBack(ctx context.Context, gaps []Gap, side Inquired, hands *sync.WaitGroup) (n int, err error) {
+	for len(gaps) > 0 {
 		heard, err := side.Ask(ctx, l.name, Question{Gaps: gaps})
-		if err != nil {
-			return err
-		}
-		if len(heard.Keys) == 0 {
-			if n > 0 {
-				l.outbox.log.WarnContext(ctx, "corrected a subscriber that had handled events which this data does not have: one of them was restored from a backup",
-					"subscriber", l.name, "keys", n)
-			}
-			return nil
+		if err != nil || len(heard.Keys) == 0 {
+			return n, err
 		}
 		if l.outbox.present == nil {
-			return fmt.Errorf("%s has heard of what the data of %s does not have, and that module cannot tell how things are: e.g. key %s",
+			return n, fmt.Errorf("%s has heard of what the data of %s does not have, and that module cannot tell how things are: e.g. key %s",
 				l.name, l.outbox.module, heard.Keys[0])
 		}
 		hands.Wait()
 		if _, err := side.Ask(ctx, l.name, Question{Forget: heard.Keys}); err != nil {
-			return err
+			return n, err
 		}
 		if err := l.tell(ctx, gaps[0].After, heard.Keys); err != nil {
-			return err
+			return n, err
 		}
 		if _, err := side.Ask(ctx, l.name, Question{Gaps: gaps, Unhear: heard.Keys}); err != nil {
-			return err
+			return n, err
 		}
 		n += len(heard.Keys)
 	}
+	return 0, nil
 }
 
 // tell tells the subscriber how things are, as if it had come to that with an event. The messages take the id of one that the log has or

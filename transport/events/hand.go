@@ -134,7 +134,7 @@ func (l *line) settle(it *item, e *Event, failure error) {
 	if failure == nil {
 		l.metrics.delivered(now.Sub(e.Time), it.Replay != "")
 		l.delivered.Add(1)
-		o.marks.add(Outcome{ID: it.ID, State: Delivered, line: l})
+		l.mark(it, Outcome{State: Delivered})
 		l.done(it)
 		return
 	}
@@ -161,17 +161,23 @@ func (l *line) settle(it *item, e *Event, failure error) {
 		l.metrics.parked()
 		o.log.Error("event parked", "subscriber", l.name, "event", it.EventID, "key", it.Key, "attempts", attempts,
 			"err", failure, "hint", "holon events retry --id "+it.EventID)
-		o.marks.add(Outcome{ID: it.ID, State: Parked, line: l, Attempts: attempts, Reason: reason})
+		l.mark(it, Outcome{State: Parked, Attempts: attempts, Reason: reason})
 		l.done(it)
 	default:
 		l.metrics.retried()
 		due := now.Add(jitter(o.settings.Retry[attempts-1]))
-		o.marks.add(Outcome{ID: it.ID, State: Retrying, Attempts: attempts, Reason: reason, Due: due})
+		l.mark(it, Outcome{State: Retrying, Attempts: attempts, Reason: reason, Due: due})
 		l.later(it, func() time.Time {
 			it.Attempts = attempts
 			return due
 		})
 	}
+}
+
+// mark has what became of a delivery written down.
+func (l *line) mark(it *item, out Outcome) {
+	out.ID, out.Epoch, out.line, out.event = it.ID, it.epoch, l, it.EventID
+	l.outbox.marks.add(out)
 }
 
 // verdictOf finds what a failed hand-over means. An answer that was lost on its way is no refusal.

@@ -45,12 +45,13 @@ type asked struct {
 	subscriber string
 	inbox      ComparedInbox
 	forget     func(context.Context, []string) error
-	run        string
-	// shared is Reply's.
-	shared bool
+	// run is Reply's. On a server it names the store, and the epoch is added to it.
+	run string
+	// checkpoints is nil for an inbox in a file.
+	checkpoints Checkpointed
 
 	mu sync.Mutex
-	// known is Reply's.
+	// known is Reply's, for an inbox in a file.
 	known string
 }
 
@@ -64,27 +65,63 @@ func (h *handling) newAsked(ctx context.Context) (*asked, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the id of a run: %w", err)
 	}
-	a := &asked{subscriber: h.subscriber.Name, inbox: inbox, forget: h.forget, run: run.String()}
+	a := &asked{subscriber: h.subscriber.Name, inbox: inbox, forget: h.forget, run: run.String(), checkpoints: checkpointsOf(inbox)}
 	if shared, ok := inbox.(SharedInbox); ok && shared.Store() != "" {
-		a.run, a.shared = shared.Store(), true
+		a.run = shared.Store()
 	}
-	a.known, err = inbox.Latest(ctx, h.subscriber.Name)
-	return a, err
+	return a, a.noteKnown(ctx, "")
+}
+
+// noteKnown notes the newest event that was handled, as Reply.Known. epoch is as for SetCheckpoint.
+func (a *asked) noteKnown(ctx context.Context, epoch string) error {
+	latest, err := a.inbox.Latest(ctx, a.subscriber)
+	switch {
+	case err != nil:
+		return err
+	case a.checkpoints != nil:
+		return a.checkpoints.SetCheckpoint(ctx, inboxCheckpoint(a.subscriber), latest, epoch)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.known = latest
+	return nil
+}
+
+// state answers what is told in reply to every question.
+func (a *asked) state(ctx context.Context, compared string) (r Reply, err error) {
+	_, r.Lists = a.inbox.(Checkpointed)
+	r.Run, r.Shared = a.run, a.checkpoints != nil
+	epoch := ""
+	if r.Shared {
+		if epoch, err = a.checkpoints.Epoch(ctx); err != nil {
+			return r, err
+		}
+		r.Run += "/" + epoch
+	}
+	if compared == r.Run {
+		if err := a.noteKnown(ctx, epoch); err != nil {
+			return r, err
+		}
+	}
+	if r.Shared {
+		r.Known, err = a.checkpoints.Checkpoint(ctx, inboxCheckpoint(a.subscriber))
+		return r, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r.Known = a.known
+	return r, nil
 }
 
 func (a *asked) answer(ctx context.Context, q Question) (r Reply, err error) {
-	if q.Compared == a.run {
-		latest, err := a.inbox.Latest(ctx, a.subscriber)
-		if err != nil {
+	if r, err = a.state(ctx, q.Compared); err != nil {
+		return r, err
+	}
+	if inbox, lists := a.inbox.(Checkpointed); lists && q.HandledAfter != nil {
+		if r.Handled, err = inbox.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
 			return r, err
 		}
-		a.mu.Lock()
-		a.known = latest
-		a.mu.Unlock()
 	}
-	a.mu.Lock()
-	r.Run, r.Known, r.Shared = a.run, a.known, a.shared
-	a.mu.Unlock()
 	if len(q.Forget) > 0 {
 		if err := a.forget(ctx, q.Forget); err != nil {
 			return r, fmt.Errorf("have %s forget: %w", a.subscriber, err)

@@ -25,6 +25,8 @@ type item struct {
 	removed bool
 	// outdated says that a shared log was read anew while the delivery was in flight.
 	outdated bool
+	// epoch is that of a shared log when the delivery was read.
+	epoch string
 }
 
 // lanes keep one subscriber's open deliveries in order: those of a key one after the other, keys side by side. A lane's
@@ -48,7 +50,7 @@ func newLanes(limit int) *lanes { return &lanes{limit: limit, byKey: make(map[st
 func (l *lanes) full() bool { return l.size >= l.limit }
 
 // add puts a delivery at the end of its lane.
-func (l *lanes) add(d Delivery) {
+func (l *lanes) add(d Delivery) *item {
 	if d.Event != nil {
 		if l.loaded >= payloadLimit {
 			d.Event = nil
@@ -62,6 +64,7 @@ func (l *lanes) add(d Delivery) {
 	if len(l.byKey[d.Key]) == 1 {
 		l.stand(it)
 	}
+	return it
 }
 
 // stand puts a lane's head where it belongs.
@@ -205,8 +208,8 @@ func (l *lanes) remove(ids map[int64]bool) {
 	}
 }
 
-// forget forgets all but what is in flight, and returns the ids of what it has forgotten.
-func (l *lanes) forget() (ids []int64) {
+// forget forgets all but what is in flight, and returns what it has forgotten.
+func (l *lanes) forget() (forgotten []*item) {
 	here := make(map[*item]bool) // heads that are not in flight
 	for _, due := range [][]*item{l.ready.first, l.ready.late, l.tried.first, l.tried.late, l.waiting} {
 		for _, it := range due {
@@ -220,7 +223,7 @@ func (l *lanes) forget() (ids []int64) {
 			kept = 1
 		}
 		for _, it := range lane[kept:] {
-			ids = append(ids, it.ID)
+			forgotten = append(forgotten, it)
 			l.size--
 			if it.Event != nil {
 				l.loaded--
@@ -232,7 +235,7 @@ func (l *lanes) forget() (ids []int64) {
 			l.byKey[key] = lane[:1:1]
 		}
 	}
-	return ids
+	return forgotten
 }
 
 // byDue is a heap, the first due on top, and of those that are due together the one that was committed first.

@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/contract"
 )
 
 // line brings one module's events to one subscriber.
 type line struct {
 	outbox    *Outbox
 	name      string
+	forgets   bool
 	topics    []string
 	publisher message.Publisher
 	metrics   lineMetrics
@@ -39,8 +42,9 @@ type line struct {
 	probes int
 	// looked is when the log was asked last whether the subscriber lacks anything. The line's own goroutine does.
 	looked time.Time
-	// compared is the run of the subscriber's side that the log was compared with last. The line's own goroutine does.
-	compared string
+	// compared is the run of the subscriber's side that the log was compared with last, and comparedIn the log's epoch then. The line's own
+	// goroutine does.
+	compared, comparedIn string
 	// awaitsUpgrade says that events wait for a later release of the subscriber's module.
 	awaitsUpgrade bool
 	// reads is the pause between reads of the log. What is in the lanes goes on meanwhile.
@@ -53,13 +57,13 @@ type line struct {
 	unread, unloaded, faulty, away, uncompared trouble
 }
 
-func newLine(o *Outbox, name string, p message.Publisher, m *Metrics) *line {
+func newLine(o *Outbox, s contract.Subscriber, p message.Publisher, m *Metrics) *line {
 	l := &line{
-		outbox: o, name: name, publisher: p, metrics: m.line(name),
+		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: m.line(s.Name),
 		wake: make(chan struct{}, 1), slots: make(chan struct{}, slots), trials: make(chan struct{}, slots),
 		lanes: newLanes(lanesLimit), behind: o.share == nil,
 	}
-	l.shared.known, l.shared.deep = make(map[int64]bool), make(map[string]bool)
+	l.shared.known, l.shared.deep = make(map[deliveryKey]bool), make(map[string]bool)
 	return l
 }
 

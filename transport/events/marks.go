@@ -96,11 +96,12 @@ func (m *marks) flush(ctx context.Context) time.Duration {
 	}
 	closed := 0
 	for _, out := range batch {
-		if out.State != Retrying {
-			closed++
+		if out.State == Retrying {
+			continue
 		}
-		if out.line != nil && m.outbox.share != nil {
-			out.line.noteLanded(out.ID)
+		closed++
+		if m.outbox.share != nil {
+			out.line.noteLanded(deliveryKey{out.ID, out.event})
 		}
 	}
 	m.outbox.open.Add(int64(-closed))

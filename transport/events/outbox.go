@@ -35,6 +35,8 @@ type Outbox struct {
 	clock  *Clock
 	// share is nil where no other node delivers from the log.
 	share *share
+	// checkpoints is nil for a log in a file.
+	checkpoints Checkpointed
 	// draining says that the node leaves its share to others.
 	draining atomic.Bool
 	// present may be nil.
@@ -98,7 +100,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	if o.clock == nil {
 		o.clock = NewClock(p.Log)
 	}
-	o.share = newShare(p.Store)
+	o.share, o.checkpoints = newShare(p.Store), checkpointsOf(p.Store)
 	o.disk.last.Store(&look{})
 	o.disk.wanted = make(chan struct{}, 1)
 	o.timers.wake = make(chan struct{}, 1)
@@ -129,7 +131,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 			}
 			own.subscribers = append(own.subscribers, s.Name)
 			if o.lines[s.Name] == nil {
-				o.lines[s.Name] = newLine(o, s.Name, p.Publisher, p.Metrics)
+				o.lines[s.Name] = newLine(o, s, p.Publisher, p.Metrics)
 			}
 		}
 	}
@@ -160,6 +162,11 @@ func (o *Outbox) Module() string { return o.module }
 func (o *Outbox) Start(ctx context.Context) error {
 	if log, ok := o.store.(ComparedLog); ok {
 		if err := log.Resume(ctx); err != nil {
+			return err
+		}
+	}
+	for _, l := range o.lines {
+		if err := l.setCheckpoint(ctx, ""); err != nil {
 			return err
 		}
 	}

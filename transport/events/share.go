@@ -70,6 +70,8 @@ type share struct {
 	node string
 	// shards are those that it delivers, nil before it knows.
 	shards atomic.Pointer[[]int64]
+	// epoch is the log's, as seen last. It is set before shards.
+	epoch atomic.Pointer[string]
 }
 
 // newShare returns nil for a log that no other node delivers from.
@@ -117,6 +119,10 @@ func (o *Outbox) keepShare(ctx context.Context) {
 			during = 0
 		}
 		nodes, changes, err := s.log.Enlist(ctx, s.node, during)
+		var epoch string
+		if err == nil {
+			epoch, err = o.epoch(ctx)
+		}
 		switch {
 		case err == nil && first && len(nodes) > 1:
 			first = false // the others deliver for this node's part until they notice it
@@ -125,7 +131,8 @@ func (o *Outbox) keepShare(ctx context.Context) {
 				o.log.Info("the event log is reached again", "after", lasted)
 			}
 			mine := partOf(s.node, nodes)
-			if was := s.shards.Load(); was == nil || !slices.Equal(*was, mine) || changes != seen {
+			if was := s.shards.Load(); was == nil || !slices.Equal(*was, mine) || changes != seen || epoch != *s.epoch.Load() {
+				s.epoch.Store(&epoch)
 				s.shards.Store(&mine)
 				seen = changes
 				for _, l := range o.lines {
@@ -155,12 +162,18 @@ func partOf(node string, nodes []string) []int64 {
 	return mine
 }
 
+// deliveryKey tells a delivery from all others. Its id alone does not: a server that has gone back gives ids out again.
+type deliveryKey struct {
+	id    int64
+	event string
+}
+
 // reading is what a line of a shared log knows of its own reads. mu of the line guards it.
 type reading struct {
 	// known are the deliveries in the lanes, and those that are done and not yet written down as such.
-	known map[int64]bool
+	known map[deliveryKey]bool
 	// landed were written down since the last read began.
-	landed []int64
+	landed []deliveryKey
 	// tail is the highest id that was taken into the lanes, and tailAt when to look beyond. sweep is how far the sweep has come that reads
 	// all from the start again, and sweepAt when it goes on.
 	tail, sweep     int64
@@ -186,8 +199,8 @@ func (l *line) readAnew() {
 // forgetRead forgets what is not in flight, and how far the log was read. The caller holds mu.
 func (l *line) forgetRead() {
 	s := &l.shared
-	for _, id := range l.lanes.forget() {
-		delete(s.known, id)
+	for _, it := range l.lanes.forget() {
+		delete(s.known, deliveryKey{it.ID, it.EventID})
 	}
 	s.tail, s.sweep, s.tailAt, s.sweepAt = 0, 0, time.Time{}, time.Time{}
 	clear(s.deep)
@@ -276,11 +289,11 @@ func (l *line) take(ctx context.Context, read func() (Page, error)) (page Page, 
 		l.mu.Unlock()
 		return Page{}, false
 	}
-	for _, id := range s.landed { // this read does not see them any more
-		delete(s.known, id)
+	for _, key := range s.landed { // this read does not see them any more
+		delete(s.known, key)
 	}
 	s.landed = nil
-	changes := l.changes
+	changes, epoch := l.changes, *l.outbox.share.epoch.Load()
 	l.mu.Unlock()
 	page, err := read()
 	if l.noteRead(ctx, err); err != nil {
@@ -292,10 +305,10 @@ func (l *line) take(ctx context.Context, read func() (Page, error)) (page Page, 
 		return Page{}, false // it is read anew
 	}
 	for _, d := range page.Open {
-		if !s.known[d.ID] {
+		if key := (deliveryKey{d.ID, d.EventID}); !s.known[key] {
 			d.Due = l.outbox.dueFromNow(d.Due)
-			s.known[d.ID] = true
-			l.lanes.add(d)
+			s.known[key] = true
+			l.lanes.add(d).epoch = epoch
 		}
 	}
 	for _, key := range page.Deep {
@@ -305,10 +318,10 @@ func (l *line) take(ctx context.Context, read func() (Page, error)) (page Page, 
 }
 
 // noteLanded notes that what became of a delivery is written down.
-func (l *line) noteLanded(id int64) {
+func (l *line) noteLanded(key deliveryKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shared.landed = append(l.shared.landed, id)
+	l.shared.landed = append(l.shared.landed, key)
 }
 
 // hint has a line read at once when something was announced here that is its own to deliver.

@@ -39,8 +39,11 @@ type Outcome struct {
 	Attempts int
 	Reason   string
 	Due      time.Time
-	// line is told when it is written down, nil for none.
-	line *line
+	// Epoch is the one in which the delivery was read from a Checkpointed log, "" for another log.
+	Epoch string
+	// line is told when it is written down, nil for none; event is the delivery's.
+	line  *line
+	event string
 }
 
 // Backlog is what a subscriber has yet to get from one log.

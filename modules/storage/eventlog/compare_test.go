@@ -49,7 +49,12 @@ func open(t *testing.T, order, billing string) *firm {
 
 func openStores(t *testing.T, order, billing string) *firm {
 	t.Helper()
-	f := &firm{order: newModule(t, "order", order), billing: newModule(t, "billing", billing), local: events.NewLocal()}
+	return openModules(t, newModule(t, "order", order), newModule(t, "billing", billing))
+}
+
+func openModules(t *testing.T, order, billing module) *firm {
+	t.Helper()
+	f := &firm{order: order, billing: billing, local: events.NewLocal()}
 	require.NoError(t, f.order.db.Open(t.Context()))
 	require.NoError(t, f.billing.db.Open(t.Context()))
 	require.NoError(t, f.order.exec(t.Context(), `CREATE TABLE IF NOT EXISTS parts (key text PRIMARY KEY, version bigint)`))
@@ -106,7 +111,8 @@ func (f *firm) close(t *testing.T) {
 
 // keep keeps the newest version.
 func (m module) keep(ctx context.Context, p part) error {
-	return m.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET version = max(version, excluded.version)`, p.Key, p.Version)
+	return m.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET version = excluded.version
+		WHERE parts.version < excluded.version`, p.Key, p.Version)
 }
 
 func (m module) forget(ctx context.Context, keys []string) error {
@@ -141,6 +147,13 @@ func (m module) parts(t require.TestingT) map[string]int64 {
 // change has the order module bring parts to a version, and waits until billing knows.
 func (f *firm) change(t *testing.T, version int64, keys ...string) {
 	t.Helper()
+	f.announce(t, version, keys...)
+	f.agree(t)
+}
+
+// announce has the order module bring parts to a version.
+func (f *firm) announce(t *testing.T, version int64, keys ...string) {
+	t.Helper()
 	require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error {
 		for _, key := range keys {
 			if err := f.order.keep(ctx, part{key, version}); err != nil {
@@ -152,7 +165,6 @@ func (f *firm) change(t *testing.T, version int64, keys ...string) {
 		}
 		return nil
 	}))
-	f.agree(t)
 }
 
 // agree waits until billing has the picture that is right, and holds that no event waits then.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"holon/transport/events"
@@ -33,7 +34,7 @@ const maxGaps = 64
 // Resume notes after which event the log goes on.
 func (l *Log) Resume(ctx context.Context) error {
 	if l.shared {
-		return nil // it has no start of its own
+		return nil // it has no start of its own, but checkpoints
 	}
 	err := l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
 		for _, old := range []*sql.Stmt{q.deleteResumed, q.forgetDropped} {
@@ -61,6 +62,9 @@ func (l *Log) Gaps(ctx context.Context) (gaps []events.Gap, err error) {
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read where the event log went on: %w", err)
+	}
+	if l.shared { // db copy has brought the starts along. Other nodes may be filling the last gap, and the checkpoint covers it.
+		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == noEnd })
 	}
 	return gaps, nil
 }

@@ -14,15 +14,26 @@ const (
 	updateRefused = `UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`
 )
 
-// Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over.
+// Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over, and so are those of an
+// epoch that is over: the server may have given their ids out again, or have lost their effects.
 func (l *Log) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
 	}
 	return l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+		epoch := ""
+		if l.shared {
+			if err := q.selectEpoch.QueryRowContext(ctx).Scan(&epoch); err != nil {
+				return fmt.Errorf("settle deliveries: %w", err)
+			}
+		}
 		done := make([]int64, 0, len(outcomes))
 		for i := range outcomes {
-			switch o := &outcomes[i]; o.State {
+			o := &outcomes[i]
+			if o.Epoch != "" && o.Epoch != epoch {
+				continue
+			}
+			switch o.State {
 			case events.Delivered:
 				done = append(done, o.ID)
 			case events.Retrying, events.Parked:

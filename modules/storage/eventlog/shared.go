@@ -60,6 +60,7 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 		appendShared: &q.appendShared, selectNextDelivery: &q.selectNextDelivery, selectMine: &q.selectMine, selectNext: &q.selectNext,
 		enlist:       &q.enlist,
 		selectRelays: &q.selectRelays, updateChanges: &q.updateChanges, selectChanges: &q.selectChanges,
+		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
 	}
 }
 
@@ -85,6 +86,10 @@ var serverTexts = map[string]string{
 		coalesce((SELECT max(id) FROM deliveries), 0)`,
 	insertEvent:    strings.Replace(insertEvent, "x''", "''::bytea", 1),
 	insertDelivery: insertSharedDelivery,
+	// NOT IN reads all deliveries again for each event once they outgrow work_mem.
+	selectDelivered: `SELECT id, key FROM events AS e WHERE id > $1 AND instr(',' || subscribers || ',', $2)
+		AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)
+		AND NOT EXISTS (SELECT FROM dropped WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`,
 	// Parameters that a statement does not use have no type.
 	selectReplayed: strings.Replace(selectReplayed, "ORDER BY", "AND $7::text || $8::text IS NOT NULL ORDER BY", 1),
 }

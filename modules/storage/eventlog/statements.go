@@ -31,6 +31,8 @@ type statements struct {
 
 	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectRelays, updateChanges, selectChanges *sql.Stmt
 
+	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
+
 	upsertTimer, deleteTimer, deleteDueTimer, selectTimers, selectNextDue, selectSetTimers, selectTimer, countTimers, updateTimer *sql.Stmt
 }
 
@@ -75,6 +77,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		selectHeard:         &q.selectHeard,
 		deleteHeard:         &q.deleteHeard,
 		selectMissed:        &q.selectMissed,
+		selectHandled:       &q.selectHandled,
 		selectOldEvents:     &q.selectOldEvents,
 		deleteEvents:        &q.deleteEvents,
 		updateForgotten:     &q.updateForgotten,

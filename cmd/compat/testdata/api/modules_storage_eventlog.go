@@ -17,17 +17,20 @@ func (*Log) Again(ctx context.Context, subscriber string, replay string, of []ev
 func (*Log) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error
 func (*Log) Backlog(ctx context.Context) (backlog []events.Backlog, err error)
 func (*Log) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error)
+func (*Log) Checkpoint(ctx context.Context, name string) (after string, err error)
 func (*Log) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error)
 func (*Log) Delivered(ctx context.Context, subscriber string, after string, since time.Time, limit int) (done []events.Delivery, err error)
 func (*Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error)
 func (*Log) DropTimer(ctx context.Context, topic string, key string) (bool, error)
 func (*Log) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error)
 func (*Log) Enlist(ctx context.Context, node string, during time.Duration) (relays []string, changes int64, err error)
+func (*Log) Epoch(ctx context.Context) (epoch string, err error)
 func (*Log) Event(ctx context.Context, id string) (*events.Event, error)
 func (*Log) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error
 func (*Log) Forget(ctx context.Context, before time.Time, limit int) (int, error)
 func (*Log) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 func (*Log) Gaps(ctx context.Context) (gaps []events.Gap, err error)
+func (*Log) Handled(ctx context.Context, subscriber string, after string, limit int) (ids []string, err error)
 func (*Log) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) (keys []string, err error)
 func (*Log) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error)
 func (*Log) Latest(ctx context.Context, subscriber string) (event string, err error)
@@ -44,6 +47,7 @@ func (*Log) Open(ctx context.Context, after int64, limit int) (open []events.Del
 func (*Log) Replay(ctx context.Context, subscriber string, replay string, topics []string, f events.Filter, committed func([]events.Delivery)) (n int, err error)
 func (*Log) Resume(ctx context.Context) error
 func (*Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error)
+func (*Log) SetCheckpoint(ctx context.Context, name string, event string, epoch string) error
 func (*Log) SetTimer(ctx context.Context, t events.Timer, committed func()) error
 func (*Log) Settle(ctx context.Context, outcomes []events.Outcome) error
 func (*Log) Shared() bool
@@ -51,6 +55,7 @@ func (*Log) Store() string
 func (*Log) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error)
 func (*Log) Timers(ctx context.Context, topic string, key string, limit int) (set []events.Timer, err error)
 func (*Log) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error
+func (*Log) Unknown(ctx context.Context, ids []string) (unknown []string, err error)
 
 func New(db *storage.DB) *Log
 

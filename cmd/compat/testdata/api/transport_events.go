@@ -25,6 +25,15 @@ type Carrier interface {
 	Carry(ctx context.Context, subscriber string, batch []byte, take func(answer []byte) error) error
 }
 
+type Checkpointed interface {
+	Checkpoint(ctx context.Context, name string) (after string, err error)
+	Epoch(ctx context.Context) (string, error)
+	Handled(ctx context.Context, subscriber string, after string, limit int) ([]string, error)
+	SetCheckpoint(ctx context.Context, name string, event string, epoch string) error
+	Shared() bool
+	Unknown(ctx context.Context, events []string) ([]string, error)
+}
+
 type Clock struct {
 	_ [0]func() // no ==
 }
@@ -125,6 +134,7 @@ type Event struct {
 	Time    time.Time
 	Trace   string
 	Cause   string
+	Timer   string
 	Data    []byte
 }
 
@@ -329,6 +339,7 @@ type Outcome struct {
 	Attempts int
 	Reason   string
 	Due      time.Time
+	Epoch    string
 }
 
 type Page struct {
@@ -349,11 +360,12 @@ func (*PartialError) Error() string
 type Present func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
 type Question struct {
-	Compared string
-	Forget   []string
-	Unhear   []string
-	Gaps     []Gap
-	Events   []string
+	Compared     string
+	Forget       []string
+	Unhear       []string
+	Gaps         []Gap
+	Events       []string
+	HandledAfter *string
 }
 
 type Receipt struct {
@@ -361,6 +373,7 @@ type Receipt struct {
 	Event      string
 	Replay     string
 	Key        string
+	Timer      string
 }
 
 type RefusedError struct {
@@ -369,11 +382,13 @@ type RefusedError struct {
 func (*RefusedError) Error() string
 
 type Reply struct {
-	Run    string
-	Known  string
-	Keys   []string
-	Missed []string
-	Shared bool
+	Run     string
+	Known   string
+	Keys    []string
+	Missed  []string
+	Shared  bool
+	Lists   bool
+	Handled []string
 }
 
 const Retrying State = "retrying"
@@ -421,6 +436,7 @@ type TimedLog interface {
 }
 
 type Timer struct {
+	ID      string
 	Topic   string
 	Key     string
 	Due     time.Time

@@ -1,0 +1,88 @@
+package eventlog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"holon/modules/storage"
+	"holon/transport/events"
+)
+
+const (
+	// epochNow changes when the server starts, when another one takes over, and when the tables are made or filled anew, as by pg_restore.
+	epochNow    = `extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filenode('events')`
+	selectEpoch = `SELECT ` + epochNow
+
+	selectCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`
+	upsertCheckpoint = `INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', ` + epochNow + `)
+		ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`
+
+	selectHandled = `SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`
+	selectUnknown = `SELECT value FROM json_array_elements_text($1::json) AS value
+		WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT FROM events WHERE id = value)`
+)
+
+// Epoch names the time during which the data on the server has not gone back. It is for a shared log only, as are Checkpoint,
+// SetCheckpoint and Unknown.
+func (l *Log) Epoch(ctx context.Context) (epoch string, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectEpoch.QueryRowContext(ctx).Scan(&epoch)
+	})
+	if err != nil {
+		return "", fmt.Errorf("read since when the database server runs: %w", err)
+	}
+	return epoch, nil
+}
+
+// Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
+func (l *Log) Checkpoint(ctx context.Context, name string) (after string, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectCheckpoint.QueryRowContext(ctx, name).Scan(&after)
+	})
+	if err != nil {
+		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
+	}
+	var at sequence
+	_ = at.after(after) // without an event it stays at the beginning of time
+	return bound(time.UnixMilli(at.ms).Add(-lateEvents)), nil
+}
+
+// SetCheckpoint moves a checkpoint to an event, unless the epoch is over. With the epoch "" it only sets one that is not there yet.
+func (l *Log) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
+	event = min(event, bound(l.now())) // the clock of the event's node may be ahead of the others'
+	err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+		_, err := q.upsertCheckpoint.ExecContext(ctx, name, event, epoch)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
+	}
+	return nil
+}
+
+// Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
+func (l *Log) Handled(ctx context.Context, subscriber, after string, limit int) (ids []string, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		ids, err = all(ctx, q.selectHandled, scanOne[string], after, subscriber, limit)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read what %s has handled: %w", subscriber, err)
+	}
+	return ids, nil
+}
+
+// Unknown returns those of the events that the log does not have, and has not removed for their age either.
+func (l *Log) Unknown(ctx context.Context, ids []string) (unknown []string, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		unknown, err = all(ctx, q.selectUnknown, scanOne[string], list(ids))
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for events in the log: %w", err)
+	}
+	return unknown, nil
+}
+
+var _ events.Checkpointed = (*Log)(nil)

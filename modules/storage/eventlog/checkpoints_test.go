@@ -1,0 +1,144 @@
+package eventlog_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/eventlog"
+	"holon/transport/events"
+)
+
+// openOnServer opens a firm with the named modules on a server, and the other one in a file.
+func openOnServer(t *testing.T, names ...string) *firm {
+	t.Helper()
+	place := func(name string) module {
+		if !slices.Contains(names, name) {
+			return newModule(t, name, t.TempDir())
+		}
+		p := onServer(t, name)
+		p.Dir = t.TempDir()
+		return moduleWith(t, p)
+	}
+	return openModules(t, place("order"), place("billing"))
+}
+
+// snapshot copies a module's tables on a server, and returns how to put them back in one step, under a node that runs.
+func (m module) snapshot(t *testing.T) (restore func()) {
+	t.Helper()
+	tables := []string{"parts", "events", "deliveries", "inbox"}
+	if m.count(t, t.Context(), "SELECT count(to_regclass('holon_checkpoints'))") > 0 {
+		tables = append(tables, "holon_checkpoints")
+	}
+	each := func(statements ...string) {
+		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
+			for _, s := range statements {
+				for _, table := range tables {
+					if err := m.exec(ctx, fmt.Sprintf(s, table)); err != nil {
+						return err
+					}
+				}
+			}
+			return nil
+		}))
+	}
+	each("CREATE TABLE kept_%[1]s AS TABLE %[1]s")
+	last := m.count(t, t.Context(), "SELECT last_value FROM delivery_ids")
+	return func() {
+		require.NoError(t, m.exec(t.Context(), "SELECT setval('delivery_ids', $1)", last))
+		each("TRUNCATE %s", "INSERT INTO %[1]s TABLE kept_%[1]s")
+	}
+}
+
+// TestServerGoesBack takes one module's data back while both run, and has new events come before anybody has noticed.
+func TestServerGoesBack(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		back     string
+		onServer []string
+	}{
+		"the publisher":                 {"order", []string{"order", "billing"}},
+		"the subscriber":                {"billing", []string{"order", "billing"}},
+		"the publisher, beside a file":  {"order", []string{"order"}},
+		"the subscriber, beside a file": {"billing", []string{"billing"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := openOnServer(t, c.onServer...)
+			defer f.close(t)
+			f.listen(t)
+			f.deliver(t, f.local)
+			f.change(t, 1, "a", "b")
+			restore := map[string]module{"order": f.order, "billing": f.billing}[c.back].snapshot(t)
+			many := make([]string, 600) // more than are compared at once
+			for i := range many {
+				many[i] = fmt.Sprint("key-", i)
+			}
+			f.change(t, 5, append(many, "b")...)
+			restore()
+			f.change(t, 1, "new")
+			require.Len(t, f.billing.parts(t), map[string]int{"order": 3, "billing": 603}[c.back])
+		})
+	}
+}
+
+// TestLostEventWithEarlierID loses an event of a node whose clock is behind: its id is below that of the last event that the log keeps.
+func TestLostEventWithEarlierID(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	f := openOnServer(t, "order")
+	defer f.close(t)
+	eventlog.SetClock(f.order.Log, func() time.Time { return time.Now().Add(-20 * time.Second) })
+	f.listen(t)
+	f.deliver(t, f.local)
+	require.NoError(t, f.order.exec(t.Context(), `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
+		VALUES ($1, 'order.other', '', 0, 0, 0, '', '', '', '')`, eventlog.Bound(time.Now())))
+	restore := f.order.snapshot(t)
+	f.change(t, 1, "lost")
+	restore()
+	f.agree(t)
+	require.Empty(t, f.billing.parts(t))
+}
+
+// TestDeliveryIDsComeAgain has the server go back while a delivery is in flight. What became of that one says nothing of the delivery
+// that gets its id, nor of itself, if it is open again: its effect may have gone back too.
+func TestDeliveryIDsComeAgain(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	f := openOnServer(t, "order")
+	defer f.close(t)
+	f.listen(t)
+	arrived, release := make(chan string, 100), make(chan struct{})
+	answer := sync.OnceFunc(func() { close(release) })
+	defer answer()
+	f.deliver(t, publishing(func(messages ...*message.Message) error {
+		for _, m := range messages {
+			arrived <- m.Metadata["subject"]
+		}
+		<-release
+		return nil
+	}))
+	f.announce(t, 1, "kept")
+	require.Equal(t, "kept", <-arrived)
+	restore := f.order.snapshot(t)
+	f.announce(t, 1, "lost")
+	require.Equal(t, "lost", <-arrived)
+	restore()
+	f.announce(t, 1, "new")
+	answer()
+	require.Eventually(t, func() bool { return len(f.order.open(t, t.Context())) == 0 }, 20*time.Second, 10*time.Millisecond)
+	require.Empty(t, f.order.list(t, t.Context(), events.Filter{State: events.Parked}))
+	again := map[string]bool{}
+	for len(arrived) > 0 {
+		again[<-arrived] = true
+	}
+	require.Equal(t, map[string]bool{"kept": true, "new": true}, again)
+}
