@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
 )
 
 // TestProgramOfItsOwn writes a program outside of the checkout, which has holon from a git repository, adds modules of both kinds,
@@ -48,6 +49,9 @@ func TestProgramOfItsOwn(t *testing.T) {
 	require.DirExists(t, filepath.Join(shop, ".git"))
 	in(shop, binary, "new", "module", "invoice")
 	in(shop, binary, "new", "module", "parcel", "--plain")
+	for _, migrations := range []string{"modules/invoice/internal/store/migrations", "modules/parcel/migrations"} {
+		addServerFolder(t, filepath.Join(shop, migrations))
+	}
 	in(shop, "go", "test", "./...")
 	in(shop, "go", "build", "-o", "shop", ".")
 
@@ -57,6 +61,27 @@ func TestProgramOfItsOwn(t *testing.T) {
 	for _, path := range []string{"/notes/", "/invoices", "/parcels/"} {
 		client.ask(201, "POST", path, `{"name":"first"}`)
 		require.Contains(t, string(client.ask(200, "GET", path, "").raw), `"name":"first"`)
+	}
+	node.stop()
+
+	database := postgrestest.Database(t)
+	in(shop, "./shop", "db", "init", database)
+	client.url = startBinary(t, filepath.Join(shop, "shop"), t.TempDir(), "--database", database).URL
+	for _, path := range []string{"/notes/", "/invoices", "/parcels/"} {
+		client.ask(201, "POST", path, `{"name":"first"}`)
+		client.ask(422, "POST", path, `{"name":"a\u0000b"}`)
+	}
+	client.ask(401, "POST", "/sessions", `{"email":"a\u0000b@example.com","password":"correct horse"}`)
+}
+
+// addServerFolder adds a migration that only SQLite can run, and the folder postgres with all migrations for a server.
+func addServerFolder(t *testing.T, migrations string) {
+	t.Helper()
+	require.NoError(t, os.CopyFS(filepath.Join(migrations, "..", "postgres"), os.DirFS(migrations)))
+	require.NoError(t, os.Rename(filepath.Join(migrations, "..", "postgres"), filepath.Join(migrations, "postgres")))
+	for folder, id := range map[string]string{".": "integer PRIMARY KEY AUTOINCREMENT", "postgres": "bigserial PRIMARY KEY"} {
+		text := "-- +goose Up\nCREATE TABLE counted (id " + id + ");\n"
+		require.NoError(t, os.WriteFile(filepath.Join(migrations, folder, "00002_counted.sql"), []byte(text), 0o600))
 	}
 }
 

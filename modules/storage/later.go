@@ -31,15 +31,10 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 	defer d.gate.leave()
 	for _, h := range append(slices.Clone(d.parts), part{d.module, d.migrations}) {
 		var db querier = d.read
-		files, path, err := h.migrations, d.path, error(nil)
 		if d.server != nil {
-			db, path = d.server.loose, d.server.where.Where()
-			files, err = forServer(files)
+			db = d.server.loose
 		}
-		if err != nil {
-			return err
-		}
-		knows, err := lastOf(files)
+		knows, err := d.knows(h.name)
 		if err != nil {
 			return err
 		}
@@ -55,7 +50,7 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			return &LaterSchemaError{Module: d.module, Part: h.name, Path: path, Has: has, Knows: knows}
+			return &LaterSchemaError{Module: d.module, Part: h.name, Path: d.where(), Has: has, Knows: knows}
 		}
 	}
 	return nil

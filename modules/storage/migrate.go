@@ -123,12 +123,12 @@ func (d *DB) apply(ctx context.Context, h history) error {
 		d.migrating(h, has)
 	}
 	// Before, so that no older binary finds a store that is migrated and does not say so.
-	if err := d.demandFor(ctx, h, pending); err != nil {
+	if err := d.demandFor(ctx, d.write, d.module, h, pending); err != nil {
 		return err
 	}
 	applied, err := h.provider.Up(ctx)
 	if err != nil { // also when ctx has ended: nothing breaking was done
-		err = errors.Join(err, d.demandFor(context.WithoutCancel(ctx), h, false))
+		err = errors.Join(err, d.demandFor(context.WithoutCancel(ctx), d.write, d.module, h, false))
 	}
 	for _, m := range applied {
 		d.log.Debug("migration applied", "version", m.Source.Version, "of", h.name, "took", m.Duration.String())
@@ -137,7 +137,7 @@ func (d *DB) apply(ctx context.Context, h history) error {
 }
 
 // demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
-func (d *DB) demandFor(ctx context.Context, h history, all bool) error {
+func (d *DB) demandFor(ctx context.Context, db *sql.DB, owner string, h history, all bool) error {
 	has, knows, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (d *DB) demandFor(ctx context.Context, h history, all bool) error {
 	if err != nil {
 		return err
 	}
-	return d.demand(ctx, h.name, version)
+	return d.demand(ctx, db, owner, h.name, version)
 }
 
 // checkReferences looks for what migrations may have left behind, as they run with foreign keys off. It looks again at

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"io/fs"
 	"strings"
@@ -79,7 +80,7 @@ func (d *DB) checkNeeds(id *identity) error {
 			return err
 		case n.version > knows:
 			return &NewerStoreError{
-				Module: d.module, Path: d.path, Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
+				Module: d.module, Path: d.where(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
 			}
 		}
 	}
@@ -100,7 +101,20 @@ func (d *DB) knows(part string) (last int64, err error) {
 	if migrations == nil {
 		return 0, nil
 	}
+	if d.Shared() {
+		if migrations, err = forServer(migrations); err != nil {
+			return 0, err
+		}
+	}
 	return lastOf(migrations)
+}
+
+// where names the file or the database.
+func (d *DB) where() string {
+	if d.Shared() {
+		return d.server.where.Where()
+	}
+	return d.path
 }
 
 const (
@@ -131,15 +145,15 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 
 // demand notes what a binary must know of a part from now on, 0 for nothing.
 //
-// The release of commit 47fb551 does not look at holon_needs, but refuses a store that is another module's. So while anything is
-// demanded that it cannot know, the store names another owner.
-func (d *DB) demand(ctx context.Context, part string, version int64) error {
+// The release of commit 47fb551 does not look at holon_needs, nor do those up to 86a1bbc on a server, but they refuse a store that is
+// another module's. So while anything is demanded, the release follows the owner's name.
+func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var was int64
-	err := d.write.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
+	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
 	if err != nil || was == version {
 		return err
 	}
-	tx, err := d.write.BeginTx(ctx, nil)
+	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -149,12 +163,12 @@ func (d *DB) demand(ctx context.Context, part string, version int64) error {
 	} else {
 		_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
 			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
-			WHERE version <> excluded.version`, part, version, d.version)
+			WHERE holon_needs.version <> excluded.version`, part, version, d.version)
 	}
 	if err == nil {
 		_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
 			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
-			d.module, ofRelease)
+			owner, ofRelease)
 	}
 	if err == nil {
 		err = tx.Commit()

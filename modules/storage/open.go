@@ -82,6 +82,9 @@ func (d *DB) start(ctx context.Context) (err error) {
 	if err := d.claim(); err != nil {
 		return err
 	}
+	if err := d.warnNotOnServer(); err != nil {
+		return err
+	}
 	if d.server != nil {
 		return d.server.start(ctx)
 	}

@@ -44,6 +44,8 @@ type server struct {
 	slots []*writeSlot
 	// retries is how often work was run again.
 	retries atomic.Int64
+	// serving says that start has succeeded: from then on errors go to clients.
+	serving atomic.Bool
 }
 
 // writeSlot is a connection that writes, and the number of the queries that are prepared on it.
@@ -105,15 +107,22 @@ func (s *server) start(ctx context.Context) error {
 		}
 		s.free <- slot
 	}
-	return s.db.remember()
+	if err := s.db.remember(); err != nil {
+		return err
+	}
+	s.serving.Store(true)
+	return nil
 }
 
 func (s *server) open() {
-	name := "holon " + s.db.module + " " + s.db.node
+	name := s.sessionName(s.db.node)
 	s.writing = s.where.Open(postgres.Role{Schema: s.db.module, Name: name}, len(s.slots))
 	s.reading = s.where.Open(postgres.Role{Schema: s.db.module, Name: name, Reads: true}, serverReaders)
 	s.loose = s.where.Open(postgres.Role{Schema: s.db.module, Name: name, Reads: true, Loose: true}, looseReaders)
 }
+
+// sessionName is how the server lists the module's sessions of a node.
+func (s *server) sessionName(node string) string { return "holon " + s.db.module + " " + node }
 
 // close ends all connections. Nobody uses them any more.
 func (s *server) close() error {
@@ -145,7 +154,10 @@ func (s *server) check(ctx context.Context) error {
 	if err == nil && readOnly == "on" {
 		err = errors.New("the database server is a standby and takes no writes")
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.checkNeeds(ctx, s.loose)
 }
 
 // connect gives a slot a connection, and prepares all queries on it.
@@ -158,6 +170,10 @@ func (s *server) connect(ctx context.Context, slot *writeSlot) error {
 		return err
 	}
 	slot.conn = &pinned{Conn: conn}
+	if err := s.checkNeeds(ctx, conn); err != nil { // a later release may have come while this node had no connection
+		s.drop(slot)
+		return err
+	}
 	for _, b := range s.db.binds {
 		if err := b.bindWriter(ctx, slot.n, numbered{slot.conn}); err != nil {
 			s.drop(slot)
@@ -204,8 +220,15 @@ func (s *server) explain(err error) error {
 	case postgres.Full:
 		return s.db.full(err)
 	default:
-		return err
 	}
+	switch _, newer := errors.AsType[*NewerStoreError](err); {
+	case !s.serving.Load():
+	case newer:
+		return unavailable("storage_newer", "was changed by a later release than this node's", serverRetryAfter)
+	case postgres.IsNotText(err):
+		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").Because(err)
+	}
+	return err
 }
 
 // explainStart adds what to do to an error that keeps a node from starting.

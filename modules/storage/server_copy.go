@@ -43,6 +43,7 @@ func StandingOf(ctx context.Context, db DBTX, where, module string) (s Standing,
 	}
 	var owner, store string
 	err = db.QueryRowContext(ctx, `SELECT coalesce(max(module), ''), coalesce(max(store_id), '') FROM holon_store`).Scan(&owner, &store)
+	owner, _, _ = strings.Cut(owner, ofRelease)
 	switch {
 	case err != nil || owner == "" || owner == module+unfinished:
 		return s, err
@@ -55,7 +56,8 @@ func StandingOf(ctx context.Context, db DBTX, where, module string) (s Standing,
 
 // CompleteCopy has nodes take a schema that Server.Copy has made for the store that it is a copy of. tx is the transaction that has filled it.
 func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
-	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = $1, store_id = $2 WHERE module = $3`, module, storeID, module+unfinished)
+	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = replace(module, $1, $2), store_id = $3 WHERE starts_with(module, $1)`,
+		module+unfinished, module, storeID)
 	if err != nil {
 		return fmt.Errorf("give the copy its identity: %w", err)
 	}

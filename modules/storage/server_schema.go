@@ -5,13 +5,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/pressly/goose/v3"
-	"github.com/pressly/goose/v3/database"
-	"github.com/pressly/goose/v3/lock"
 
 	"holon/modules/storage/postgres"
 )
@@ -97,10 +94,7 @@ func (s *server) identity(ctx context.Context, patient *sql.DB) (*identity, erro
 	if err != nil {
 		return nil, err
 	}
-	owner, mine := "", s.db.module
-	if s.copying {
-		mine += unfinished
-	}
+	owner, mine := "", s.owner()
 	found := &identity{}
 	err = persist(ctx, func() error {
 		_, err := patient.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)
@@ -113,14 +107,22 @@ func (s *server) identity(ctx context.Context, patient *sql.DB) (*identity, erro
 	if err != nil {
 		return nil, fmt.Errorf("read the identity of the store: %w", err)
 	}
-	switch owner {
+	switch owner, _, _ = strings.Cut(owner, ofRelease); owner {
 	case mine:
-		return found, nil
+		return found, s.checkNeeds(ctx, patient)
 	case s.db.module + unfinished:
 		return nil, &UnfinishedCopyError{Module: s.db.module, Where: s.where.Where()}
 	default:
 		return nil, &ForeignError{Path: s.where.Where(), Module: s.db.module, Owner: owner}
 	}
+}
+
+// owner is whom the schema must belong to.
+func (s *server) owner() string {
+	if s.copying {
+		return s.db.module + unfinished
+	}
+	return s.db.module
 }
 
 // persist repeats a statement that another node has come before.
@@ -139,71 +141,5 @@ func persist(ctx context.Context, do func() error) error {
 
 // patient returns a pool without time limits, for what changes the schema.
 func (s *server) patient() *sql.DB {
-	return s.where.Open(postgres.Role{Schema: s.db.module, Name: "holon " + s.db.module + " schema", Loose: true, Patient: true}, 4)
-}
-
-// serverFolder is where migrations have those for a server, when their SQL is not the same.
-const serverFolder = "postgres"
-
-// forServer returns the migrations that a server gets.
-func forServer(migrations fs.FS) (fs.FS, error) {
-	if _, err := fs.Stat(migrations, serverFolder); errors.Is(err, fs.ErrNotExist) {
-		return migrations, nil
-	}
-	return fs.Sub(migrations, serverFolder)
-}
-
-// migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
-func (s *server) migrate(ctx context.Context) error {
-	pool := s.patient()
-	defer func() { _ = pool.Close() }() // its work is done
-	histories := append([]part{}, s.db.parts...)
-	histories = append(histories, part{s.db.module, s.db.migrations})
-	for i, h := range histories {
-		table := h.name + versionSuffix
-		if i == len(histories)-1 {
-			table = goose.DefaultTablename
-		}
-		if err := s.apply(ctx, pool, h, table); err != nil {
-			return fmt.Errorf("migrate %s: %w", h.name, err)
-		}
-	}
-	return nil
-}
-
-// A node that finds another one migrating tries again after migrateAgain, and waits no longer than migrateWait.
-const (
-	migrateAgain = 50 * time.Millisecond
-	migrateWait  = 5 * time.Minute
-)
-
-func (s *server) apply(ctx context.Context, pool *sql.DB, h part, table string) error {
-	files, err := forServer(h.migrations)
-	if err != nil {
-		return err
-	}
-	versions, err := database.NewStore(goose.DialectPostgres, table)
-	if err != nil {
-		return err
-	}
-	locker, err := lock.NewPostgresTableLocker(lock.WithTableLogger(s.db.log), lock.WithTableLockTimeout(migrateAgain, uint64(migrateWait/migrateAgain)))
-	if err != nil {
-		return err
-	}
-	provider, err := goose.NewProvider(goose.DialectCustom, pool, files, goose.WithStore(versions), goose.WithLocker(locker), goose.WithDisableGlobalRegistry(true))
-	if errors.Is(err, goose.ErrNoMigrations) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("read migrations: %w", err)
-	}
-	s.db.doing("migrating "+h.name, 0)
-	pending, err := provider.HasPending(ctx)
-	if err == nil && pending {
-		_, err = provider.Up(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	return s.db.warnEdited(ctx, pool, h.name, files, provider)
+	return s.where.Open(postgres.Role{Schema: s.db.module, Name: s.sessionName("schema"), Loose: true, Patient: true}, 4)
 }

@@ -33,7 +33,7 @@ var (
 	limits  = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, overdue}}
 )
 
-//go:embed migrations/*.sql
+//go:embed migrations
 var migrations embed.FS
 
 // Module is the payment module.

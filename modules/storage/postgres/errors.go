@@ -95,6 +95,12 @@ func IsUnique(err error) bool {
 	return ok && e.Code == "23505"
 }
 
+// IsNotText reports whether the server has refused a string with a NUL or with invalid UTF-8. SQLite keeps such strings.
+func IsNotText(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (e.Code == "22021" || e.Code == "22P05")
+}
+
 // IsThere reports whether somebody has made the same row, table or type at the same moment. IF NOT EXISTS does not keep a statement from that:
 // it depends on the moment which of the server's indexes, or which check, finds it.
 func IsThere(err error) bool {

@@ -35,6 +35,8 @@ const Full Kind = 4
 
 func HasPassword(text string) bool
 
+func IsNotText(err error) bool
+
 func IsThere(err error) bool
 
 func IsUnique(err error) bool

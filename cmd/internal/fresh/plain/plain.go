@@ -41,7 +41,7 @@ var IsDue = contract.Topic[Plain]{Name: "plain.due", Schema: 1,
 // notices is the module's interest in events: here its own, and just as well those of other modules, such as user.WasCreated.
 var notices = contract.Subscriber{Name: "plain.notices", Topics: []contract.AnyTopic{WasAdded, IsDue}, Replayable: true}
 
-//go:embed migrations/*.sql
+//go:embed migrations
 var migrations embed.FS
 
 // Module is the plain module, for the list of a program.
@@ -131,6 +131,7 @@ func newHandler(s store, outbox *events.Outbox, log *slog.Logger) http.Handler {
 	mux.HandleFunc("GET /plains/{$}", func(w http.ResponseWriter, r *http.Request) {
 		list := []Plain{}
 		err := s.Read(r.Context(), func(ctx context.Context, sql storage.DBTX) error {
+			list = list[:0] // on a server the function may run again
 			rows, err := sql.QueryContext(ctx, "SELECT id, name, noticed, reminded FROM plains ORDER BY id DESC LIMIT 100")
 			if err != nil {
 				return err

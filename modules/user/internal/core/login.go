@@ -21,6 +21,9 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, er
 		// Such a password cannot be anybody's; hashing it would cost by its length.
 		r.Password, r.Email = "", ""
 	}
+	if !contract.IsText(r.Email) {
+		r.Email = "" // no account has such an address, and a database server refuses to look for it
+	}
 	account := EmailKey(r.Email)
 	end, known, err := c.guesses.begin(ctx, account, r.Client)
 	if err != nil {

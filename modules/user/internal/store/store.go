@@ -14,7 +14,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-//go:embed migrations/*.sql
+//go:embed migrations
 var embedded embed.FS
 
 // Migrations returns the module's goose migrations.

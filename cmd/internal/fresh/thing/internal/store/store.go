@@ -13,7 +13,7 @@ import (
 	"holon/modules/storage"
 )
 
-//go:embed migrations/*.sql
+//go:embed migrations
 var embedded embed.FS
 
 // Migrations returns the module's goose migrations.

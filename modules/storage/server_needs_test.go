@@ -1,0 +1,135 @@
+package storage_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"maps"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/status"
+)
+
+const breaking = "-- +holon breaks older releases\n"
+
+// serverRelease is release for a node of its own on a server.
+func serverRelease(t *testing.T, p storage.Params, version string, more ...string) storage.Params {
+	t.Helper()
+	p = release(p, version, more...)
+	p.Migrations.(fstest.MapFS)["00001_notes.sql"] = schema["postgres/00001_notes.sql"]
+	p.Dir, p.Node = t.TempDir(), "node-"+version
+	return p
+}
+
+// ask runs a statement with one value as its result in the module's schema.
+func ask(t *testing.T, p storage.Params, statement string) (value string) {
+	t.Helper()
+	db := p.Server.Database.Open(postgres.Role{Schema: p.Module, Name: "test", Loose: true}, 1)
+	defer func() { require.NoError(t, db.Close()) }()
+	require.NoError(t, db.QueryRowContext(t.Context(), statement).Scan(&value))
+	return value
+}
+
+func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	p := onServer(t, postgrestest.Database(t))
+	p.Server.Writers = 1
+	const colour, owner = "ALTER TABLE notes ADD COLUMN colour text", "SELECT module FROM holon_store"
+	first := serverRelease(t, p, "0.1.0")
+	old := openStore(t, first)
+	openAndClose(t, serverRelease(t, p, "0.2.0", colour))
+	require.NoError(t, old.insert(t.Context(), "a", "1"), "what was only added stops no release")
+
+	last := serverRelease(t, p, "0.3.0", colour, breaking+"UPDATE notes SET colour = 'red'")
+	next, opened := newStore(t, last), make(chan error, 1)
+	go func() { opened <- next.Open(t.Context()) }()
+	require.Eventually(t, func() bool { return len(opened) > 0 || strings.Contains(next.Progress(), "node-0.1.0") }, 30*time.Second, time.Millisecond)
+	require.Empty(t, opened, "the migration waits for the older node")
+	require.NoError(t, old.insert(t.Context(), "b", "2"))
+	openAndClose(t, first) // which may still be restarted
+
+	// A node that has lost its connections cannot be seen, and must find out for itself.
+	ask(t, p, `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+		WHERE datname = current_database() AND application_name = 'holon order node-0.1.0'`)
+	require.NoError(t, <-opened)
+	defer func() { require.NoError(t, next.Close(t.Context())) }()
+	err := old.insert(t.Context(), "c", "3")
+	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
+	require.ErrorContains(t, old.Check(t.Context()), "release 0.3.0 changed")
+	require.Equal(t, "a red, b red", ask(t, p, `SELECT string_agg(id || ' ' || coalesce(colour, 'none'), ', ' ORDER BY id) FROM notes`))
+
+	var newer *storage.NewerStoreError
+	require.ErrorAs(t, newStore(t, first).Open(t.Context()), &newer)
+	require.Equal(t, storage.NewerStoreError{Module: "order", Path: p.Server.Database.Where(), Part: "order", Needs: 3, Knows: 1,
+		Release: "0.3.0", This: "0.1.0"}, *newer)
+	require.Equal(t, "order of release 0.3.0 or later", ask(t, p, owner), "releases that do not look for more refuse another module's store")
+	openAndClose(t, last) // beside a node of the same release
+
+	// A release that ignored the line has run the migration.
+	ask(t, p, `WITH gone AS (DELETE FROM holon_needs) UPDATE holon_store SET module = 'order' RETURNING module`)
+	openAndClose(t, last)
+	require.ErrorAs(t, newStore(t, first).Open(t.Context()), &newer)
+}
+
+func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	p := onServer(t, postgrestest.Database(t))
+	require.ErrorContains(t, newStore(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE nothing_like_this")).Open(t.Context()), "nothing_like_this")
+	require.Equal(t, "order", ask(t, p, "SELECT module FROM holon_store"))
+	openAndClose(t, serverRelease(t, p, "0.1.0"))
+	misspelt := serverRelease(t, p, "0.2.0", "-- +holon breaks old releases\nDROP TABLE tags")
+	require.ErrorContains(t, newStore(t, misspelt).Open(t.Context()), "unknown line")
+}
+
+// TestMigrationThatTheServerLacks is named, and runs when it is added to the server's folder, also after later ones.
+func TestMigrationThatTheServerLacks(t *testing.T) {
+	onBoth(t, func(t *testing.T, p storage.Params) {
+		t.Helper()
+		files := maps.Clone(schema)
+		files["00002_colour.sql"] = migration("ALTER TABLE notes ADD COLUMN colour text")
+		files["00003_size.sql"] = migration("ALTER TABLE notes ADD COLUMN size integer")
+		files["postgres/00003_other_name.sql"] = files["00003_size.sql"]
+		var log bytes.Buffer
+		p.Migrations, p.Log = files, slog.New(slog.NewTextHandler(&log, nil))
+		openAndClose(t, p)
+		require.Contains(t, log.String(), "00002_colour.sql")
+		require.NotContains(t, log.String(), "00003")
+
+		log.Reset()
+		files["postgres/00002_colour.sql"] = files["00002_colour.sql"]
+		require.NoError(t, openStore(t, p).Write(t.Context(), func(ctx context.Context, q *notes) error {
+			_, err := q.db.ExecContext(ctx, "UPDATE notes SET colour = 'red', size = 1")
+			return err
+		}))
+		require.NotContains(t, log.String(), "00002")
+	})
+}
+
+// TestTextThatAServerCannotKeep is the client's error.
+func TestTextThatAServerCannotKeep(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := openStore(t, onServer(t, postgrestest.Database(t)))
+	for _, text := range []string{"a\x00b", "a\xffb"} {
+		err := s.insert(t.Context(), "a", text)
+		require.Equal(t, status.Invalid, status.CodeOf(err), "%v", err)
+		err = s.Read(t.Context(), func(ctx context.Context, q *notes) error { _, err := q.Body(ctx, text); return err })
+		require.Equal(t, status.Invalid, status.CodeOf(err), "%v", err)
+	}
+	err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+		_, err := q.db.ExecContext(ctx, `INSERT INTO notes VALUES ('a', $1::jsonb ->> 'text')`, `{"text": "\u0000"}`)
+		return err
+	})
+	require.Equal(t, status.Invalid, status.CodeOf(err), "%v", err)
+}
