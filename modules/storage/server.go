@@ -225,6 +225,8 @@ func (s *server) explain(err error) error {
 	case !s.serving.Load():
 	case newer:
 		return unavailable("storage_newer", "was changed by a later release than this node's", serverRetryAfter)
+	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):
+		return unavailable("storage_away", "is refused by its database server", serverRetryAfter)
 	case postgres.IsNotText(err):
 		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").Because(err)
 	}

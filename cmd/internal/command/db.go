@@ -9,6 +9,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/text"
 	"holon/modules/storage/postgres"
 )
 
@@ -26,7 +27,8 @@ func newDBInit(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init URL", Short: "make a database ready for the modules",
 		Long: "init makes the database that URL names, its owner and a schema for each module that keeps data. What is there already stays\n" +
-			"as it is, so the command may be typed again, as after an upgrade that brings a new module.",
+			"as it is, so the command may be typed again, as after an upgrade that brings a new module.\n\n" +
+			"A new owner gets the password in URL, ~/.pgpass or PGPASSWORD, but never the one that --admin uses.",
 		Example: "  holon db init postgres://holon@db.example.com/holon --admin postgres://postgres@db.example.com\n" +
 			"  holon run --database postgres://holon@db.example.com/holon",
 		Args: cobra.ExactArgs(1),
@@ -54,9 +56,10 @@ func newDBInit(e program.Environment) *cobra.Command {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
 			if err != nil {
-				return exit.Errorf("holon db init "+postgres.Redact(args[0])+" --admin postgres://postgres@HOST", "prepare the database at %s: %v", database.Where(), err)
+				return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(args[0]))+" --admin postgres://postgres@HOST", "prepare the database at %s: %v", database.Where(), err)
 			}
-			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: holon run --database %s\n", strings.Join(schemas, ", "), postgres.Redact(args[0]))
+			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: holon run --database %s\n", strings.Join(schemas, ", "),
+				text.Quoted(postgres.Redact(args[0])))
 			return nil
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,9 +67,12 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	return c
 }
 
+// isURL also matches what is meant for a server and is no URL, such as "host=db password=x" or "user:x@db": errors would print that as
+// the name of a folder.
+var isURL = regexp.MustCompile(`://|(?i:password)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
+
 // read finds out which of the two is the server.
 func (p *copying) read(c *cobra.Command) (err error) {
-	isURL := func(where string) bool { return strings.Contains(where, "://") }
 	switch {
 	case p.from == "" || p.to == "":
 		return exit.Misuse(c, "copy needs --from and --to: a data dir, and the address of a database")

@@ -10,6 +10,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 )
@@ -56,19 +57,20 @@ func warnOfDatabase(s *Settings, log *slog.Logger) {
 
 // adviseDatabase says what to type when the database was not made ready.
 func adviseDatabase(err error, s *Settings) error {
+	address := text.Quoted(postgres.Redact(s.Config.Database))
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
-			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, postgres.Redact(s.Config.Database))}
+			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
 	}
 	if reason := postgres.Refusal(err); reason != "" {
-		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: "holon db init " + postgres.Redact(s.Config.Database)}
+		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: "holon db init " + address}
 	}
 	missing, ok := errors.AsType[*storage.NoSchemaError](err)
 	if ok && missing.Replaced != "" {
 		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "start the node without --database, in the data dir that has the files"}
 	}
 	if ok {
-		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "holon db init " + postgres.Redact(s.Config.Database)}
+		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "holon db init " + address}
 	}
 	return err
 }

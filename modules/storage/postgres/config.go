@@ -28,6 +28,7 @@ const (
 // Config says how to reach a database.
 type Config struct {
 	pgx     *pgx.ConnConfig
+	address *url.URL
 	silence time.Duration
 }
 
@@ -35,27 +36,35 @@ type Config struct {
 // comes from PGHOST, PGPASSWORD, ~/.pgpass and so on. Unless sslmode says otherwise, the server's certificate is verified when
 // it is on another machine.
 func Parse(text string) (Config, error) {
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" {
+	u := readAddress(text)
+	if u == nil { // it is not quoted, as it may have a password anywhere
+		return Config{}, errors.New("the value is not the address of a database: use postgres://user@host:5432/name, " +
+			"and percent-encode special characters in a password")
+	}
+	if u.Scheme != "postgres" && u.Scheme != "postgresql" {
 		return Config{}, fmt.Errorf("%q is not the address of a database: use postgres://user@host:5432/name", Redact(text))
 	}
-	c, err := pgx.ParseConfig(text)
-	if err != nil {
-		return Config{}, fmt.Errorf("read the address of the database: %w", err) // pgx leaves the password out
+	c, err := parseConfig(addressOf(*u))
+	if err == nil && !local(c.Host) && !u.Query().Has("sslmode") {
+		verify := []string{"sslmode=verify-full"}
+		if !u.Query().Has("sslrootcert") {
+			verify = append(verify, "sslrootcert=system")
+		}
+		c, err = parseConfig(addressOf(*u, verify...))
 	}
-	if !local(c.Host) && !u.Query().Has("sslmode") {
-		q := u.Query()
-		q.Set("sslmode", "verify-full")
-		if !q.Has("sslrootcert") {
-			q.Set("sslrootcert", "system")
-		}
-		u.RawQuery = q.Encode()
-		if c, err = pgx.ParseConfig(u.String()); err != nil {
-			return Config{}, fmt.Errorf("read the address of the database: %w", err)
-		}
+	if err != nil {
+		return Config{}, err
 	}
 	c.ConnectTimeout = connectTimeout
-	return Config{c, silence}, nil
+	return Config{pgx: c, address: u, silence: silence}, nil
+}
+
+// renewPassword gives a new connection the password that the password file has now.
+func (c Config) renewPassword(_ context.Context, config *pgx.ConnConfig) error {
+	if now, err := pgx.ParseConfig(addressOf(*c.address)); err == nil && now.Password != "" { // else a file is just being replaced
+		config.Password = now.Password
+	}
+	return nil
 }
 
 // local reports whether a host is this machine: a socket, or a loopback address.
@@ -65,25 +74,6 @@ func local(host string) bool {
 	}
 	ip := net.ParseIP(host)
 	return ip != nil && ip.IsLoopback()
-}
-
-// Redact returns an address without its password.
-func Redact(text string) string {
-	u, err := url.Parse(text)
-	if err != nil {
-		return "(unreadable)"
-	}
-	return u.Redacted()
-}
-
-// HasPassword reports whether an address has a password in it.
-func HasPassword(text string) bool {
-	u, err := url.Parse(text)
-	if err != nil || u.User == nil {
-		return false
-	}
-	_, has := u.User.Password()
-	return has || u.Query().Has("password")
 }
 
 // Unproved reports whether the server's certificate is not verified though the server is on another machine.
@@ -148,7 +138,7 @@ func (c Config) Open(r Role, size int) *sql.DB {
 		p["lock_timeout"] = fmt.Sprint(lockTimeout.Milliseconds())
 		p["idle_in_transaction_session_timeout"] = fmt.Sprint(idleTimeout.Milliseconds())
 	}
-	db := stdlib.OpenDB(*config)
+	db := stdlib.OpenDB(*config, stdlib.OptionBeforeConnect(c.renewPassword))
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	db.SetConnMaxIdleTime(5 * time.Minute)

@@ -12,7 +12,8 @@ import (
 )
 
 // Prepare makes the database that c names, unless it is there, and in it a schema for each module. It connects as admin says, which is
-// for an account that may do so; whoever c names becomes the owner, and is made too where he is missing. It returns what it has made.
+// for an account that may do so; whoever c names becomes the owner, and is made too where he is missing, never with
+// the admin's password. It returns what it has made.
 func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
 	owner, name := c.pgx.User, c.pgx.Database
 	server := admin.in("postgres").Open(Role{Name: "holon db init", Loose: true, Patient: true}, 1)
@@ -28,11 +29,13 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []str
 		made = append(made, what)
 		return nil
 	}
-	role := "CREATE ROLE " + quote(owner) + " LOGIN"
-	if c.pgx.Password != "" {
-		role += " PASSWORD '" + strings.ReplaceAll(c.pgx.Password, "'", "''") + "'"
+	what, role := "role "+owner, "CREATE ROLE "+quote(owner)+" LOGIN"
+	if password := c.ownPassword(admin); password != "" {
+		role += " PASSWORD '" + strings.ReplaceAll(password, "'", "''") + "'"
+	} else if admin.pgx.Password != "" {
+		what += ` without a password: if the server asks for one, set it in psql with \password ` + quote(owner)
 	}
-	if err := do(server, "role "+owner, "SELECT EXISTS (SELECT 1 FROM pg_roles WHERE rolname = $1)", owner, role); err != nil {
+	if err := do(server, what, "SELECT EXISTS (SELECT 1 FROM pg_roles WHERE rolname = $1)", owner, role); err != nil {
 		return made, redactPassword(err)
 	}
 	err = do(server, "database "+name, "SELECT EXISTS (SELECT 1 FROM pg_database WHERE datname = $1)", name,
@@ -57,9 +60,23 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []str
 
 // in is the same server with another database.
 func (c Config) in(database string) Config {
-	other := c.pgx.Copy()
-	other.Database = database
-	return Config{other, c.silence}
+	c.pgx = c.pgx.Copy()
+	c.pgx.Database = database
+	return c
+}
+
+// ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
+// c the same one. That is the admin's, unless c's address has it.
+func (c Config) ownPassword(admin Config) string {
+	_, written := c.address.User.Password()
+	if written || c.address.Query().Has("password") || c.pgx.Password != admin.pgx.Password {
+		return c.pgx.Password
+	}
+	inFile, err := pgx.ParseConfig(addressOf(*c.address, "password=")) // an empty one hides PGPASSWORD
+	if err != nil || inFile.Password == admin.pgx.Password {
+		return ""
+	}
+	return inFile.Password
 }
 
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
