@@ -222,6 +222,8 @@ func (p *copying) refused(err error, module string) error {
 			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, module, module), "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+" --admin postgres://postgres@HOST", "%v", err)
+	case isA[*move.UnlikeError](err):
+		return exit.Errorf("mend that, and "+again, "%v", err)
 	case isA[*storage.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Away:

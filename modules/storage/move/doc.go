@@ -4,7 +4,7 @@
 // # To a server
 //
 //  1. The module's lock keeps nodes from the file, which is opened once to check and migrate it.
-//  2. The server gets a schema that no node opens yet. One transaction fills its tables in the order of their references, reads them
+//  2. The server gets a schema that no node opens yet. One transaction fills its tables, sets its sequences, reads the tables
 //     again and compares counts and checksums, and then makes the schema the module's.
 //  3. The file moves to a folder replaced-<time> in the data dir, which remembers where the data is now.
 //

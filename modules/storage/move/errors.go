@@ -49,7 +49,7 @@ func (e *DifferError) Error() string {
 	return fmt.Sprintf("%s and %s both have the data of module %s, and differ in %s", e.File, e.Where, e.Module, strings.Join(e.Tables, ", "))
 }
 
-// UnlikeError says that a table has another form on the other side, so that rows cannot be copied as they are.
+// UnlikeError says that rows cannot be copied as they are: the table has another form on the other side, or that would change a value.
 type UnlikeError struct {
 	Module, Table, Reason string
 }

@@ -9,7 +9,6 @@ const (
 	isText kind = iota
 	isInteger
 	isFloat
-	isShortFloat
 	isBool
 	isBytes
 )
@@ -18,7 +17,7 @@ const (
 var kinds = map[string]kind{
 	"text": isText, "varchar": isText, "json": isText, "uuid": isText,
 	"int2": isInteger, "int4": isInteger, "int8": isInteger,
-	"float4": isShortFloat, "float8": isFloat, "bool": isBool, "bytea": isBytes,
+	"float4": isFloat, "float8": isFloat, "bool": isBool, "bytea": isBytes,
 }
 
 // onServer is how a statement asks the server for a column.
@@ -28,7 +27,7 @@ func (k kind) onServer(column string) string {
 		return column + "::text"
 	case isInteger:
 		return column + "::int8"
-	case isFloat, isShortFloat:
+	case isFloat:
 		return column + "::float8"
 	default:
 		return column
@@ -38,7 +37,7 @@ func (k kind) onServer(column string) string {
 // inFile is how a statement asks a file for a column: as it was written, whatever the column's type is called.
 func inFile(column string) string { return "+" + column }
 
-// value returns what a column holds in one form for both sides.
+// value returns what a column holds in one form for both sides. It refuses what has no equal in that form.
 func (k kind) value(v any) (any, error) {
 	switch v := v.(type) {
 	case nil:
@@ -64,28 +63,24 @@ func (k kind) value(v any) (any, error) {
 		if k == isInteger {
 			return v, nil
 		}
-		if k == isBool {
-			return v != 0, nil
+		if k == isBool && (v == 0 || v == 1) {
+			return v == 1, nil
 		}
-		if k == isFloat || k == isShortFloat {
-			return k.float(float64(v)), nil
+		if k == isFloat && -maxExact <= v && v <= maxExact {
+			return float64(v), nil
 		}
 	case float64:
-		if k == isFloat || k == isShortFloat {
-			return k.float(v), nil
+		if k == isFloat {
+			return v, nil
 		}
 	case bool:
 		if k == isBool {
 			return v, nil
 		}
 	}
-	return nil, fmt.Errorf("a %T is in a column of another type", v)
+	return nil, fmt.Errorf("holds a value of type %T in SQLite, which its type on the server cannot keep; "+
+		"correct the row, or change the column to text in a migration", v)
 }
 
-// float returns a number as exactly as the server keeps it.
-func (k kind) float(v float64) float64 {
-	if k == isShortFloat {
-		return float64(float32(v))
-	}
-	return v
-}
+// maxExact is up to where a float64 has every integer.
+const maxExact = 1 << 53

@@ -163,7 +163,11 @@ func (m *Mover) connect(ctx context.Context, module string) (_ *sql.Conn, end fu
 	if err != nil {
 		return nil, nil, errors.Join(err, pool.Close())
 	}
-	if err := postgres.CheckOrder(ctx, conn); err != nil {
+	// With this, a policy that would hide rows from the copy is an error.
+	if _, err = conn.ExecContext(ctx, "SET row_security = off"); err == nil {
+		err = postgres.CheckOrder(ctx, conn)
+	}
+	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close(), pool.Close())
 	}
 	return conn, func() error { return errors.Join(conn.Close(), pool.Close()) }, nil
@@ -215,10 +219,18 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 	return equal, err
 }
 
-// verified compares what was read of a table with what has arrived.
-func verified(t *table, sent, arrived *sum) (Table, error) {
-	if !sent.equals(arrived) {
-		return Table{}, fmt.Errorf("the copy of table %s is not like it: %d rows with checksum %s became %d with %s", t.name, sent.rows, sent, arrived.rows, arrived)
+// verify compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
+func verify(ctx context.Context, db storage.DBTX, as func(column) string, tables []*table, sent []*sum) (done []Table, err error) {
+	for i, t := range tables {
+		arrived, err := sumOf(ctx, db, t, as)
+		if err != nil {
+			return nil, err
+		}
+		if !sent[i].equals(arrived) {
+			return nil, fmt.Errorf("the copy of table %s is not like it, as when a trigger changes rows: %d rows with checksum %s became %d with %s",
+				t.name, sent[i].rows, sent[i], arrived.rows, arrived)
+		}
+		done = append(done, Table{t.name, arrived.rows, arrived.String()})
 	}
-	return Table{t.name, sent.rows, sent.String()}, nil
+	return done, nil
 }

@@ -54,7 +54,13 @@ func newModule(name, dir string, server *storage.Server, migrations fs.FS) (m mo
 // open opens the module's database until the test ends or it is closed.
 func open(t testing.TB, dir string, server *storage.Server) module {
 	t.Helper()
-	m, err := newModule("order", dir, server, schema)
+	return openWith(t, schema, dir, server)
+}
+
+// openWith is open for a module with other migrations.
+func openWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server) module {
+	t.Helper()
+	m, err := newModule("order", dir, server, migrations)
 	require.NoError(t, err)
 	require.NoError(t, m.db.Open(t.Context()))
 	t.Cleanup(func() { m.close(t) })
@@ -170,8 +176,14 @@ var (
 // run does it once. before may be nil.
 func (c copying) run(t testing.TB, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
 	t.Helper()
+	return c.runWith(t, schema, dir, server, before)
+}
+
+// runWith is run for a module with other migrations.
+func (c copying) runWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
+	t.Helper()
 	p := move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
-		m, err := newModule(name, dir, server, schema)
+		m, err := newModule(name, dir, server, migrations)
 		return m.db, err
 	}}
 	p.Before(before)

@@ -22,8 +22,10 @@ type source struct {
 	into  []any
 	key   int
 	shard bool
-	sum   sum
-	err   error
+	// fits refuses values that the other side would not keep as they are; nil takes all.
+	fits func(column, any) error
+	sum  sum
+	err  error
 }
 
 // read begins to read a table. as is how a statement asks for a column.
@@ -53,13 +55,35 @@ func (s *source) Next() bool {
 		return false
 	}
 	for i, c := range s.table.columns {
-		if s.row[i], s.err = c.kind.value(s.row[i]); s.err != nil {
-			s.err = fmt.Errorf("column %s: %w", c.name, s.err)
+		v, err := c.kind.value(s.row[i])
+		if text, is := v.(string); is && isErrorText(s.table.name, c.name) {
+			v = asText(text)
+		}
+		if err == nil && s.fits != nil {
+			err = s.fits(c, v)
+		}
+		if err != nil {
+			s.err = &UnlikeError{Module: s.table.module, Table: s.table.name, Reason: fmt.Sprintf("column %s of %s %v", c.name, s.rowName(), err)}
 			return false
 		}
+		s.row[i] = v
 	}
 	s.sum.add(s.row)
 	return true
+}
+
+// rowName names the present row by its primary key, or by its place.
+func (s *source) rowName() string {
+	var keys []string
+	for i, c := range s.table.columns {
+		if c.key {
+			keys = append(keys, fmt.Sprintf("%s = %#v", c.name, s.row[i]))
+		}
+	}
+	if len(keys) == 0 {
+		return fmt.Sprint("row number ", s.sum.rows+1)
+	}
+	return "the row with " + strings.Join(keys, " and ")
 }
 
 // Values returns the present row.
@@ -73,14 +97,10 @@ func (s *source) Values() ([]any, error) {
 
 // Err returns why there are no more rows, nil at the end.
 func (s *source) Err() error {
-	err := s.err
-	if err == nil {
-		err = s.rows.Err()
-	}
-	if err != nil {
+	if err := s.rows.Err(); err != nil && s.err == nil {
 		return fmt.Errorf("read table %s: %w", s.table.name, err)
 	}
-	return nil
+	return s.err
 }
 
 // close ends the reading.
@@ -103,6 +123,7 @@ func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table
 	if err != nil {
 		return nil, err
 	}
+	s.fits = fitsServer
 	columns := make([]string, 0, len(t.columns)+1)
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
@@ -111,7 +132,7 @@ func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table
 		columns = append(columns, shard)
 		s.key = slices.IndexFunc(t.columns, func(c column) bool { return c.name == "key" })
 	}
-	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil {
+	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil && s.err == nil { // else the server only repeats s.err
 		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), s.rows.Close())
 	}
 	return &s.sum, s.close()
@@ -142,6 +163,7 @@ func toFile(ctx context.Context, server, file storage.DBTX, t *table) (_ *sum, e
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
+	s.fits = fitsFile
 	n := len(t.columns)
 	batch := make([]any, 0, perInsert*n)
 	for s.Next() {

@@ -11,10 +11,8 @@ import (
 
 // table is one that both sides have.
 type table struct {
-	name    string
-	columns []column
-	// parents are the tables that its rows refer to.
-	parents []string
+	module, name string
+	columns      []column
 	// shard says that the server's table has the column of that name, which follows from the key.
 	shard bool
 }
@@ -22,6 +20,11 @@ type table struct {
 type column struct {
 	name string
 	kind kind
+	// typ is the server's type, and length how many characters that allows, 0 for any number.
+	typ    string
+	length int
+	// key says that it is part of the primary key.
+	key bool
 }
 
 // What a server has besides: the nodes that deliver now, how often they were told to read anew, who keeps the schedules, and who migrates.
@@ -33,9 +36,11 @@ const (
 	shard      = "shard"
 )
 
-// serverTables returns the tables in a module's schema, those that others refer to first.
+// serverTables returns the tables in a module's schema.
 func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, t.typname::text
+	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, t.typname::text,
+			CASE WHEN t.typname = 'varchar' THEN greatest(a.atttypmod - 4, 0) ELSE 0 END,
+			EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND a.attnum = ANY (indkey))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
 			JOIN pg_type t ON t.oid = a.atttypid
@@ -47,23 +52,24 @@ func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table
 	var found []*table
 	strange := make(map[string]string)
 	for rows.Next() {
-		var name, col, typ string
-		if err := rows.Scan(&name, &col, &typ); err != nil {
+		var name string
+		var c column
+		if err := rows.Scan(&name, &c.name, &c.typ, &c.length, &c.key); err != nil {
 			return nil, err
 		}
 		if len(found) == 0 || found[len(found)-1].name != name {
-			found = append(found, &table{name: name})
+			found = append(found, &table{module: module, name: name})
 		}
 		t := found[len(found)-1]
-		if name == deliveries && col == shard {
+		if name == deliveries && c.name == shard {
 			t.shard = true
 			continue
 		}
-		k, known := kinds[typ]
-		if !known {
-			strange[name] = fmt.Sprintf("column %s is of type %s, which SQLite and PostgreSQL keep differently; change it in a migration first, for a time to bigint with microseconds", col, typ)
+		var known bool
+		if c.kind, known = kinds[c.typ]; !known {
+			strange[name] = fmt.Sprintf("column %s is of type %s, which SQLite and PostgreSQL keep differently; change it in a migration first, for a time to bigint with microseconds", c.name, c.typ)
 		}
-		t.columns = append(t.columns, column{col, k})
+		t.columns = append(t.columns, c)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -74,46 +80,7 @@ func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table
 			return nil, &UnlikeError{Module: module, Table: t.name, Reason: reason}
 		}
 	}
-	if err := readParents(ctx, db, found); err != nil {
-		return nil, err
-	}
-	return inOrder(found), nil
-}
-
-func readParents(ctx context.Context, db storage.DBTX, tables []*table) error {
-	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, p.relname::text FROM pg_constraint k
-		JOIN pg_class c ON c.oid = k.conrelid JOIN pg_class p ON p.oid = k.confrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE k.contype = 'f' AND n.nspname = current_schema() AND c.oid <> p.oid`)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	for rows.Next() {
-		var child, parent string
-		if err := rows.Scan(&child, &parent); err != nil {
-			return err
-		}
-		for _, t := range tables {
-			if t.name == child {
-				t.parents = append(t.parents, parent)
-			}
-		}
-	}
-	return rows.Err()
-}
-
-// inOrder puts tables behind those that they refer to. Where tables refer to each other their order is that of their names.
-func inOrder(tables []*table) []*table {
-	left, ordered := slices.Clone(tables), make([]*table, 0, len(tables))
-	for len(left) > 0 {
-		next := slices.IndexFunc(left, func(t *table) bool {
-			return !slices.ContainsFunc(left, func(other *table) bool { return other != t && slices.Contains(t.parents, other.name) })
-		})
-		next = max(next, 0)
-		ordered = append(ordered, left[next])
-		left = slices.Delete(left, next, next+1)
-	}
-	return ordered
+	return found, nil
 }
 
 // isBook reports whether the table is not the module's nor a part's, but says what the store is and how far it is migrated.

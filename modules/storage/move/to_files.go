@@ -188,7 +188,7 @@ func (m *Mover) fillFile(ctx context.Context, server storage.DBTX, module, store
 				return err
 			}
 		}
-		return nil
+		return carryCounters(ctx, file, server, tables, sequence.toFile)
 	})
 	if err != nil {
 		return nil, err
@@ -198,18 +198,8 @@ func (m *Mover) fillFile(ctx context.Context, server storage.DBTX, module, store
 		return nil, err
 	}
 	err = storage.View(ctx, path, module, func(ctx context.Context, file storage.DBTX) error {
-		for i, t := range tables {
-			arrived, err := sumOf(ctx, file, t, fromFile)
-			if err != nil {
-				return err
-			}
-			one, err := verified(t, sent[i], arrived)
-			if err != nil {
-				return err
-			}
-			done = append(done, one)
-		}
-		return nil
+		done, err = verify(ctx, file, fromFile, tables, sent)
+		return err
 	})
 	if err == nil {
 		err = m.place(path, module, storeID)

@@ -59,6 +59,9 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 	default:
 		err = &ExistsError{Module: module, Where: m.Server.Where(), StoreID: there.StoreID, Server: true}
 	}
+	if err == nil { // the commit of this copy or of an earlier one may have stopped waiting for the standby
+		err = postgres.Session{Conn: conn}.Confirm(ctx)
+	}
 	if err != nil {
 		return r, err
 	}
@@ -96,9 +99,6 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 			return err
 		})
 		if err == nil {
-			err = setSequences(ctx, tx)
-		}
-		if err == nil {
 			_, err = tx.ExecContext(ctx, "ANALYZE")
 		}
 		if err == nil {
@@ -112,62 +112,39 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 	return done, err
 }
 
-// fillTables copies all tables in a transaction of the connection.
+// fillTables copies all tables in a transaction of the connection. Foreign keys are checked at the end, as tables may refer to each other.
 func (m *Mover) fillTables(ctx context.Context, file storage.DBTX, conn *sql.Conn, tx storage.DBTX, tables []*table) (done []Table, err error) {
-	for i := range tables { // of what migrations have put there: those that refer to others first
-		t := tables[len(tables)-1-i]
-		if _, err := tx.ExecContext(ctx, "DELETE FROM "+quoted(t.name)); err != nil {
+	var dropKeys, addKeys string
+	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
+			coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s;', conrelid::regclass, conname, pg_get_constraintdef(k.oid)), ''), '')
+		FROM pg_constraint k JOIN pg_namespace n ON n.oid = k.connamespace WHERE contype = 'f' AND n.nspname = current_schema()`).Scan(&dropKeys, &addKeys)
+	if err != nil {
+		return nil, fmt.Errorf("read foreign keys: %w", err)
+	}
+	if _, err := tx.ExecContext(ctx, dropKeys); err != nil {
+		return nil, fmt.Errorf("put foreign keys aside: %w", err)
+	}
+	for _, t := range tables {
+		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoted(t.name)); err != nil { // of what migrations have put there
 			return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 		}
 	}
-	for _, t := range tables {
+	sent := make([]*sum, len(tables))
+	for i, t := range tables {
 		if err := m.before("fill " + t.name); err != nil {
 			return nil, err
 		}
-		sent, err := toServer(ctx, file, conn, t)
-		if err != nil {
+		if sent[i], err = toServer(ctx, file, conn, t); err != nil {
 			return nil, err
 		}
-		arrived, err := sumOf(ctx, tx, t, fromServer)
-		if err != nil {
-			return nil, err
-		}
-		one, err := verified(t, sent, arrived)
-		if err != nil {
-			return nil, err
-		}
-		done = append(done, one)
 	}
-	return done, nil
-}
-
-// setSequences has the server number new rows above those that came with numbers: deliveries, and columns that number themselves.
-func setSequences(ctx context.Context, db storage.DBTX) error {
-	rows, err := db.QueryContext(ctx, `SELECT s.relname::text, c.relname::text, a.attname::text
-		FROM pg_depend d JOIN pg_class s ON s.oid = d.objid AND s.relkind = 'S' JOIN pg_class c ON c.oid = d.refobjid
-			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = d.refobjsubid JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname = current_schema() AND d.deptype IN ('a', 'i')
-		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass('delivery_ids')`)
-	if err != nil {
-		return fmt.Errorf("look for sequences: %w", err)
+	if _, err := tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE;"+addKeys); err != nil {
+		return nil, fmt.Errorf("check foreign keys: %w", err)
 	}
-	var set []string
-	for rows.Next() {
-		var sequence, table, column string
-		if err := rows.Scan(&sequence, &table, &column); err != nil {
-			return errors.Join(err, rows.Close())
-		}
-		set = append(set, fmt.Sprintf(`SELECT setval('%s', max(%s)) FROM %s`, quoted(sequence), quoted(column), quoted(table)))
+	if err := carryCounters(ctx, file, tx, tables, sequence.toServer); err != nil {
+		return nil, err
 	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
-		return err
-	}
-	for _, statement := range set {
-		if _, err := db.ExecContext(ctx, statement); err != nil {
-			return fmt.Errorf("set a sequence: %w", err)
-		}
-	}
-	return nil
+	return verify(ctx, tx, fromServer, tables, sent)
 }
 
 // moveAway has the data dir remember that the server has the module's store now, and moves its file to where no node looks. The caller

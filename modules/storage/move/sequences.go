@@ -1,0 +1,98 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"holon/modules/storage"
+)
+
+// An id must not be given out twice, also when its row was deleted: links and other modules may still have it. So a copy carries the
+// counters along: the server's sequences, and what a file keeps in sqlite_sequence for tables with AUTOINCREMENT.
+
+// sequence is one of the server's, with a column that gets its numbers.
+type sequence struct {
+	// name is as SQL takes it.
+	name, table, column string
+}
+
+// sequencesOf returns those of serial and identity columns, those in defaults, and that of deliveries.
+func sequencesOf(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
+	rows, err := server.QueryContext(ctx, `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
+		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
+			UNION SELECT d.refobjid, f.adrelid, f.adnum FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
+		) AS uses (sequence, relation, attribute)
+			JOIN pg_sequence s ON s.seqrelid = uses.sequence AND s.seqincrement > 0 JOIN pg_class c ON c.oid = uses.relation
+			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = uses.attribute AND a.atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
+			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()
+		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass('delivery_ids')`)
+	if err != nil {
+		return nil, fmt.Errorf("look for sequences: %w", err)
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	for rows.Next() {
+		var s sequence
+		if err := rows.Scan(&s.name, &s.table, &s.column); err != nil {
+			return nil, err
+		}
+		found = append(found, s)
+	}
+	return found, rows.Err()
+}
+
+// counted reports whether the file can have a counter for the column, and where that is. A table without AUTOINCREMENT ignores it.
+func (s sequence) counted(ctx context.Context, file storage.DBTX) (counts bool, last int64, err error) {
+	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
+		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&counts)
+	if err == nil && counts {
+		err = file.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = $1`, s.table).Scan(&last)
+	}
+	return counts, last, err
+}
+
+// toServer has the sequence go on above the rows that were copied and above the file's counter. It never goes back.
+func (s sequence) toServer(ctx context.Context, file, server storage.DBTX) error {
+	_, last, err := s.counted(ctx, file)
+	if err != nil {
+		return err
+	}
+	_, err = server.ExecContext(ctx, `SELECT setval($1::text::regclass, used)
+		FROM `+s.name+`, greatest($2::bigint, (SELECT max(`+quoted(s.column)+`) FROM `+quoted(s.table)+`)) AS used WHERE used >= last_value`, s.name, last)
+	return err
+}
+
+// toFile has the file's counter go on where the sequence is. It never goes back.
+func (s sequence) toFile(ctx context.Context, file, server storage.DBTX) error {
+	counts, last, err := s.counted(ctx, file)
+	if err != nil || !counts {
+		return err
+	}
+	var used int64
+	if err := server.QueryRowContext(ctx, `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END FROM `+s.name).Scan(&used); err != nil {
+		return err
+	}
+	if _, err := file.ExecContext(ctx, `DELETE FROM sqlite_sequence WHERE name = $1`, s.table); err != nil {
+		return err
+	}
+	_, err = file.ExecContext(ctx, `INSERT INTO sqlite_sequence (name, seq) VALUES ($1, $2)`, s.table, max(used, last))
+	return err
+}
+
+// carryCounters calls carry, which is toServer or toFile, for the sequences of some tables. Their rows have been copied.
+func carryCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
+	carry func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
+	sequences, err := sequencesOf(ctx, server)
+	if err != nil {
+		return err
+	}
+	for _, s := range sequences {
+		if !slices.ContainsFunc(tables, func(t *table) bool { return t.name == s.table }) {
+			continue
+		}
+		if err := carry(s, ctx, file, server); err != nil {
+			return fmt.Errorf("carry over the counter of column %s of table %s: %w", s.column, s.table, err)
+		}
+	}
+	return nil
+}
