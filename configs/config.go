@@ -85,9 +85,10 @@ type Data struct {
 // Delivery is how events reach those that listen.
 type Delivery struct {
 	Retry      Pauses        `yaml:"retry" help:"pauses before a failed event is tried again, each ±20 %; after the last it is parked; none parks it at once"`
-	Timeout    time.Duration `yaml:"timeout" help:"how long an event may take until its write begins, preparation included; 1s to 10m"`
+	Timeout    time.Duration `yaml:"timeout" help:"how long the handler of an event may hold its transaction, and how long its preparation may take unless the subscriber declares a Timeout; 1s to 10m"`
 	Keep       time.Duration `yaml:"keep" help:"how long delivered events are kept, to be listed and replayed; 1h to 8760h"`
 	MaxBacklog int           `yaml:"max_backlog" help:"undelivered events of one module, counted for each subscriber, above which it refuses business writes; 1000 or more"`
+	Park       []string      `yaml:"park" help:"ids of events to park instead of delivering them, as a comma or YAML list: the way past a handler that never returns"`
 }
 
 // Log is how the node reports what it does.
@@ -114,6 +115,7 @@ func Default() Config {
 			Timeout:    30 * time.Second,
 			Keep:       7 * 24 * time.Hour,
 			MaxBacklog: 1_000_000, // about 1 GiB on disk
+			Park:       []string{},
 		},
 		Log: Log{Level: "info", Format: "auto"},
 	}

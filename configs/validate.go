@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 // All is the module name that stands for every module.
@@ -60,6 +62,11 @@ func (d *Delivery) validate() []error {
 	}
 	for _, p := range d.Retry {
 		errs = append(errs, Between("delivery.retry", p, time.Millisecond, maxPause))
+	}
+	for _, id := range d.Park {
+		if u, err := uuid.Parse(id); err != nil || u.String() != id {
+			errs = append(errs, Invalid("delivery.park", "must be ids of events as holon events ls shows them, not %q", id))
+		}
 	}
 	return errs
 }

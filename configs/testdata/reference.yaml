@@ -90,7 +90,7 @@ delivery:
   # pauses before a failed event is tried again, each ±20 %; after the last it is parked; none parks it at once
   # --delivery-retry, HOLON_DELIVERY_RETRY
   #retry: "1s, 5s, 30s, 2m, 10m"
-  # how long an event may take until its write begins, preparation included; 1s to 10m
+  # how long the handler of an event may hold its transaction, and how long its preparation may take unless the subscriber declares a Timeout; 1s to 10m
   # --delivery-timeout, HOLON_DELIVERY_TIMEOUT
   #timeout: 30s
   # how long delivered events are kept, to be listed and replayed; 1h to 8760h
@@ -99,6 +99,9 @@ delivery:
   # undelivered events of one module, counted for each subscriber, above which it refuses business writes; 1000 or more
   # --delivery-max-backlog, HOLON_DELIVERY_MAX_BACKLOG
   #max_backlog: 1000000
+  # ids of events to park instead of delivering them, as a comma or YAML list: the way past a handler that never returns
+  # --delivery-park, HOLON_DELIVERY_PARK
+  #park: []
 
 log:
   # lowest level to log: debug, info, warn or error

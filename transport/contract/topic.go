@@ -3,6 +3,7 @@ package contract
 import (
 	"reflect"
 	"strings"
+	"time"
 )
 
 // Topic describes a kind of fact that a module announces once it has happened. E is a plain value, like a request. Its
@@ -65,6 +66,13 @@ type Subscriber struct {
 	// Forgets says that it has a handler of events.Forget: it is put right by itself when a backup was put back, its own or that of
 	// the module that it listens to.
 	Forgets bool
+	// Timeout is how long the preparation of one event (events.OnPrepared) may take; 0 means the setting delivery.timeout.
+	// Concurrency is how many events a node prepares at once, up to 1024; 0 means 64 if there is a Timeout.
+	//
+	// Declare one of them for work that takes more than a moment. Each event then travels by itself and delays no other key, and only
+	// one node works on it. Without both, events travel in batches, and a node prepares up to 512 of each publishing node at once.
+	Timeout     time.Duration
+	Concurrency int
 }
 
 // Module returns the part of the name before the dot.

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -20,7 +21,8 @@ var errAlone = errors.New("undone with its neighbours")
 // back from it for each would cost more than most effects do. Handlers may run again by nature, so a batch in which one
 // fails is undone and each is tried alone.
 type applier struct {
-	inbox Inbox
+	inbox    Inbox
+	overruns overruns
 
 	mu      sync.Mutex
 	waiting []*turn
@@ -30,19 +32,37 @@ type applier struct {
 // turn is an effect that waits for its outcome, or for the word to write what waits.
 type turn struct {
 	effect Effect
-	// failed is what the handler itself returned.
-	failed error
-	lead   chan struct{}
-	done   chan error
+	// failed is what the handler itself returned, and overran says that it passed its time limit.
+	failed  error
+	overran bool
+	lead    chan struct{}
+	done    chan error
 }
 
 // once runs an effect unless it has happened before, and reports whether it ran.
-func (a *applier) once(ctx context.Context, r Receipt, run func(context.Context) error) (bool, error) {
+func (a *applier) once(ctx context.Context, r Receipt, handle func(context.Context) error) (bool, error) {
 	t := &turn{lead: make(chan struct{}, 1), done: make(chan error, 1)}
 	t.effect = Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
-		t.failed = run(ctx)
+		t.overran, t.failed = a.overruns.run(ctx, r, handle)
 		return t.failed
 	}}
+	err := errAlone
+	if _, stuck := a.overruns.any(); !stuck {
+		err = a.together(ctx, t)
+	} else if err := a.overruns.stuckOn(r); err != nil { // others do not queue behind it: a server has further connections
+		return false, err
+	}
+	if errors.Is(err, errAlone) && (!t.overran || t.failed == nil) {
+		err = a.alone(ctx, t)
+	}
+	if err != nil && t.overran {
+		return false, a.overruns.refusal(cmp.Or(t.failed, err))
+	}
+	return t.effect.Ran, err
+}
+
+// together runs an effect with those that wait at the same time.
+func (a *applier) together(ctx context.Context, t *turn) error {
 	a.mu.Lock()
 	a.waiting = append(a.waiting, t)
 	if !a.busy {
@@ -50,39 +70,37 @@ func (a *applier) once(ctx context.Context, r Receipt, run func(context.Context)
 		t.lead <- struct{}{}
 	}
 	a.mu.Unlock()
-	var err error
 	select {
-	case err = <-t.done:
+	case err := <-t.done:
+		return err
 	case <-t.lead:
-		a.write(ctx)
-		err = <-t.done // the leader is in the batch it wrote
+		a.write(ctx) // the leader is in the batch it writes
 	case <-ctx.Done():
 		if a.leave(t) {
-			return false, late(ctx)
+			return a.late(ctx)
 		}
-		err = <-t.done
 	}
-	if errors.Is(err, errAlone) {
-		return a.alone(ctx, r, run)
-	}
-	return t.effect.Ran, err
+	return <-t.done
 }
 
 // alone runs an effect by itself.
-func (a *applier) alone(ctx context.Context, r Receipt, run func(context.Context) error) (bool, error) {
+func (a *applier) alone(ctx context.Context, t *turn) (err error) {
 	begun := false
-	ran, err := a.inbox.Once(ctx, r, func(ctx context.Context) error {
+	t.effect.Ran, err = a.inbox.Once(ctx, t.effect.Receipt, func(ctx context.Context) error {
 		begun = true
-		return run(ctx)
+		return t.effect.Run(ctx)
 	})
 	if ctx.Err() != nil && err != nil && !begun {
-		return false, late(ctx)
+		return a.late(ctx)
 	}
-	return ran, err
+	return err
 }
 
 // late is the error of an event that nobody has looked at in its time: it was not refused.
-func late(ctx context.Context) error {
+func (a *applier) late(ctx context.Context) error {
+	if r, stuck := a.overruns.any(); stuck {
+		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
+	}
 	return status.New(status.Unavailable, "", "the store did not come to the event in time").Because(ctx.Err())
 }
 

@@ -46,6 +46,8 @@ type (
 	answer struct {
 		Verdict string `cbor:"1,keyasint,omitempty"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
+		// Working turns "not now" into the verdict working, which earlier releases would count as an attempt.
+		Working bool `cbor:"3,keyasint,omitempty"`
 	}
 )
 

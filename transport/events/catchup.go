@@ -85,6 +85,8 @@ func (l *line) keepCaughtUp(ctx context.Context) {
 		return
 	}
 	l.looked = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, pollEvery) // the line waits, and a handler may hold the store
+	defer cancel()
 	if _, err := log.Lacks(ctx, l.name, l.topics); err != nil && ctx.Err() == nil {
 		l.outbox.log.DebugContext(ctx, "not noted up to where a subscriber has everything", "subscriber", l.name, "err", err)
 	}

@@ -117,6 +117,9 @@ func errorsOf(topic string, a answers, messages int) ([]error, error) {
 	}
 	errs := make([]error, messages)
 	for i, one := range a.Answers {
+		if one.Working {
+			one.Verdict = string(working)
+		}
 		if one.Verdict != "" {
 			errs[i] = &RefusedError{verdict: verdict(one.Verdict), reason: one.Reason}
 		}
@@ -176,7 +179,7 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, speaks func(
 	case known:
 		for i, e := range partial.Errs {
 			if e != nil {
-				out.Answers[i] = answer{Verdict: string(verdictOf(e)), Reason: brief(e.Error(), maxReason)}
+				out.Answers[i] = answerOf(e)
 			}
 		}
 	case err != nil:
@@ -188,6 +191,15 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, speaks func(
 	}
 	reply.Write(raw)
 	return nil
+}
+
+// answerOf is how a failure crosses to the sender.
+func answerOf(failure error) answer {
+	a := answer{Verdict: string(verdictOf(failure)), Reason: brief(failure.Error(), maxReason)}
+	if a.Verdict == string(working) {
+		a.Verdict, a.Working = string(notNow), true
+	}
+	return a
 }
 
 var _ message.Publisher = (*Direct)(nil)

@@ -5,16 +5,50 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// hand hands deliveries over in one Publish and settles each by its answer.
+// hand hands deliveries over until each is settled. Those whose jobs are at work stay in flight, and are handed over again and again.
 func (l *line) hand(ctx context.Context, batch []*item) {
-	defer l.landed(batch)
-	// An answer is waited for also when the relay stops: whatever is known then need not be asked again.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.outbox.settings.Timeout+answerGrace)
+	wait := l.outbox.settings.Timeout + answerGrace
+	first := wait
+	if l.single && l.isProbe(batch[0]) {
+		first = answerGrace // other keys wait for the answer, and "working" is one
+	}
+	atWork := l.handOnce(ctx, batch, first)
+	l.landed(batch)
+	for len(atWork) > 0 {
+		l.nudge() // the answer may have ended a rest, or freed other keys
+		select {
+		case <-ctx.Done():
+		case <-time.After(askAgain):
+		}
+		l.mu.Lock()
+		atWork = slices.DeleteFunc(atWork, func(it *item) bool {
+			over := ctx.Err() != nil || it.removed || it.outdated
+			if over {
+				l.lanes.later(it, time.Time{})
+			}
+			return over
+		})
+		l.mu.Unlock()
+		if len(atWork) > 0 {
+			atWork = l.handOnce(ctx, atWork, wait)
+		}
+	}
+}
+
+// handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work.
+func (l *line) handOnce(relay context.Context, batch []*item, wait time.Duration) (atWork []*item) {
+	ctx := relay
+	if !l.single {
+		// An answer is waited for also when the relay stops: whatever is known then need not be asked again.
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	events, err := l.load(ctx, batch)
 	if err != nil {
@@ -22,48 +56,53 @@ func (l *line) hand(ctx context.Context, batch []*item) {
 			l.outbox.log.ErrorContext(ctx, "could not read events", "subscriber", l.name, "err", err)
 		}
 		l.unreachable(ctx, batch, fmt.Errorf("events not read: %w", err))
-		return
+		return nil
 	}
 	if lasted, tell := l.unloaded.over(); tell {
 		l.outbox.log.InfoContext(ctx, "events can be read again", "subscriber", l.name, "after", lasted)
 	}
 	messages := make([]*message.Message, 0, len(batch))
-	sent := batch[:0:0]
+	sent, sentEvents := batch[:0:0], events[:0]
 	for i, it := range batch {
-		if events[i] == nil {
+		switch e := events[i]; {
+		case e == nil:
 			l.settle(it, nil, &RefusedError{verdict: hopeless, reason: "the event is no longer in the log"})
-			continue
+		case slices.Contains(l.outbox.settings.Park, e.ID):
+			l.settle(it, nil, &RefusedError{verdict: hopeless, reason: "the setting delivery.park names the event"})
+		default:
+			messages, sent, sentEvents = append(messages, l.message(ctx, e, it.Replay)), append(sent, it), append(sentEvents, e)
 		}
-		messages, sent = append(messages, l.message(ctx, events[i], it.Replay)), append(sent, it)
 	}
 	if len(sent) == 0 {
-		return
+		return nil
 	}
 	failures, err := l.publish(ctx, messages)
 	switch {
+	case l.single && relay.Err() != nil && (err != nil || failures != nil):
+		return sent // the relay has stopped waiting, and the job goes on
 	case err != nil:
 		l.outbox.log.DebugContext(ctx, "could not reach a subscriber", "subscriber", l.name, "err", err)
 		l.unreachable(ctx, sent, err)
-		return
+		return nil
 	case !tookNone(failures):
 		l.reached(ctx)
 	case l.nothingNow(sent):
 		l.metrics.postponed(len(sent))
 		l.putBack(ctx, sent, failures[0])
-		return
+		return nil
 	}
-	at := 0
-	for i, it := range batch {
-		if events[i] == nil {
-			continue
-		}
+	for i, it := range sent {
 		var failure error
 		if failures != nil {
-			failure = failures[at]
+			failure = failures[i]
 		}
-		l.settle(it, events[i], failure)
-		at++
+		if failure != nil && verdictOf(failure) == working {
+			atWork = append(atWork, it)
+			continue
+		}
+		l.settle(it, sentEvents[i], failure)
 	}
+	return atWork
 }
 
 // message is an event in the form in which it is handed over.

@@ -31,6 +31,7 @@ type handling struct {
 	tracer     trace.Tracer // nil for none
 	// later are events of later releases.
 	later trouble
+	jobs  *jobs
 }
 
 func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*handling, error) {
@@ -39,7 +40,8 @@ func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*han
 	if in.params.Tracer != nil {
 		h.tracer = in.params.Tracer.Tracer(tracerName)
 	}
-	var errs []error
+	h.jobs = newJobs(h)
+	errs := []error{checkLimits(declared)}
 	for _, handler := range s.handlers {
 		if handler.forget != nil {
 			h.forget = handler.forget
@@ -71,8 +73,7 @@ func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*han
 // on the message.
 func (h *handling) handle(m *message.Message) error {
 	started := time.Now()
-	ctx, cancel := context.WithTimeout(m.Context(), h.intake.params.Settings.Timeout)
-	defer cancel()
+	ctx := m.Context()
 	e, replay, err := fromMessage(m)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", errHopeless, err)
@@ -83,6 +84,11 @@ func (h *handling) handle(m *message.Message) error {
 	ctx, span := h.startSpan(withTrace(ctx, e.Trace), e)
 	ctx = contract.WithCause(ctx, e.ID)
 	ran, err := h.once(ctx, e, replay, m.Metadata[attrRelease])
+	if errors.Is(err, errWorking) {
+		span.End()
+		refuse(m, err)
+		return err
+	}
 	endSpan(span, ran, err)
 	took := time.Since(started)
 	h.took.Observe(took.Seconds())
@@ -124,11 +130,6 @@ func (h *handling) once(ctx context.Context, e *Event, replay, release string) (
 	if err != nil {
 		return false, err
 	}
-	if handler.prepare != nil {
-		if err := handler.prepare(ctx, e); err != nil {
-			return false, fmt.Errorf("prepare: %w", err)
-		}
-	}
 	r := Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
 	switch {
 	case h.forget == nil:
@@ -136,6 +137,11 @@ func (h *handling) once(ctx context.Context, e *Event, replay, release string) (
 	case !strings.HasPrefix(replay, asIs):
 		r.Key = e.Key
 	}
+	if handler.prepare != nil {
+		return h.jobs.await(ctx, r, e, handler)
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.intake.params.Settings.Timeout)
+	defer cancel()
 	return h.intake.applier.once(ctx, r,
 		func(ctx context.Context) error { return handler.handle(ctx, e) })
 }

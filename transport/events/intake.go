@@ -12,6 +12,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
@@ -26,6 +27,10 @@ type Intake struct {
 	// patience is how long Stop waits for handlers.
 	patience time.Duration
 	stop     func()
+	// working are the jobs of all subscribers, and stopped ends their contexts. holder is the name in which they are claimed.
+	working sync.WaitGroup
+	stopped context.Context
+	holder  string
 }
 
 // IntakeParams are what an Intake needs.
@@ -53,7 +58,8 @@ func NewIntake(p IntakeParams) (*Intake, error) {
 	if p.Clock == nil {
 		p.Clock = NewClock(p.Log)
 	}
-	in := &Intake{module: p.Module, params: p, applier: applier{inbox: p.Inbox}, patience: closeTimeout}
+	in := &Intake{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
+	in.applier = applier{inbox: p.Inbox, overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range p.Subscriptions {
@@ -98,21 +104,25 @@ func (in *Intake) Start(ctx context.Context) error {
 		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, source{in.params.Source}, h.handle)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopped, stopJobs := context.WithCancel(ctx)
+	in.stopped = stopped
 	var running sync.WaitGroup
-	ended := make(chan error, 1)
-	running.Go(func() { ended <- router.Run(ctx) })
+	over := make(chan error, 1)
+	running.Go(func() { over <- router.Run(ctx) })
 	running.Go(func() {
 		tidy(ctx, in.params.Clock, in.params.Log, "receipts", in.params.Settings.Keep+inboxGrace, in.params.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():
-	case err := <-ended:
+	case err := <-over:
+		stopJobs()
 		cancel()
 		running.Wait()
 		return fmt.Errorf("run the router of %s: %w", in.module, err)
 	}
 	in.stop = func() {
-		if err := router.Close(); err != nil {
+		defer time.AfterFunc(in.patience/2, stopJobs).Stop()
+		if err := router.Close(); err != nil || !ended(&in.working, in.patience) {
 			in.params.Log.Error("handlers still at work when the intake closed", "err", err)
 		}
 		cancel()
@@ -146,7 +156,7 @@ func (in *Intake) listen(ctx context.Context) error {
 	return nil
 }
 
-// Stop takes no more events and waits for the handlers that are at work.
+// Stop takes no more events and waits for the handlers that are at work. The contexts of preparations end after five seconds.
 func (in *Intake) Stop() {
 	if in.stop != nil {
 		in.stop()

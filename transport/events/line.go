@@ -24,8 +24,12 @@ type line struct {
 	// slots bound the Publishes under way, trials those of events that were refused before: they go alone, so that what
 	// is known to fail keeps nobody waiting.
 	slots, trials chan struct{}
+	// single says that the subscriber's events take long, so that each is handed over by itself.
+	single bool
 
-	mu    sync.Mutex
+	mu sync.Mutex
+	// room is how many more first-comers may be in flight.
+	room  int
 	lanes *lanes
 	// cursor is the highest id taken into the lanes, latest the highest that the line was told of. While it is behind,
 	// the line reads what lies between from the log.
@@ -58,9 +62,14 @@ type line struct {
 }
 
 func newLine(o *Outbox, s contract.Subscriber, p message.Publisher, m *Metrics) *line {
+	publishes, room := slots, slots*batchSize
+	n := concurrencyOf(s)
+	if n > 0 {
+		publishes, room = n, n
+	}
 	l := &line{
 		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: m.line(s.Name),
-		wake: make(chan struct{}, 1), slots: make(chan struct{}, slots), trials: make(chan struct{}, slots),
+		wake: make(chan struct{}, 1), slots: make(chan struct{}, publishes), trials: make(chan struct{}, publishes), single: n > 0, room: room,
 		lanes: newLanes(lanesLimit), behind: o.share == nil,
 	}
 	l.shared.known, l.shared.deep = make(map[deliveryKey]bool), make(map[string]bool)
@@ -119,10 +128,7 @@ func (l *line) run(ctx context.Context) {
 		}
 		if len(fresh) > 0 {
 			l.slots <- struct{}{}
-			hands.Go(func() {
-				defer func() { <-l.slots; l.nudge() }()
-				l.hand(ctx, fresh)
-			})
+			hands.Go(func() { l.handFresh(ctx, fresh) })
 			continue
 		}
 		timer.Reset(wait)
@@ -135,6 +141,22 @@ func (l *line) run(ctx context.Context) {
 			l.compare(ctx, &hands)
 		case <-ctx.Done():
 		}
+	}
+}
+
+// handFresh hands first-comers over, and gives back the slot and the room that they have taken. A slow batch gives its slot back early, or
+// eight slow events would stop all others.
+func (l *line) handFresh(ctx context.Context, batch []*item) {
+	free := func() { <-l.slots; l.nudge() }
+	slow := time.AfterFunc(slowAfter, free)
+	l.hand(ctx, batch)
+	l.mu.Lock()
+	l.room += len(batch)
+	l.mu.Unlock()
+	if slow.Stop() {
+		free()
+	} else {
+		l.nudge()
 	}
 }
 
@@ -167,7 +189,10 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	if pause := max(l.rest.left(now), l.outbox.marks.wait()); pause > 0 {
 		return nil, nil, min(wait, pause)
 	}
-	n, m := batchSize, cap(l.trials)-len(l.trials)
+	n, m := min(batchSize, l.room), cap(l.trials)-len(l.trials)
+	if l.single {
+		n = min(n, 1)
+	}
 	if len(l.slots) == cap(l.slots) {
 		n = 0
 	}
@@ -176,6 +201,7 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	} else {
 		fresh, tried = l.lanes.take(now, n, m)
 	}
+	l.room -= len(fresh)
 	if due, ok := l.lanes.next(); ok {
 		wait = min(wait, max(due.Sub(now), 0))
 	}

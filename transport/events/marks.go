@@ -117,3 +117,21 @@ func (m *marks) flush(ctx context.Context) time.Duration {
 		return markEvery
 	}
 }
+
+// explain gives entries the failures that could not be written down yet. A handler that is stuck keeps those of its own module's events
+// from being written.
+func (m *marks) explain(entries []Entry) {
+	failures := make(map[[2]string]Outcome)
+	m.mu.Lock()
+	for _, out := range m.pending {
+		if out.State != Delivered {
+			failures[[2]string{out.event, out.line.name}] = out
+		}
+	}
+	m.mu.Unlock()
+	for i, e := range entries {
+		if out, failed := failures[[2]string{e.Event.ID, e.Subscriber}]; failed && e.State != Delivered {
+			entries[i].Attempts, entries[i].Reason = out.Attempts, out.Reason
+		}
+	}
+}

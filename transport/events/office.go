@@ -65,6 +65,7 @@ func (o *Office) List(ctx context.Context, f Filter) ([]Entry, error) {
 		if err != nil {
 			return nil, fmt.Errorf("list events of %s: %w", box.module, err)
 		}
+		box.marks.explain(entries)
 		all = append(all, entries...)
 	}
 	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(b.Event.ID, a.Event.ID) })
@@ -92,6 +93,7 @@ func (o *Office) Event(ctx context.Context, id string) (*Event, []Entry, error) 
 		if err != nil {
 			return nil, nil, fmt.Errorf("list deliveries of event %s: %w", id, err)
 		}
+		box.marks.explain(entries)
 		return e, entries, nil
 	}
 	return nil, nil, status.New(status.NotFound, "event_not_found", "no log of this node has event %q", id).

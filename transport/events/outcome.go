@@ -44,6 +44,8 @@ const (
 	notNow verdict = "later"
 	// tooNew does not count either: the event is of a later release than the subscriber's node, and waits by itself for its upgrade.
 	tooNew verdict = "upgrade"
+	// working is no failure: the event's job is at work, and the relay asks again.
+	working verdict = "working"
 	// hopeless parks the event.
 	hopeless verdict = "hopeless"
 )
@@ -61,6 +63,9 @@ func (e *RefusedError) Error() string { return e.reason }
 func judge(err error) verdict {
 	if errors.Is(err, errHopeless) {
 		return hopeless
+	}
+	if errors.Is(err, errWorking) {
+		return working
 	}
 	if _, later := errors.AsType[*laterError](err); later {
 		return tooNew

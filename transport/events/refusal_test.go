@@ -192,8 +192,13 @@ func TestPanic(t *testing.T) {
 // only runs a till that has but one handler, of sales.
 func (h *house) only(t *testing.T, handler events.Handler) {
 	t.Helper()
+	h.onlyAs(t, contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}, handler)
+}
+
+// onlyAs is only for a subscriber that declares more.
+func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handler) {
+	t.Helper()
 	h.build(t)
-	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}
 	p := h.intakeParams()
 	p.Declared, p.Subscriptions = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}
 	var err error
@@ -221,7 +226,7 @@ func TestHandlerTimeout(t *testing.T) {
 		pass(markTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
-		require.Equal(t, "prepare: context deadline exceeded", entry.Reason)
+		require.Equal(t, "prepare: takes longer than delivery.timeout (3s): declare a Timeout for the subscriber: context deadline exceeded", entry.Reason)
 	})
 }
 

@@ -1,13 +1,18 @@
 package events
 
-import "time"
+import (
+	"fmt"
+	"time"
+
+	"holon/transport/contract"
+)
 
 // Settings are what an operator may change about deliveries.
 type Settings struct {
 	// Retry holds the pauses before a refused event is handed over again, each ±20 %. After the last it is parked.
 	Retry []time.Duration
-	// Timeout is how long an event may take from its hand-over until the store comes to it, preparation included. A write
-	// that has begun is not interrupted.
+	// Timeout is how long each step of an event may take: its preparation, unless the subscriber declares a time of its own, the wait
+	// for the store, and the handler in its transaction.
 	Timeout time.Duration
 	// Keep is how long events stay in the log once they are delivered.
 	Keep time.Duration
@@ -15,6 +20,8 @@ type Settings struct {
 	MaxBacklog int
 	// MinFree is how many bytes the disk must have free for a module to announce.
 	MinFree int64
+	// Park are the ids of events that are parked instead of handed over.
+	Park []string
 }
 
 // DefaultSettings returns what holds where nobody was told otherwise.
@@ -34,6 +41,14 @@ const (
 	batchSize = 64
 	// slots is how many Publishes of one subscriber run at once.
 	slots = 8
+	// slowAfter is when a Publish gives its slot back although it is not over. Its deliveries still count as in flight.
+	slowAfter = 250 * time.Millisecond
+	// askAgain is the pause before an event is handed over again whose job is at work.
+	askAgain = time.Second
+	// defaultConcurrency is that of a subscriber that declares only a time limit. maxConcurrency is a quarter of the calls that a node takes
+	// at once: the hand-over of each job is one.
+	defaultConcurrency = 64
+	maxConcurrency     = 1024
 	// markEvery is how long the marks of deliveries gather before they are written, markBatch how many at most in one
 	// transaction. A mark that a crash takes away costs one more hand-over, which the inbox answers.
 	markEvery = 20 * time.Millisecond
@@ -60,3 +75,22 @@ const (
 	tidyEvery = 10 * time.Minute
 	tidyBatch = 500
 )
+
+// concurrencyOf returns how many jobs of a subscriber run at once, 0 for a subscriber that declares no limits.
+func concurrencyOf(s contract.Subscriber) int {
+	if s.Concurrency == 0 && s.Timeout > 0 {
+		return defaultConcurrency
+	}
+	return max(s.Concurrency, 0)
+}
+
+// checkLimits refuses limits that a subscriber cannot have meant.
+func checkLimits(s contract.Subscriber) error {
+	switch {
+	case s.Timeout != 0 && s.Timeout < time.Millisecond:
+		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
+	case s.Concurrency < 0 || s.Concurrency > maxConcurrency:
+		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, maxConcurrency)
+	}
+	return nil
+}

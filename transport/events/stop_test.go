@@ -1,6 +1,7 @@
 package events_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -93,7 +94,7 @@ func TestHandlerThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	h, d := newHouse(t), newDoorman()
 	h.patience = 100 * time.Millisecond
-	h.only(t, events.OnPrepared(sold, d.ask, h.post))
+	h.only(t, events.OnPrepared(sold, func(ctx context.Context, s sale) error { return d.ask(context.WithoutCancel(ctx), s) }, h.post))
 	h.sell(t, sale{Key: "held", Version: 1})
 	<-d.arrived
 	h.in.Stop()

@@ -21,13 +21,15 @@ type Handler struct {
 // On has handle called once for every event of a topic, in one transaction with the inbox: ctx is that of the
 // transaction, and what is written in it stays when handle returns nil. An error has the event tried again on the
 // schedule; one of code Unavailable or StorageFull means not now, and does not count as an attempt. handle waits for
-// nothing but its own statements: the module's writer waits for it, and nothing interrupts it.
+// nothing but its own statements: the module's writer waits for it. Its context ends after delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
 	return Handler{topic: t.Info(), handle: typed(handle)}
 }
 
 // OnPrepared is On with a step before the transaction, for what must not happen inside one: asking another module, or
 // work too long for it. prepare may run again for the same event, also after handle has, so it must be repeatable.
+// Its context ends after the subscriber's Timeout, or when the node stops. If it returns nil later than that, the event
+// still has its effect.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
 	return Handler{topic: t.Info(), prepare: typed(prepare), handle: typed(handle)}
 }

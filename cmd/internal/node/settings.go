@@ -93,7 +93,7 @@ func (s *Settings) Placement() modules.Placement {
 func (s *Settings) delivery() events.Settings {
 	d := s.Config.Delivery
 	return events.Settings{
-		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree),
+		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree), Park: d.Park,
 	}
 }
 

@@ -6,14 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"holon/modules/storage"
 	"holon/transport/events"
+	"holon/transport/status"
 )
 
 // chunk is how many deliveries or events are changed in one transaction: a write function holds up every other writer
 // of the module, so what an operator asks for goes in pieces, a few milliseconds each.
 const chunk = 500
+
+// changeWait is how long a piece waits for its turn: longer than a handler may hold its transaction by default.
+const changeWait = 45 * time.Second
+
+var errBlocked = status.New(status.Unavailable, "storage_busy", "the module's database has taken no write for %s", changeWait).
+	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
 const (
 	isListed = `id IN (SELECT CAST(value AS bigint) FROM json_each($1))`
@@ -35,7 +43,7 @@ const (
 // Retry makes retrying and parked deliveries that the filter takes due at once, as if they had never been refused, and
 // returns them without their events. On an error it returns those for which it was done before.
 func (l *Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error) {
-	err = l.change(ctx, f, events.Waiting, func(ids string) error {
+	err = l.change(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var some []events.Delivery
 		err := l.queries.Write(ctx, func(ctx context.Context, q *statements) (err error) {
 			some, err = all(ctx, q.updateRevived, scanDelivery, ids, string(f.State))
@@ -56,7 +64,7 @@ func (l *Log) Retry(ctx context.Context, f events.Filter) (revived []events.Deli
 // Drop removes waiting, retrying and parked deliveries that the filter takes, for good, and returns their ids. On an
 // error it returns those that were removed before.
 func (l *Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
-	err = l.change(ctx, f, "", func(ids string) error {
+	err = l.change(ctx, f, "", func(ctx context.Context, ids string) error {
 		var some []int64
 		err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) (err error) {
 			if _, err := q.insertDropped.ExecContext(ctx, ids, string(f.State)); err != nil {
@@ -79,7 +87,7 @@ func (l *Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err e
 
 // change calls fn with lists of deliveries that f takes, but for those in the state except. It goes no further than
 // the last delivery there is when it begins, so that it comes to an end however fast new ones arrive.
-func (l *Log) change(ctx context.Context, f events.Filter, except events.State, fn func(ids string) error) error {
+func (l *Log) change(ctx context.Context, f events.Filter, except events.State, fn func(ctx context.Context, ids string) error) error {
 	f.Before = ""
 	var after, last int64
 	for {
@@ -96,7 +104,13 @@ func (l *Log) change(ctx context.Context, f events.Filter, except events.State, 
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		if err := fn(list(ids)); err != nil {
+		limited, cancel := context.WithTimeout(ctx, changeWait)
+		err = fn(limited, list(ids))
+		cancel()
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return errBlocked
+		}
+		if err != nil {
 			return err
 		}
 		after = ids[len(ids)-1]

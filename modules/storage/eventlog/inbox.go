@@ -8,7 +8,21 @@ import (
 	"holon/transport/events"
 )
 
-const insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+const (
+	insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+	selectReceipt = `SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay = ?)`
+)
+
+// Has reports whether a receipt is there, or that of its timer.
+func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectReceipt.QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay).Scan(&has)
+	})
+	if err != nil {
+		return false, fmt.Errorf("look into the inbox: %w", err)
+	}
+	return has, nil
+}
 
 // Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
 // What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the

@@ -61,6 +61,7 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 		enlist:       &q.enlist,
 		selectRelays: &q.selectRelays, updateChanges: &q.updateChanges, selectChanges: &q.selectChanges,
 		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
+		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim,
 	}
 }
 

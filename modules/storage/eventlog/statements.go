@@ -33,6 +33,8 @@ type statements struct {
 
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 
+	selectReceipt, upsertClaim, deleteClaim *sql.Stmt
+
 	upsertTimer, deleteTimer, deleteDueTimer, selectTimers, selectNextDue, selectSetTimers, selectTimer, countTimers, updateTimer *sql.Stmt
 }
 
@@ -46,6 +48,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		deleteDone:          &q.deleteDone,
 		updateRefused:       &q.updateRefused,
 		insertReceipt:       &q.insertReceipt,
+		selectReceipt:       &q.selectReceipt,
 		selectOpen:          &q.selectOpen,
 		selectEvents:        &q.selectEvents,
 		selectBacklog:       &q.selectBacklog,

@@ -60,6 +60,7 @@ type Delivery struct {
 	Timeout    time.Duration
 	Keep       time.Duration
 	MaxBacklog int
+	Park       []string
 }
 
 type Entry struct {

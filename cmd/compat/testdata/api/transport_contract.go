@@ -129,10 +129,12 @@ const ScopeAll = "*"
 func Standing(ctx context.Context) (inTransaction bool, caused bool, journal *Journal)
 
 type Subscriber struct {
-	Name       string
-	Topics     []AnyTopic
-	Replayable bool
-	Forgets    bool
+	Name        string
+	Topics      []AnyTopic
+	Replayable  bool
+	Forgets     bool
+	Timeout     time.Duration
+	Concurrency int
 }
 
 func (Subscriber) Module() string

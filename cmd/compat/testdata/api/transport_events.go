@@ -199,6 +199,12 @@ type IntakeParams struct {
 	Tracer        trace.TracerProvider
 }
 
+type JobInbox interface {
+	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
+	Has(ctx context.Context, r Receipt) (bool, error)
+	Shared() bool
+}
+
 type Latecomer interface {
 	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
 	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
@@ -399,6 +405,7 @@ type Settings struct {
 	Keep       time.Duration
 	MaxBacklog int
 	MinFree    int64
+	Park       []string
 }
 
 func ShardOf(key string) int64

@@ -1,0 +1,258 @@
+package events
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/status"
+	"holon/transport/wake"
+)
+
+// An event with a preparation is handled by a job, which does not depend on the hand-over that began it. A hand-over waits for the job
+// as long as it may, and then answers that the job is at work. The next hand-over of the event waits for the same job. So a job may take
+// longer than a call between nodes, outlives its publisher's node, and never runs beside itself.
+
+// JobInbox is an Inbox that helps to run a job only once.
+type JobInbox interface {
+	// Has reports whether a receipt is there.
+	Has(ctx context.Context, r Receipt) (bool, error)
+	// Shared reports whether other nodes have the inbox too. If not, Claim must not be called.
+	Shared() bool
+	// Claim reserves the job of a receipt for a holder, for some time from now on, and reports false while another holder has it.
+	// No time gives it back.
+	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
+}
+
+const (
+	// A job is claimed for claimFor, again after each claimEvery. So that of a node that has died begins elsewhere within claimFor.
+	claimFor   = 30 * time.Second
+	claimEvery = 10 * time.Second
+	// keepFailure is how long the error of a job waits for a hand-over to take it to the relay.
+	keepFailure = time.Minute
+)
+
+// errWorking says that the event's job is at work, here or on another node, or waits for its turn.
+var errWorking = errors.New("the subscriber is still working on the event")
+
+// errStopping is what becomes of a job that its node's stop has ended. It does not count as an attempt.
+var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
+
+// jobs are those of one subscriber in this process.
+type jobs struct {
+	*handling
+	// limit is how long a preparation may take.
+	limit time.Duration
+	// places has an element for each job at work. It is nil where the subscriber declares no limits.
+	places chan struct{}
+	// inbox is nil where the module's inbox is of no help.
+	inbox JobInbox
+
+	mu      sync.Mutex
+	current map[Receipt]*job
+}
+
+// job is the handling of one event.
+type job struct {
+	// preparing is the context of the preparation while that runs.
+	preparing atomic.Pointer[context.Context]
+	// waiters counts the hand-overs that wait for it.
+	waiters atomic.Int32
+	// done is closed when ran and err are set.
+	done chan struct{}
+	ran  bool
+	err  error
+}
+
+func newJobs(h *handling) *jobs {
+	js := &jobs{handling: h, limit: h.intake.params.Settings.Timeout, current: make(map[Receipt]*job)}
+	if h.subscriber.Timeout > 0 {
+		js.limit = h.subscriber.Timeout
+	}
+	if n := concurrencyOf(h.subscriber); n > 0 {
+		js.places = make(chan struct{}, n)
+	}
+	js.inbox, _ = h.intake.params.Inbox.(JobInbox)
+	return js
+}
+
+// await waits for the event's job, and begins it unless it is there. ctx is the hand-over's.
+func (js *jobs) await(ctx context.Context, r Receipt, e *Event, handler Handler) (ran bool, err error) {
+	js.mu.Lock()
+	j := js.current[r]
+	if j == nil {
+		j = &job{done: make(chan struct{})}
+		js.current[r] = j
+		js.intake.working.Go(func() { js.run(context.WithoutCancel(ctx), j, r, e, handler) })
+	}
+	j.waiters.Add(1)
+	js.mu.Unlock()
+	defer j.waiters.Add(-1)
+	if deadline, ok := ctx.Deadline(); ok { // the answer needs time to get there
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/4)))
+		defer cancel()
+	}
+	select {
+	case <-j.done:
+		js.remove(r, j)
+		return j.ran, j.err
+	case <-ctx.Done():
+	}
+	if p := j.preparing.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
+		return false, fmt.Errorf("prepare: ignores its context, and %s", js.tooLong())
+	}
+	if err := js.intake.applier.overruns.stuckOn(r); err != nil {
+		return false, err
+	}
+	return false, errWorking
+}
+
+func (js *jobs) tooLong() string {
+	if js.subscriber.Timeout > 0 {
+		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", js.limit)
+	}
+	return fmt.Sprintf("takes longer than delivery.timeout (%s): declare a Timeout for the subscriber", js.limit)
+}
+
+func (js *jobs) remove(r Receipt, j *job) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if js.current[r] == j {
+		delete(js.current, r)
+	}
+}
+
+// run is the job's goroutine.
+func (js *jobs) run(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(js.intake.stopped, func() { cancel(errStopping) })()
+	defer func() {
+		if p := recover(); p != nil {
+			j.err = status.Wrap(fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+		}
+		if j.err != nil && judge(j.err) != working && j.waiters.Load() == 0 {
+			time.AfterFunc(keepFailure, func() { js.remove(r, j) })
+		} else {
+			js.remove(r, j)
+		}
+		close(j.done)
+	}()
+	if js.places != nil {
+		select {
+		case js.places <- struct{}{}:
+			defer func() { <-js.places }()
+		case <-ctx.Done():
+			j.err = errStopping
+			return
+		}
+		if js.inbox != nil && js.inbox.Shared() {
+			var release func()
+			if release, j.err = js.claim(ctx, j, r, cancel); j.err != nil {
+				return
+			}
+			defer release()
+		}
+	}
+	j.ran, j.err = js.work(ctx, j, r, e, handler)
+}
+
+// claim keeps other nodes from the job until release is called. If another node takes it all the same, because the server could not be
+// reached for too long, lost is called.
+func (js *jobs) claim(ctx context.Context, j *job, r Receipt, lost context.CancelCauseFunc) (release func(), err error) {
+	holder := js.intake.holder
+	if mine, err := js.inbox.Claim(ctx, r, holder, claimFor); err != nil {
+		return nil, err
+	} else if !mine {
+		return nil, errWorking
+	}
+	ctx = context.WithoutCancel(ctx)
+	renewing, stop := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		wake.Every(renewing, claimEvery, func(ctx context.Context) {
+			if mine, err := js.inbox.Claim(ctx, r, holder, claimFor); err == nil && !mine {
+				lost(errWorking)
+			}
+		})
+	})
+	return func() {
+		stop()
+		renewer.Wait()
+		if j.err != nil && judge(j.err) == refused && j.waiters.Load() == 0 {
+			return // the relay should hear of the failure before another node begins again
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, _ = js.inbox.Claim(ctx, r, holder, 0) // or it runs out
+	}, nil
+}
+
+// errNotPrepared is the error of an event whose receipt was there a moment ago, as before a restore.
+var errNotPrepared = status.New(status.Unavailable, "", "the event was handled, and its receipt is gone")
+
+// work prepares the event, unless it has been handled, and writes its effect.
+func (js *jobs) work(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) (ran bool, err error) {
+	handled := false
+	if js.inbox != nil {
+		if handled, err = js.inbox.Has(ctx, r); err != nil {
+			return false, err
+		}
+	}
+	if !handled {
+		if err := js.prepare(ctx, j, e, handler); err != nil {
+			return false, err
+		}
+	}
+	// Work that has ended well counts, however late. Long work is not done again because the store is away for a moment.
+	for until := time.Now().Add(js.limit); ; {
+		var own error
+		ran, err = js.write(ctx, r, func(ctx context.Context) error {
+			if own = errNotPrepared; !handled {
+				own = handler.handle(ctx, e)
+			}
+			return own
+		})
+		if js.places == nil || !shut(err) || shut(own) || time.Now().After(until) {
+			return ran, err
+		}
+		select {
+		case <-ctx.Done():
+			return false, err
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+func (js *jobs) write(ctx context.Context, r Receipt, run func(context.Context) error) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), js.intake.params.Settings.Timeout)
+	defer cancel()
+	return js.intake.applier.once(ctx, r, run)
+}
+
+// prepare runs the preparation within its limit.
+func (js *jobs) prepare(ctx context.Context, j *job, e *Event, handler Handler) error {
+	limited, cancel := context.WithTimeout(ctx, js.limit)
+	defer cancel()
+	j.preparing.Store(&limited)
+	defer j.preparing.Store(nil)
+	began := time.Now()
+	err := handler.prepare(limited, e)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil && limited.Err() != nil:
+		return fmt.Errorf("prepare: %s: %s", js.tooLong(), err.Error()) // not wrapped: it counts as an attempt, whatever its code
+	case err != nil:
+		return fmt.Errorf("prepare: %w", err)
+	case errors.Is(limited.Err(), context.DeadlineExceeded):
+		js.intake.params.Log.WarnContext(ctx, "the preparation of an event has ended well after its time limit",
+			append(js.attrs(e), "took", time.Since(began), "hint", "it "+js.tooLong())...)
+	}
+	return nil
+}

@@ -1,0 +1,279 @@
+package events_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// nearAndFar runs a test with the subscriber in the publisher's process, and on another node.
+func nearAndFar(t *testing.T, test func(*testing.T, *house)) {
+	t.Helper()
+	t.Parallel()
+	t.Run("near", func(t *testing.T) { bubble(t, func(t *testing.T) { test(t, newHouse(t)) }) })
+	t.Run("far", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			h := newHouse(t)
+			h.apart().patient = true
+			test(t, h)
+		})
+	})
+}
+
+// worker is a preparation that takes long for the keys that begin with "key", and counts its runs.
+type worker struct {
+	takes time.Duration
+	// deaf has it ignore its context.
+	deaf bool
+
+	mu              sync.Mutex
+	runs, now, most int
+}
+
+func (w *worker) prepare(ctx context.Context, s sale) error {
+	if !strings.HasPrefix(s.Key, "key") {
+		return nil
+	}
+	w.mu.Lock()
+	w.runs, w.now, w.most = w.runs+1, w.now+1, max(w.most, w.now+1)
+	w.mu.Unlock()
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.now--
+	}()
+	if w.deaf {
+		ctx = context.WithoutCancel(ctx)
+	}
+	select {
+	case <-time.After(w.takes):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// counts returns how many runs have begun, and how many there were at once at most.
+func (w *worker) counts() [2]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return [2]int{w.runs, w.most}
+}
+
+// employ builds and starts the house with a subscriber that declares limits.
+func (h *house) employ(t *testing.T, timeout time.Duration, concurrency int, w *worker) {
+	t.Helper()
+	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: timeout, Concurrency: concurrency}
+	h.subscribers = []contract.Subscriber{s, mirror}
+	h.onlyAs(t, s, events.OnPrepared(sold, w.prepare, h.post))
+}
+
+// TestJobOfAnHour runs once and counts, also when its publisher restarts meanwhile. Events that were announced with it do not wait for it.
+func TestJobOfAnHour(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		w := &worker{takes: time.Hour}
+		h.employ(t, 2*time.Hour, 0, w)
+		h.sell(t, sale{Key: "key", Version: 1}, sale{Key: "quick", Version: 1}, sale{Key: "quick", Version: 2})
+		pass(markTime)
+		require.Len(t, h.postings(t), 2)
+
+		pass(20 * time.Minute)
+		began := time.Now()
+		h.box.Stop()
+		require.Zero(t, time.Since(began), "the publisher does not wait for the job")
+		var err error
+		h.box, err = events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		h.relay(t)
+
+		pass(39 * time.Minute)
+		require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
+		pass(time.Minute + 2*time.Second)
+		h.requireOrder(t, 3)
+		require.Zero(t, h.open(t))
+		require.Equal(t, [2]int{1, 1}, w.counts())
+	})
+}
+
+// TestConcurrency has as many jobs at work as the subscriber declares. The time that a job waits for its turn is not part of its limit.
+func TestConcurrency(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		w := &worker{takes: 50 * time.Second}
+		h.employ(t, time.Minute, 3, w)
+		h.sellEach(t, 12, 1, 1)
+		pass(4*w.takes + 5*time.Second)
+		h.requireOrder(t, 12)
+		require.Equal(t, [2]int{12, 3}, w.counts())
+	})
+}
+
+// TestConcurrencyHoldsForLateJobs counts a job that has passed its limit and goes on, although the relay has given it up.
+func TestConcurrencyHoldsForLateJobs(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		h.settings.Retry = nil
+		w := &worker{takes: 2 * time.Minute, deaf: true}
+		h.employ(t, time.Second, 1, w)
+		h.sellEach(t, 2, 1, 1)
+		pass(5 * time.Minute)
+		h.requireOrder(t, 2)
+		require.Equal(t, [2]int{2, 1}, w.counts())
+	})
+}
+
+// TestJobPassesItsLimit has its context ended, which counts as an attempt and names the limit.
+func TestJobPassesItsLimit(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		h.settings.Retry = nil
+		w := &worker{takes: time.Hour}
+		h.employ(t, 2*time.Minute, 0, w)
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(2*time.Minute + 2*time.Second)
+		require.Equal(t, "prepare: takes longer than the subscriber's Timeout of 2m0s: context deadline exceeded", h.entries(t, events.Parked)[0].Reason)
+		require.Equal(t, [2]int{1, 1}, w.counts())
+	})
+}
+
+// TestJobFailsWhileNobodyWaits keeps the failure for the next hand-over, and does not begin again uncounted.
+func TestJobFailsWhileNobodyWaits(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		h.settings.Retry = nil
+		w := &worker{takes: time.Hour}
+		h.employ(t, time.Minute, 0, w)
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(time.Second)
+		h.box.Stop()
+		pass(80 * time.Second)
+		var err error
+		h.box, err = events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		h.relay(t)
+		pass(markTime)
+		require.Len(t, h.entries(t, events.Parked), 1)
+		require.Equal(t, [2]int{1, 1}, w.counts())
+	})
+}
+
+// TestLongWorkThatIgnoresItsContext belongs to a subscriber that declares nothing. It does not run beside itself, the operator is told,
+// and it counts when it has ended well.
+func TestLongWorkThatIgnoresItsContext(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		h.settings.Retry = events.DefaultSettings().Retry
+		w := &worker{takes: 5 * time.Minute, deaf: true}
+		h.only(t, events.OnPrepared(sold, w.prepare, h.post))
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(40 * time.Second)
+		reason := h.entries(t, events.Retrying)[0].Reason
+		pass(20 * time.Minute)
+		require.Equal(t, [2]int{1, 1}, w.counts())
+		h.requireOrder(t, 1)
+		require.Zero(t, h.open(t))
+		require.Empty(t, h.entries(t, events.Parked))
+		require.Equal(t, "prepare: ignores its context, and takes longer than delivery.timeout (30s): declare a Timeout for the subscriber", reason)
+		require.Len(t, h.logs.of("the preparation of an event has ended well after its time limit"), 1)
+	})
+}
+
+// TestSlowEventsLeaveTheirSlots has more slow hand-overs of a subscriber that declares nothing than there are slots.
+func TestSlowEventsLeaveTheirSlots(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		w := &worker{takes: 20 * time.Second}
+		h.only(t, events.OnPrepared(sold, w.prepare, h.post))
+		for i := range 2 * events.Slots {
+			h.sell(t, sale{Key: fmt.Sprint("key-", i), Version: 1})
+			pass(200 * time.Millisecond)
+		}
+		h.sell(t, sale{Key: "quick", Version: 1})
+		pass(markTime)
+		posted := len(h.postings(t))
+		pass(time.Minute)
+		require.Equal(t, 1, posted)
+	})
+}
+
+// TestJobOutlastsItsStore does not do an hour's work again because the disk is full when it ends.
+func TestJobOutlastsItsStore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		var full atomic.Bool
+		full.Store(true)
+		h.inbox = func(i events.Inbox) events.Inbox { return fullInbox{i, &full} }
+		w := &worker{takes: time.Hour}
+		h.employ(t, 2*time.Hour, 0, w)
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(time.Hour + time.Minute)
+		full.Store(false)
+		pass(3 * time.Second)
+		h.requireOrder(t, 1)
+		require.Equal(t, [2]int{1, 1}, w.counts())
+	})
+}
+
+type fullInbox struct {
+	events.Inbox
+	full *atomic.Bool
+}
+
+func (i fullInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+	if i.full.Load() {
+		return errNoRoom
+	}
+	return i.Inbox.OnceEach(ctx, effects)
+}
+
+// TestJobAsFirstAfterARest finds out whether a subscriber is back. The other keys do not wait for its end, nor for half a minute.
+func TestJobAsFirstAfterARest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		r := h.apart()
+		r.set(errNoRoom, false)
+		h.employ(t, time.Hour, 0, &worker{takes: time.Minute})
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(100 * time.Millisecond)
+		r.set(nil, false)
+		pass(time.Second)
+		h.sell(t, sale{Key: "quick", Version: 1})
+		pass(3 * time.Second)
+		require.Len(t, h.postings(t), 1)
+		pass(time.Minute)
+		h.requireOrder(t, 2)
+	})
+}
+
+// TestStopEndsJobs ends their contexts, which is not counted as an attempt. A router that closes holds locks, so time is real here.
+func TestStopEndsJobs(t *testing.T) {
+	t.Parallel()
+	h, w := newHouse(t), &worker{takes: time.Hour}
+	h.patience = time.Second
+	h.employ(t, 2*time.Hour, 0, w)
+	h.sell(t, sale{Key: "key", Version: 1})
+	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, 10*time.Second, time.Millisecond)
+	h.in.Stop()
+	require.Eventually(t, func() bool { return h.box.Lines()[0].Resting }, 10*time.Second, time.Millisecond)
+	h.box.Stop()
+	require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
+}
+
+func TestLimitsThatAreNotMeant(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t)
+	for want, s := range map[string]contract.Subscriber{
+		"has the Timeout 30ns: give it a unit":    {Timeout: 30},
+		"has the Concurrency 5000: use 1 to 1024": {Concurrency: 5000},
+		"has the Concurrency -1":                  {Concurrency: -1},
+	} {
+		p := h.intakeParams()
+		s.Name, s.Topics = ledger.Name, ledger.Topics
+		p.Declared = []contract.Subscriber{s}
+		_, err := events.NewIntake(p)
+		require.ErrorContains(t, err, want)
+	}
+}

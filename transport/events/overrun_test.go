@@ -1,0 +1,97 @@
+package events_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/events"
+)
+
+const overrunLine = "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it"
+
+// TestHandlerThatWaits waits in its transaction for 15 minutes, or until its context ends. The module goes on after delivery.timeout, the
+// event is named, and an operator drops it.
+func TestHandlerThatWaits(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		h.settings.Retry = []time.Duration{time.Hour}
+		var waits atomic.Int64
+		h.handle = func(ctx context.Context, s sale) error {
+			if s.Key != "key-1" {
+				return h.post(ctx, s)
+			}
+			waits.Add(1)
+			select {
+			case <-ctx.Done():
+			case <-time.After(15 * time.Minute):
+			}
+			return ctx.Err()
+		}
+		h.run(t)
+		defer pass(20 * time.Minute)
+		h.sellEach(t, 3, 1, 1)
+		pass(45 * time.Second)
+		h.requireOrder(t, 2)
+		require.EqualValues(t, 1, waits.Load(), "it is not tried again alone, as the others of its transaction are")
+		retrying := h.entries(t, events.Retrying)
+		require.Len(t, retrying, 1)
+		require.Equal(t, "the handler takes longer than delivery.timeout (30s) in its transaction: context canceled", retrying[0].Reason)
+		told := h.logs.of(overrunLine)
+		require.Len(t, told, 1)
+		require.Equal(t, []any{ledger.Name, retrying[0].Event.ID}, []any{told[0].attrs["subscriber"], told[0].attrs["event"]})
+
+		n, err := h.box.Drop(t.Context(), events.Filter{ID: retrying[0].Event.ID})
+		require.NoError(t, err)
+		require.Equal(t, 1, n)
+	})
+}
+
+// TestHandlerThatNeverReturns hangs on an event of its own module, so that nothing can be written about it. The operator sees which event
+// it is, is told that it cannot be dropped now, and parks it by a setting at the next start.
+func TestHandlerThatNeverReturns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		h.till = h.shop
+		var hangs atomic.Int64
+		killed := make(chan struct{})
+		h.handle = func(_ context.Context, s sale) error {
+			if s.Key != "bad" {
+				return nil
+			}
+			hangs.Add(1)
+			<-killed
+			return errNoRoom
+		}
+		h.build(t)
+		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		h.subscribe(t)
+		h.relay(t)
+		h.sell(t, sale{Key: "bad", Version: 1})
+		pass(40 * time.Second)
+		entries, listErr := office.List(t.Context(), events.Filter{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, dropErr := office.Drop(ctx, events.Filter{Key: "bad"})
+		close(killed)
+		h.box.Stop()
+		require.NoError(t, listErr)
+		require.Equal(t, "the handler takes longer than delivery.timeout (30s) in its transaction: it ignores its context, and has not returned", entries[0].Reason)
+		require.ErrorContains(t, dropErr, "the module's database has taken no write for 45s")
+		require.Len(t, h.logs.of(overrunLine), 1)
+
+		_, err := h.shop.Retry(t.Context(), events.Filter{}) // a process that is killed writes no marks
+		require.NoError(t, err)
+		h.settings.Park = []string{entries[0].Event.ID}
+		h.box, err = events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		h.relay(t)
+		h.sell(t, sale{Key: "good", Version: 1})
+		pass(markTime)
+		require.Equal(t, "the setting delivery.park names the event", h.entries(t, events.Parked)[0].Reason)
+		require.Zero(t, h.open(t))
+		require.EqualValues(t, 1, hangs.Load())
+	})
+}
