@@ -122,8 +122,8 @@ func (in *Intake) Start(ctx context.Context) error {
 	}
 	in.stop = func() {
 		defer time.AfterFunc(in.patience/2, stopJobs).Stop()
-		if err := router.Close(); err != nil || !ended(&in.working, in.patience) {
-			in.params.Log.Error("handlers still at work when the intake closed", "err", err)
+		if router.Close() != nil || !ended(&in.working, in.patience) {
+			in.params.Log.Error("handlers still at work when the intake closed")
 		}
 		cancel()
 		running.Wait()

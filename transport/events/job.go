@@ -87,7 +87,8 @@ func (js *jobs) await(ctx context.Context, r Receipt, e *Event, handler Handler)
 	if j == nil {
 		j = &job{done: make(chan struct{})}
 		js.current[r] = j
-		js.intake.working.Go(func() { js.run(context.WithoutCancel(ctx), j, r, e, handler) })
+		detached := context.WithoutCancel(ctx)
+		js.intake.working.Go(func() { js.run(detached, j, r, e, handler) })
 	}
 	j.waiters.Add(1)
 	js.mu.Unlock()

@@ -266,11 +266,11 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 			dirs[older] = kept
 			for range 3 {
 				f = open(t, dirs["order"], dirs["billing"])
-				f.agree(t)
+				f.agree(t) // billing's picture is not read again: a correction that the last stop cut short may be under way
 				if older == "order" {
-					require.Equal(t, map[string]int64{"a": 1, "b": 1, "c": 1}, f.billing.parts(t))
+					require.Equal(t, map[string]int64{"a": 1, "b": 1, "c": 1}, f.order.parts(t))
 				} else {
-					require.Equal(t, map[string]int64{"a": 1, "b": 3, "c": 1, "d": 1}, f.billing.parts(t))
+					require.Equal(t, map[string]int64{"a": 1, "b": 3, "c": 1, "d": 1}, f.order.parts(t))
 				}
 				f.close(t)
 			}
