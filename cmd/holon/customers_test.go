@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// customers order and cancel at a steady pace, and write down when they were answered. So a test can tell which answers a restore
+// customers order and cancel all the time, and write down when they were answered. So a test can tell which answers a restore
 // may take back, and which it must.
 type customers struct {
 	t *testing.T
@@ -22,6 +22,10 @@ type customers struct {
 	// people are the accounts, by id.
 	people map[string]*person
 	leave  func()
+	// ordering is held for reading by each client that is in the middle of an order.
+	ordering sync.RWMutex
+	// hurried has the clients send a request at each tick. Else they leave the CPU to nodes that start, and to other tests.
+	hurried atomic.Bool
 
 	mu       sync.Mutex
 	receipts []receipt
@@ -77,14 +81,17 @@ func (c *customers) open() {
 
 // order places orders and cancels every third. Each request is repeated under its key until it is answered.
 func (c *customers) order(p *person, keys string, stop <-chan struct{}) {
-	pace := time.NewTicker(40 * time.Millisecond)
+	pace := time.NewTicker(20 * time.Millisecond)
 	defer pace.Stop()
 	post := func(path, body, key string, cancels bool) (id string) {
-		for {
+		for tick := 1; ; tick++ {
 			select {
 			case <-c.t.Context().Done():
 				return ""
 			case <-pace.C:
+			}
+			if tick%10 != 0 && !c.hurried.Load() {
+				continue
 			}
 			p.url = *c.url.Load()
 			sent := time.Now()
@@ -111,10 +118,26 @@ func (c *customers) order(p *person, keys string, stop <-chan struct{}) {
 		default:
 		}
 		key := fmt.Sprint(keys, n)
+		c.ordering.RLock()
 		if id := post("/orders", bodyOf(n), key, false); id != "" && n%3 == 0 {
 			post("/orders/"+id+"/cancel", "", "cancel-"+key, true)
 		}
+		c.ordering.RUnlock()
 	}
+}
+
+// pause does something while no request is under way.
+func (c *customers) pause(do func()) {
+	c.ordering.Lock()
+	defer c.ordering.Unlock()
+	do()
+}
+
+// person returns an account's owner, who knows where the gateway is now.
+func (c *customers) person(id string) *person {
+	p := *c.people[id]
+	p.url = *c.url.Load()
+	return &p
 }
 
 func (c *customers) answers() []receipt {
@@ -123,12 +146,19 @@ func (c *customers) answers() []receipt {
 	return slices.Clone(c.receipts)
 }
 
+// hurry speeds the clients up until done is called.
+func (c *customers) hurry() (done func()) {
+	c.hurried.Store(true)
+	return func() { c.hurried.Store(false) }
+}
+
 // more waits for so many answers, if there are customers.
 func (c *customers) more(n int) {
 	c.t.Helper()
 	if c.people == nil {
 		return
 	}
+	defer c.hurry()()
 	n += len(c.answers())
 	require.Eventually(c.t, func() bool { return len(c.answers()) >= n }, time.Minute, 5*time.Millisecond, "no orders are answered")
 }
@@ -137,10 +167,8 @@ func (c *customers) more(n int) {
 func (c *customers) requireKept() {
 	c.t.Helper()
 	stored := map[string]storedOrder{}
-	for id, p := range c.people {
-		p.url = *c.url.Load()
-		p.agrees(id)
-		maps.Copy(stored, p.exact(id))
+	for id := range c.people {
+		maps.Copy(stored, c.person(id).exact(id))
 	}
 	answered, lost, missing := map[string]bool{}, 0, 0
 	for _, r := range c.answers() {

@@ -87,6 +87,15 @@ func (o *operator) follow(commands []string) (printed string) {
 	return printed
 }
 
+// timed follows a block of one command, and says when that ran.
+func (o *operator) timed(commands []string) period {
+	o.t.Helper()
+	require.Len(o.t, commands, 1)
+	o.serve()
+	defer o.serve()
+	return during(func() { o.enter(exit.OK, commands[0]) })
+}
+
 // enter types a command and expects an exit code. holon run gets a terminal of its own.
 func (o *operator) enter(code int, line string) string {
 	o.t.Helper()
@@ -100,6 +109,7 @@ func (o *operator) enter(code int, line string) string {
 		}
 		return p.output.String()
 	}
+	defer o.hurry()()
 	out := o.sh.must(code, line)
 	if words := strings.Fields(line); slices.Contains(words, "drain") && slices.Contains(words, "--exit") {
 		require.Equal(o.t, exit.OK, o.nodes[words[2]].wait())
@@ -114,6 +124,9 @@ func (s *shell) must(code int, line string) string {
 	require.Equal(s.t, strconv.Itoa(code), strings.TrimSpace(got), "%s: %s", line, out)
 	return out
 }
+
+// joined are the flags of a node that joins those which run.
+const joined = " --join 127.0.0.1:7946"
 
 // run starts a node with these flags.
 func (o *operator) run(flags string) {
@@ -185,9 +198,21 @@ func (o *operator) check() {
 	o.t.Helper()
 	o.serve()
 	o.leave()
-	o.requireKept()
-	for _, p := range o.running() {
-		p.settled()
+	o.requireSettled()
+}
+
+// requireSettled is that check while no request is under way.
+func (o *operator) requireSettled() {
+	o.t.Helper()
+	settled := func() {
+		for _, p := range o.running() {
+			p.settled()
+		}
 	}
-	o.requireKept() // also when no event is left to come
+	settled()
+	for id := range o.people {
+		o.person(id).agrees(id) // the nodes may still be comparing their modules
+	}
+	settled()
+	o.requireKept()
 }

@@ -22,8 +22,6 @@ func manual(t *testing.T) {
 	t.Parallel()
 }
 
-const joined = " --join 127.0.0.1:7946"
-
 // TestMoveAsWritten loses nothing, also when the old node is started with its old flags at any point after the backup.
 func TestMoveAsWritten(t *testing.T) {
 	manual(t)
@@ -113,15 +111,6 @@ func TestRestoreAsWritten(t *testing.T) {
 			o.check()
 		})
 	}
-}
-
-// timed follows a block of one command, and says when that ran.
-func (o *operator) timed(commands []string) period {
-	o.t.Helper()
-	require.Len(o.t, commands, 1)
-	o.serve()
-	defer o.serve()
-	return during(func() { o.enter(exit.OK, commands[0]) })
 }
 
 // TestRestoreBesideOtherNodes restores order while user's node goes on, and has user's file open.

@@ -3,6 +3,9 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/admin"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -23,57 +27,70 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("47fb551 on files", func(t *testing.T) {
 		t.Parallel()
-		roll(t, first, binary, []string{"gateway,registry", "user", "order"})
+		roll(t, first, binary, []string{"gateway,registry", "user", "order"}, "")
 	})
 	t.Run("86a1bbc on files", func(t *testing.T) {
 		t.Parallel()
-		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"})
+		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"}, "")
 	})
 	t.Run("86a1bbc on PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
 		t.Parallel()
 		database := postgrestest.Database(t)
 		runBinary(t, last, "db", "init", database)
-		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, "--database", database)
+		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
+	})
+	t.Run("back to 86a1bbc by a restore", func(t *testing.T) {
+		t.Parallel()
+		upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
+		o := newOperator(t)
+		o.means("OLD-BINARY", wrapped(t, last), "NEW-BINARY", wrapped(t, reminderBinary(t)), "NODE", "shop", "FLAGS", "")
+		o.follow(back[0])
+		o.run("--name shop")
+		o.open()
+		backup := o.timed(upgrade[0])
+		o.follow(slices.Concat(upgrade[1], upgrade[2]))
+		o.loss = loss{backup, during(o.nodes["shop"].stop)}
+		o.follow(back[0])
+		o.means(" /backups/monday", " backups/before-shop")
+		o.follow(procedure(t, "backups.md", "Restore")[0])
+		o.run("--name shop")
+		o.check()
 	})
 }
 
-// roll takes three nodes with these groups of modules from one binary to another, and back. The first is the gateway. If the last
-// runs reminder, timers are set along the way.
-func roll(t *testing.T, old, today string, groups []string, args ...string) {
-	const clients, users = 8, 3
-	dir := t.TempDir()
-	nodes, addrs := make([]*process, len(groups)), make([][]string, len(groups))
-	run := func(i int, release string) {
-		t.Helper()
-		nodes[i] = startBinary(t, release, dir, slices.Concat([]string{"--name", fmt.Sprintf("n%d", i+1), "-m", groups[i]}, addrs[i], args)...)
+// roll takes three nodes with these groups of modules from one binary to another, and back, by the commands of the manual. The first
+// is the gateway. If the last runs reminder, timers are set along the way.
+func roll(t *testing.T, old, today string, groups []string, database string) {
+	upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
+	backUp, install, restart := upgrade[0], upgrade[1], upgrade[2]
+	o := newOperator(t)
+	o.means("OLD-BINARY", wrapped(t, old), "NEW-BINARY", wrapped(t, today))
+	o.follow(back[0])
+	choose := func(i int) { // the node that the next commands are about
+		flags := "-m " + groups[i]
+		if database != "" {
+			flags += " --database " + database
+		}
+		if len(o.nodes) > 0 {
+			flags += joined
+		}
+		o.means("NODE", fmt.Sprint("n", i+1), "FLAGS", flags)
 	}
-	run(0, old)
-	seed := nodes[0].gossip()
-	// All that others know of the first node stays as it is.
-	addrs[0] = []string{"--http-addr", strings.TrimPrefix(nodes[0].URL, "http://"), "--gossip-addr", seed}
-	for i := 1; i < len(groups); i++ {
-		addrs[i] = []string{"--join", seed}
-		run(i, old)
+	for i := range groups {
+		choose(i)
+		o.follow(restart[1:])
 	}
-
-	people, ids := make([]*person, users), make([]string, users)
-	for i := range people {
-		people[i] = &person{t: t, url: nodes[0].URL}
-		ids[i] = people[i].register(fmt.Sprintf("user%d@example.com", i))
-	}
+	o.open()
+	id := slices.Min(slices.Collect(maps.Keys(o.people)))
+	asked := func() *person { return o.person(id) }
 	reminds := strings.Contains(groups[2], "reminder")
 	var before planned
 	var timers []string
 	if reminds {
-		before = plan(t, people[0], nodes[2])
-	}
-	answered, leave := placeOrders(t, people, clients)
-	count := func() (n int) {
-		answered.Range(func(any, any) bool { n++; return true })
-		return n
+		before = plan(t, asked(), o.nodes["n3"])
 	}
 	counted := func() (n int) { // which user knows by events alone
-		a, err := people[0].try("GET", "/users/"+ids[0], "")
+		a, err := asked().try("GET", "/users/"+id, "")
 		var account struct {
 			Count int `json:"order_count"`
 		}
@@ -83,43 +100,53 @@ func roll(t *testing.T, old, today string, groups []string, args ...string) {
 		return n
 	}
 	atWork := func() { // with the nodes as they are now
-		was, knew := count(), counted()
-		require.Eventually(t, func() bool { return count() > was+50 && counted() > knew }, 20*time.Second, 10*time.Millisecond,
-			"%d orders answered, %d before; user counts %d, %d before", count(), was, counted(), knew)
+		knew := counted()
+		o.more(50)
+		require.Eventually(t, func() bool { return counted() > knew }, 20*time.Second, 10*time.Millisecond, "user counts %d as before", knew)
+	}
+	for i := 1; i < len(groups) && database == ""; i++ {
+		choose(i)
+		o.follow(backUp)
 	}
 	for _, step := range []struct {
-		to    string
-		order []int
-	}{{today, []int{1, 2, 0}}, {old, []int{1, 0, 2}}} {
+		install []string
+		release string
+		order   []int
+	}{{install, today, []int{1, 2, 0}}, {back[0], old, []int{1, 0, 2}}} {
+		o.follow(step.install)
 		for _, i := range step.order {
 			atWork()
 			if reminds {
 				text := fmt.Sprint("timer", len(timers))
-				people[0].remind(text, time.Now().Add(time.Second))
+				asked().remind(text, time.Now().Add(time.Second))
 				timers = append(timers, text)
 			}
-			nodes[i].stop()
-			run(i, step.to)
+			choose(i)
+			o.follow(restart)
+			o.nodes[fmt.Sprint("n", i+1)].requireRelease(step.release)
 		}
 		atWork()
 	}
-	leave()
-	for _, n := range nodes {
-		n.settled()
-	}
+	o.check()
 	if reminds {
-		before.requireKept(t, people[0], nodes[2], timers...)
+		before.requireKept(t, asked(), o.nodes["n3"], timers...)
 	}
-	stored := map[string]bool{}
-	for i, p := range people {
-		for id := range p.exact(ids[i]) {
-			stored[id] = true
-		}
-	}
-	answered.Range(func(key, id any) bool {
-		require.True(t, stored[id.(string)], "the order of %s is lost", key)
-		return true
-	})
-	require.Len(t, stored, count())
-	t.Logf("%d orders answered over six upgrades and returns of nodes: all there, all counted once", len(stored))
+	t.Logf("%d answers over six upgrades and returns of nodes: all there, all counted once", len(o.answers()))
+}
+
+// wrapped returns a file that runs a binary under the binary's own name, wherever it is installed: by that name the test binary knows
+// which program it is.
+func wrapped(t *testing.T, binary string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "holon")
+	require.NoError(t, os.WriteFile(file, []byte("#!/bin/sh\nexec '"+binary+"' \"$@\"\n"), 0o600))
+	return file
+}
+
+// requireRelease fails unless the node has the version of a binary.
+func (p *process) requireRelease(binary string) {
+	p.t.Helper()
+	var now admin.NodeStatus
+	require.NoError(p.t, admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &now))
+	require.Contains(p.t, string(runBinary(p.t, binary, "version")), now.Version)
 }
