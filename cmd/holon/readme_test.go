@@ -83,6 +83,11 @@ func openShell(t *testing.T, dir string, variables ...string) *shell {
 	t.Helper()
 	bash := exec.CommandContext(t.Context(), "bash")
 	bash.Env, bash.Dir = append(cleanEnv(), append(variables, "HOLON_CONFIG=none")...), dir
+	return startShell(t, bash)
+}
+
+func startShell(t *testing.T, bash *exec.Cmd) *shell {
+	t.Helper()
 	in, err := bash.StdinPipe()
 	require.NoError(t, err)
 	out, err := bash.StdoutPipe()
