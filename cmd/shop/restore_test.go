@@ -48,6 +48,7 @@ func TestRestoreNamesPayment(t *testing.T) {
 	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside of holon. Check them yourself.\n"
 	require.Contains(t, string(page), stays)
 
+	require.Contains(t, enter(dir, "restore", "--from", early, "--only", "order", "--dry-run"), "payment.limits has handled up to 10 events of order")
 	require.NotContains(t, enter(dir, "restore", "--from", late, "--only", "order", "--dry-run"), "has handled")
 	require.Contains(t, enter(dir, "restore", "--from", early, "--dry-run"), charged+"  Its own data goes back with the backup. What it did outside")
 	elsewhere := enter(t.TempDir(), "restore", "--from", early, "--only", "order")

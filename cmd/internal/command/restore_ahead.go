@@ -42,7 +42,7 @@ func (o others) ahead(ctx context.Context, from string, m backup.Manifest, dataD
 			a := subscriberAhead{Subscriber: s.Name, Corrected: s.Forgets, Restored: !slices.Contains(o.modules, module.Name)}
 			sources := sourcesOf(s)
 			a.Of = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
-				return slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
+				return source == module.Name || slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
 			})
 			if len(a.Of) == 0 || a.Restored && s.Replayable {
 				continue
@@ -64,10 +64,10 @@ func (o others) ahead(ctx context.Context, from string, m backup.Manifest, dataD
 	return found
 }
 
-// sourcesOf returns the other modules that a subscriber listens to.
+// sourcesOf returns the modules that a subscriber listens to.
 func sourcesOf(s contract.Subscriber) (modules []string) {
 	for _, t := range s.Topics {
-		if m := t.Info().Module(); m != s.Module() && !slices.Contains(modules, m) {
+		if m := t.Info().Module(); !slices.Contains(modules, m) {
 			modules = append(modules, m)
 		}
 	}

@@ -25,7 +25,7 @@ func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 }
 
 // HandledAfter counts the events of other modules that a subscriber has handled and that are newer than the given one. db is the file
-// of the subscriber's module.
+// of the subscriber's module. The event of a timer may count twice, as the timer has a receipt of its own.
 func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string) (n int, err error) {
 	if there, err := hasLog(ctx, db); err != nil || !there {
 		return 0, err
