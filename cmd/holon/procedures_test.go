@@ -82,6 +82,11 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 	o.follow(procedure(t, "backups.md", "Restore")[0])
 	o.run("--name shop")
 	o.check()
+
+	o.nodes["shop"].stop()
+	o.enter(exit.OK, "holon backup --stopped --to /backups/tuesday")
+	o.run("--name shop")
+	require.Regexp(t, `backup .* ago, in .*backups/tuesday`, o.enter(exit.OK, "holon describe"))
 }
 
 // TestRestoreAsWritten loses what came between the backup and the stop, and nothing else.
