@@ -200,9 +200,7 @@ func (l *line) takeBack(ctx context.Context, gaps []Gap, side Inquired, hands *s
 			return n, fmt.Errorf("%s has heard of what the data of %s does not have, and that module cannot tell how things are: e.g. key %s",
 				l.name, l.outbox.module, heard.Keys[0])
 		}
-		if !l.single { // a job may take an hour, and its event then counts as a late one
-			hands.Wait()
-		}
+		hands.Wait()
 		if _, err := side.Ask(ctx, l.name, Question{Forget: heard.Keys}); err != nil {
 			return n, err
 		}

@@ -13,12 +13,7 @@ import (
 
 // hand hands deliveries over until each is settled. Those whose jobs are at work stay in flight, and are handed over again and again.
 func (l *line) hand(ctx context.Context, batch []*item) {
-	wait := l.outbox.settings.Timeout + answerGrace
-	first := wait
-	if l.single && l.isProbe(batch[0]) {
-		first = answerGrace // other keys wait for the answer, and "working" is one
-	}
-	atWork := l.handOnce(ctx, batch, first)
+	atWork := l.handOnce(ctx, batch, l.single && l.isProbe(batch[0]))
 	l.landed(batch)
 	for len(atWork) > 0 {
 		l.nudge() // the answer may have ended a rest, or freed other keys
@@ -36,14 +31,18 @@ func (l *line) hand(ctx context.Context, batch []*item) {
 		})
 		l.mu.Unlock()
 		if len(atWork) > 0 {
-			atWork = l.handOnce(ctx, atWork, wait)
+			atWork = l.handOnce(ctx, atWork, false)
 		}
 	}
 }
 
-// handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work.
-func (l *line) handOnce(relay context.Context, batch []*item, wait time.Duration) (atWork []*item) {
-	ctx := relay
+// handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work. A quick one
+// is for a probe, whose answer other keys wait for: it takes a subscriber that needs longer than some seconds to be at work.
+func (l *line) handOnce(relay context.Context, batch []*item, quick bool) (atWork []*item) {
+	ctx, began, wait := relay, time.Now(), answerGrace
+	if !quick {
+		wait += l.outbox.settings.Timeout
+	}
 	if !l.single {
 		// An answer is waited for also when the relay stops: whatever is known then need not be asked again.
 		ctx = context.WithoutCancel(ctx)
@@ -96,7 +95,7 @@ func (l *line) handOnce(relay context.Context, batch []*item, wait time.Duration
 		if failures != nil {
 			failure = failures[i]
 		}
-		if failure != nil && verdictOf(failure) == working {
+		if failure != nil && (verdictOf(failure) == working || quick && time.Since(began) > wait/2) {
 			atWork = append(atWork, it)
 			continue
 		}

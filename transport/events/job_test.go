@@ -248,6 +248,27 @@ func TestJobAsFirstAfterARest(t *testing.T) {
 	})
 }
 
+// TestSlowHandlerAsFirstAfterARest is not failed by the short wait of a probe.
+func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		r := h.apart()
+		r.set(errNoRoom, false)
+		s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: time.Hour}
+		h.subscribers, h.settings.Retry = []contract.Subscriber{s, mirror}, nil
+		h.onlyAs(t, s, events.On(sold, func(ctx context.Context, s sale) error {
+			<-time.After(10 * time.Second)
+			return h.post(ctx, s)
+		}))
+		h.sell(t, sale{Key: "a", Version: 1})
+		pass(100 * time.Millisecond)
+		r.set(nil, false)
+		pass(time.Minute)
+		h.requireOrder(t, 1)
+		require.Empty(t, h.entries(t, events.Parked))
+	})
+}
+
 // TestStopEndsJobs ends their contexts, which is not counted as an attempt. A router that closes holds locks, so time is real here.
 func TestStopEndsJobs(t *testing.T) {
 	t.Parallel()
@@ -266,9 +287,10 @@ func TestLimitsThatAreNotMeant(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)
 	for want, s := range map[string]contract.Subscriber{
-		"has the Timeout 30ns: give it a unit":    {Timeout: 30},
-		"has the Concurrency 5000: use 1 to 1024": {Concurrency: 5000},
-		"has the Concurrency -1":                  {Concurrency: -1},
+		"has the Timeout 30ns: give it a unit":       {Timeout: 30},
+		"has the Concurrency 5000: use 1 to 1024":    {Concurrency: 5000},
+		"has the Concurrency -1":                     {Concurrency: -1},
+		"give the long work a subscriber of its own": {Timeout: time.Hour, Forgets: true},
 	} {
 		p := h.intakeParams()
 		s.Name, s.Topics = ledger.Name, ledger.Topics

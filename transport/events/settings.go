@@ -91,6 +91,8 @@ func checkLimits(s contract.Subscriber) error {
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
 	case s.Concurrency < 0 || s.Concurrency > maxConcurrency:
 		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, maxConcurrency)
+	case s.Forgets && concurrencyOf(s) > 0: // a correction after a restore would wait for its jobs, or be undone by them
+		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
 	}
 	return nil
 }

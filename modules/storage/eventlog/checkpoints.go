@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	// epochNow changes when the server starts, when another one takes over, and when the tables are made or filled anew, as by pg_restore.
-	epochNow    = `extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filenode('events')`
+	// epochNow changes when the server starts or another one takes over, when the database is replaced by a copy, and when the tables are
+	// made or filled anew. pg_restore makes the index after it has loaded all rows, so a log that is half loaded has no epoch.
+	epochNow = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
+		(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 	selectEpoch = `SELECT ` + epochNow
 
 	selectCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`

@@ -142,3 +142,19 @@ func TestDeliveryIDsComeAgain(t *testing.T) {
 	}
 	require.Equal(t, map[string]bool{"kept": true, "new": true}, again)
 }
+
+// TestHalfLoadedLogHasNoEpoch has the table of events as pg_restore has it while it loads rows. Compared then, the log would lack everything.
+func TestHalfLoadedLogHasNoEpoch(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	r := startRelay(t, onServer(t, "order"), newSide())
+	before, err := r.Epoch(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, r.exec(t.Context(), "ALTER TABLE events DROP CONSTRAINT events_pkey"))
+	_, err = r.Epoch(t.Context())
+	require.ErrorContains(t, err, "events_pkey")
+	require.NoError(t, r.exec(t.Context(), "ALTER TABLE events ADD PRIMARY KEY (id)"))
+	after, err := r.Epoch(t.Context())
+	require.NoError(t, err)
+	require.NotEqual(t, before, after)
+}

@@ -10,13 +10,15 @@ import (
 
 const (
 	insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
-	selectReceipt = `SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay = ?)`
+	selectReceipt = `SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`
+	// ofTimer begins the replay id in the receipt of a timer, which tells it from those of events.
+	ofTimer = "timer"
 )
 
 // Has reports whether a receipt is there, or that of its timer.
 func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectReceipt.QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay).Scan(&has)
+		return q.selectReceipt.QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay).Scan(&has)
 	})
 	if err != nil {
 		return false, fmt.Errorf("look into the inbox: %w", err)
@@ -68,5 +70,5 @@ func (l *Log) once(ctx context.Context, q *statements, r events.Receipt) (bool, 
 	if n == 0 || err != nil || r.Timer == "" {
 		return n > 0, err
 	}
-	return l.once(ctx, q, events.Receipt{Subscriber: r.Subscriber, Event: r.Timer, Replay: r.Replay})
+	return l.once(ctx, q, events.Receipt{Subscriber: r.Subscriber, Event: r.Timer, Replay: ofTimer + r.Replay})
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -98,6 +100,11 @@ func TestRestoredTimerHasOneEffect(t *testing.T) {
 
 			f, office = openCounting(t, order, billing)
 			require.EqualValues(t, 1, fire())
+			require.NoError(t, f.billing.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+				n, err := eventlog.HandledAfter(ctx, db, tallies.Name, "")
+				require.Equal(t, 1, n, "the receipt of the timer is no event")
+				return err
+			}))
 			f.close(t)
 
 			f, office = openCounting(t, backup, billing)
