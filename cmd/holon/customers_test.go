@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -101,7 +100,8 @@ func (c *customers) order(p *person, keys string, stop <-chan struct{}) {
 				continue
 			case a.code == 404 && cancels: // requireKept finds out whether that order had to be there
 				return ""
-			case !assert.Less(c.t, a.code, 300, "%s: %s", path, a.raw):
+			case a.code >= 300:
+				c.t.Errorf("%s refused: %d %s", path, a.code, a.raw)
 				return ""
 			}
 			id = a.field(c.t, "id")
