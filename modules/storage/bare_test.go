@@ -94,7 +94,8 @@ func TestEmptyRoot(t *testing.T) {
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		require.NoError(t, fill.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
 			for _, insert := range []string{
-				`INSERT INTO events SELECT printf('%032d', i), 'order.created', i, 1, 1, i, '', '', 'user', x'00' FROM n`,
+				`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
+					SELECT printf('%032d', i), 'order.created', i, 1, 1, i, '', '', 'user', x'00' FROM n`,
 				`INSERT INTO deliveries SELECT i, printf('%032d', i), 'user', i, '', 1, i, 0, 'away' FROM n`,
 				`INSERT INTO inbox (event, subscriber, replay, handled_at) SELECT printf('%032d', i), 'user', '', i FROM n`,
 			} {

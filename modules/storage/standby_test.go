@@ -26,6 +26,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	p.Server.Writers = 1
 	first := openStore(t, p)
 	require.NoError(t, first.insert(t.Context(), "before", "1"))
+	require.Equal(t, "0", ask(t, p, "SELECT xmax::text FROM holon_store"), "a write that changes rows needs no second commit")
 
 	const insert = `INSERT INTO notes (id, body) VALUES ($1, '1')`
 	errDone := errors.New("done before")
