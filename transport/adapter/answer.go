@@ -109,6 +109,9 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, rw, err
 }
 
+// EnableFullDuplex has nothing to do: a handler may always read the request body while it writes the answer.
+func (a *answer) EnableFullDuplex() error { return nil }
+
 // SetWriteDeadline takes a deadline off that nobody has set, as handlers do that stream; others are the gateway's.
 func (a *answer) SetWriteDeadline(t time.Time) error { return deadline(t) }
 

@@ -10,9 +10,11 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holon/transport/contract"
+	"holon/transport/internal/linger"
 	"holon/transport/trust"
 	"holon/transport/wake"
 )
@@ -61,7 +63,12 @@ func NewPort(a *Adapter, self string, conns int, log *slog.Logger) *Port {
 		Handler: p, ReadHeaderTimeout: headTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader, DisableGeneralOptionsHandler: true,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, proved{}, trust.PeerOf(c))
+			return context.WithValue(context.WithValue(ctx, connKey{}, c), proved{}, trust.PeerOf(c))
+		},
+		ConnState: func(c net.Conn, state http.ConnState) {
+			if state == http.StateIdle {
+				c.(*countedConn).unread.Store(false)
+			}
 		},
 	}
 	p.conns.room = make(chan struct{}, conns)
@@ -74,6 +81,9 @@ func NewPort(a *Adapter, self string, conns int, log *slog.Logger) *Port {
 
 // proved is the key of what is proved of the node at the other end of a connection.
 type proved struct{}
+
+// connKey is the key of a request's *countedConn.
+type connKey struct{}
 
 // Take serves a connection, or closes it where there is no room.
 func (p *Port) Take(c net.Conn) { p.conns.take(c) }
@@ -121,6 +131,17 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil { // its gateway has gone in the middle of a request
 		panic(http.ErrAbortHandler)
 	}
+	h := p.adapter.begin(module)
+	if h == nil {
+		refuse(w, whyModule)
+		return
+	}
+	defer p.adapter.leave(h)
+	if r.Header.Get("Expect") != "" {
+		// The handler may answer before it reads. net/http then discards nothing of such a body, and closes the connection.
+		w.WriteHeader(http.StatusContinue)
+		defer r.Context().Value(connKey{}).(*countedConn).unread.Store(true)
+	}
 	r = r.WithContext(r.Context())
 	r.Body = kept
 	r.RemoteAddr, r.Host = from, r.Header.Get(headHost)
@@ -130,9 +151,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Upgrade") == "" {
 		r.Header.Del("Connection") // what it says is for this connection
 	}
-	if !p.adapter.ServeHere(w, r, module) {
-		refuse(w, whyModule)
-	}
+	p.adapter.serve(h, w, r)
 }
 
 // keep reads a body that its gateway has whole: net/http looks whether the connection is still there only behind the body, and
@@ -271,10 +290,15 @@ func (h *handed) Addr() net.Addr { return &net.TCPAddr{} }
 type countedConn struct {
 	net.Conn
 	left func()
+	// unread says that the gateway may still be sending the body of a request whose handler has ended.
+	unread atomic.Bool
 }
 
 func (c *countedConn) Close() error {
 	defer c.left()
+	if c.unread.Swap(false) {
+		return linger.Close(c.Conn)
+	}
 	return c.Conn.Close()
 }
 

@@ -13,6 +13,8 @@ type answer struct {
 	status int
 	// conn is the client's connection, nil outside of a Server.
 	conn *conn
+	// duplex says that the handler may read the request body after the answer has begun.
+	duplex bool
 	// pages is what pages of other origins may, nil where that is not for the edge to say; origin is that of the one that asks.
 	pages  *CORS
 	origin string
@@ -22,7 +24,7 @@ type answer struct {
 
 // WriteHeader begins the answer.
 func (a *answer) WriteHeader(code int) {
-	if a.status == 0 || a.status < 200 && a.status != http.StatusSwitchingProtocols {
+	if code != http.StatusContinue && a.status < 200 && a.status != http.StatusSwitchingProtocols {
 		a.begin(code) // a provisional answer is not the answer
 	}
 	a.ResponseWriter.WriteHeader(code)
@@ -54,11 +56,29 @@ func (a *answer) begin(code int) {
 	if a.conn == nil {
 		return
 	}
-	if code >= 200 {
+	if code >= 200 && !a.duplex {
 		a.conn.answered.Store(true)
 	}
-	if a.conn.server.lame.Load() {
+	if a.conn.server.lame.Load() || code >= 200 && a.early() {
 		a.Header().Set("Connection", "close")
+	}
+}
+
+// EnableFullDuplex lets the handler read the request body while it writes the answer. http.ResponseController finds it. An answer
+// that begins before the body has ended is the last on its connection: net/http would take what the handler leaves unread for the
+// next request, if it failed to discard it.
+func (a *answer) EnableFullDuplex() error {
+	a.duplex = true
+	return http.NewResponseController(a.ResponseWriter).EnableFullDuplex()
+}
+
+// early reports whether the client may still be sending the body of a full-duplex request.
+func (a *answer) early() bool { return a.duplex && a.conn.now() != answering }
+
+// end is called when the handler has returned or panicked.
+func (a *answer) end() {
+	if a.early() && a.status != http.StatusSwitchingProtocols {
+		a.conn.abandoned.Store(true)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"holon/transport/internal/linger"
 )
 
 // conn is a client's connection, which knows what becomes of requests that no handler sees.
@@ -27,6 +29,8 @@ type conn struct {
 	body, answer patience
 	streams      bool
 	answered     atomic.Bool
+	// abandoned says that the handler has ended and left a part of the body unread. Only Close reads on.
+	abandoned atomic.Bool
 	// missed is the limit that has ended the request, plus one.
 	missed atomic.Uint32
 	// framing is of the request whose headers are arriving. Nobody else reads or asks meanwhile.
@@ -76,6 +80,9 @@ func changed(c net.Conn, state http.ConnState) {
 
 // Read returns what the client sent.
 func (c *conn) Read(p []byte) (int, error) {
+	if c.abandoned.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
 	at := c.now()
 	if at == receiving && !c.hurried.Load() {
 		return c.receive(p)
@@ -171,5 +178,8 @@ func (c *conn) CloseWrite() error {
 func (c *conn) Close() error {
 	c.server.guests.remove(c)
 	defer c.release() // afterwards, so that there are never more open than may be
+	if c.abandoned.Load() && c.missed.Load() == 0 && !c.server.stopping.Load() {
+		return linger.Close(c.Conn)
+	}
 	return c.Conn.Close()
 }

@@ -103,6 +103,7 @@ func (s *Server) handler(h http.Handler) http.Handler {
 			WriteProblem(w, r, err)
 			return
 		}
+		defer w.end()
 		h.ServeHTTP(w, r)
 		if w.status == 0 {
 			w.begin(http.StatusOK) // net/http is about to write it

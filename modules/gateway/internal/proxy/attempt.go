@@ -20,7 +20,7 @@ const smallBody = 4 << 10
 // have it.
 func (t *trip) try(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !replayed(out) {
-		resp, err = transport.RoundTrip(out)
+		resp, err = t.send(transport, out)
 		return resp, false, err
 	}
 	ctx, cancel := context.WithCancelCause(out.Context())
@@ -38,11 +38,19 @@ func (t *trip) try(transport http.RoundTripper, out *http.Request) (resp *http.R
 			}
 		},
 	}
-	resp, err = transport.RoundTrip(out.WithContext(httptrace.WithClientTrace(ctx, trace)))
+	resp, err = t.send(transport, out.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil && errors.Is(context.Cause(ctx), errTwice) {
 		err = errTwice
 	}
 	return resp, wrote.Load(), err
+}
+
+// send gives the request to the transport. Any connection takes a short body at once.
+func (t *trip) send(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
+	if t.body == nil || t.body.keeps && len(t.body.kept) <= wireBody {
+		return transport.RoundTrip(out)
+	}
+	return upload(transport, out, t.body)
 }
 
 // replayed reports whether net/http's transport may send a request once more by itself (see http.Transport).

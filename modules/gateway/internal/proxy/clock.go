@@ -17,17 +17,16 @@ type clock struct {
 	lasts time.Duration
 	late  context.CancelCauseFunc
 	began time.Time
-	// since is when the upstream got its turn, counted from began; waits while it is the client's. The timer looks at it when it
-	// fires, so that a piece costs next to nothing.
+	// since is when the upstream got its turn, counted from began. The timer looks at it when it fires, so that a piece costs next
+	// to nothing.
 	since atomic.Int64
+	// paused is in how many directions the client is waited for: the request body and the response may flow at once.
+	paused atomic.Int32
 
 	mu    sync.Mutex
 	timer *time.Timer
 	ended bool
 }
-
-// waits says that the client is waited for.
-const waits = -1
 
 func newClock(lasts time.Duration, late context.CancelCauseFunc) *clock {
 	c := &clock{lasts: lasts, late: late, began: time.Now()}
@@ -45,8 +44,8 @@ func (c *clock) look() {
 		return
 	}
 	left := c.lasts
-	if since := c.since.Load(); since != waits {
-		left -= time.Since(c.began) - time.Duration(since)
+	if c.paused.Load() == 0 {
+		left -= time.Since(c.began) - time.Duration(c.since.Load())
 	}
 	if left > 0 {
 		c.timer.Reset(left)
@@ -55,19 +54,17 @@ func (c *clock) look() {
 	c.late(errLate)
 }
 
-// pause stops it while the client is waited for.
-func (c *clock) pause() {
-	if c != nil {
-		c.since.Store(waits)
-	}
+// pause stops it while the client is waited for, until resume.
+func (c *clock) pause() { c.paused.Add(1) }
+
+// resume ends one pause.
+func (c *clock) resume() {
+	c.restart()
+	c.paused.Add(-1)
 }
 
-// resume gives the upstream its whole time again.
-func (c *clock) resume() {
-	if c != nil {
-		c.since.Store(int64(time.Since(c.began)))
-	}
-}
+// restart gives the upstream its whole time again.
+func (c *clock) restart() { c.since.Store(int64(time.Since(c.began))) }
 
 // stop ends it.
 func (c *clock) stop() {

@@ -42,8 +42,9 @@ func (d *direct) WriteHeader(code int) {
 
 // provisional passes an answer on that is not the last.
 func (d *direct) provisional(code int) {
+	d.errand.clock.restart()
 	if code == http.StatusContinue {
-		return // the client is told when its own body is read
+		return // the gateway has told the client
 	}
 	h := d.to.Header()
 	own := h.Clone()

@@ -108,11 +108,8 @@ func unreached(err error) bool {
 		return true
 	}
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || check.Insecure(err) != "" || err != nil && err.Error() == handshakeTimeout
+	return ok && op.Op == "dial" || check.Insecure(err) != ""
 }
-
-// handshakeTimeout is the text of an error whose type net/http does not export.
-const handshakeTimeout = "net/http: TLS handshake timeout"
 
 // reason is why an instance was not reached, in words that name no address.
 func reason(err error) string {

@@ -141,6 +141,7 @@ func (h *handler) receive(w http.ResponseWriter, r *http.Request, who contract.P
 		return
 	}
 	w.Header().Del("X-Content-Type-Options") // of what the upstream says it says so itself
+	body.allowEarlyResponse(w, r)
 	seen := &watched{ResponseWriter: w}
 	var once sync.Once
 	leave := func(status int) { once.Do(func() { done(status) }) }
@@ -199,7 +200,7 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	ctx, cancel := h.bound(r, e, body)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, errandKey{}, e))
-	e.in, e.body = r, body
+	e.in, e.body, w.clock = r, body, e.clock
 	whole := false
 	defer func() {
 		if !whole {

@@ -21,6 +21,7 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 	}
 	here := &direct{handler: h, errand: e, to: w.ResponseWriter, header: make(http.Header)}
 	lent := &lent{broken: make(chan error, 1), stop: func() { here.leave() }}
+	defer lent.closed.Store(true)
 	if body != nil {
 		body.putInto(out)
 		lent.from = out.Body
@@ -51,7 +52,6 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 		default:
 			if is.panicked == nil {
 				here.finish()
-				lent.leave(http.NewResponseController(w))
 				return true
 			}
 			err = errFailed
@@ -64,7 +64,6 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 		}
 	}
 	begun := here.leave()
-	lent.leave(http.NewResponseController(w))
 	if begun {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}

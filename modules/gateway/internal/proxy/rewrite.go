@@ -32,7 +32,7 @@ func (h *handler) rewrite(p *httputil.ProxyRequest) {
 		adapter.Streams(out.Header)
 	}
 	out.Trailer = nil
-	out.Header.Del("Expect") // the client is told by the server, when its body is read
+	out.Header.Del("Expect") // the gateway has told the client to continue
 	h.trusted.tell(p.In, out.Header, c.Strip)
 	if !c.Adapted {
 		out.Header.Add("Via", h.via)

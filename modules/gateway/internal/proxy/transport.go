@@ -62,9 +62,45 @@ func outside(control Control, roots *x509.CertPool, log *slog.Logger) *pool {
 	l := newLines(&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: control}, log)
 	return newPool(l, func(idle time.Duration) *http.Transport {
 		t := newTransport(l.dial, idle)
-		t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+		t.DialTLSContext = duplex(secure(l.dial, roots))
 		return t
 	})
+}
+
+// dialer opens connections.
+type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// secure adds TLS. The transport could do that itself, but not below a duplexConn.
+func secure(dial dialer, roots *x509.CertPool) dialer {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		plain, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, tlsTimeout)
+		defer cancel()
+		c := tls.Client(plain, &tls.Config{ServerName: host, RootCAs: roots, MinVersion: tls.VersionTLS12})
+		if err := c.HandshakeContext(ctx); err != nil {
+			_ = plain.Close() // it was never open
+			return nil, &net.OpError{Op: "dial", Net: network, Addr: plain.RemoteAddr(), Err: err}
+		}
+		return c, nil
+	}
+}
+
+// duplex makes each connection a duplexConn.
+func duplex(dial dialer) dialer {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return newDuplexConn(c), nil
+	}
 }
 
 // nodes speaks to the ports of nodes, which have to prove that they may run the module where proofs is not nil.
@@ -82,10 +118,9 @@ func nodes(proofs *trust.Door, module string) *pool {
 }
 
 // newTransport returns a transport that keeps idle connections for so long, none for 0.
-func newTransport(dial func(ctx context.Context, network, address string) (net.Conn, error), idle time.Duration) *http.Transport {
+func newTransport(dial dialer, idle time.Duration) *http.Transport {
 	return &http.Transport{
-		DialContext: dial, TLSHandshakeTimeout: tlsTimeout,
-		MaxIdleConns: 0, MaxIdleConnsPerHost: idlePerHost, IdleConnTimeout: idle, DisableKeepAlives: idle <= 0,
+		DialContext: duplex(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: idlePerHost, IdleConnTimeout: idle, DisableKeepAlives: idle <= 0,
 		DisableCompression: true, MaxResponseHeaderBytes: maxAnswerHeader, ExpectContinueTimeout: time.Second,
 		WriteBufferSize: 8 << 10, ReadBufferSize: 8 << 10,
 	}

@@ -150,7 +150,7 @@ func (t *trip) answered(e *balance.Entry, resp *http.Response) (again bool) {
 		if t.streams {
 			e.Works() // its end may be hours away
 		}
-		resp.Body = &counted{body: resp.Body, entry: e, client: resp.Request.Context(), clock: errandOf(resp.Request.Context()).clock}
+		resp.Body = &counted{body: resp.Body, entry: e, sent: t.body, client: resp.Request.Context(), clock: errandOf(resp.Request.Context()).clock}
 		return false
 	}
 	e.Done(balance.Failed)
@@ -270,14 +270,23 @@ type counted struct {
 	// client ends when the client has gone, or the instance was silent for too long by the clock.
 	client context.Context
 	clock  *clock
+	// sent is the request body, whose failure breaks the response too and is not the instance's.
+	sent *sending
+	// paused says that the clock stands still, as it does between two reads.
+	paused bool
 	broke  bool
 	over   bool
 }
 
 func (c *counted) Read(p []byte) (int, error) {
-	c.clock.resume()
+	if c.paused {
+		c.clock.resume()
+	} else {
+		c.clock.restart()
+	}
 	n, err := c.body.Read(p)
 	c.clock.pause()
+	c.paused = true
 	if err != nil && err != io.EOF {
 		c.broke = true
 	}
@@ -299,7 +308,7 @@ func (c *counted) Close() error {
 		switch {
 		case c.clock.lasts >= hanging && errors.Is(context.Cause(c.client), errLate):
 			c.entry.Done(balance.Failed)
-		case c.client.Err() != nil:
+		case c.client.Err() != nil, c.sent.failure() != nil:
 			c.entry.Done(balance.Unknown)
 		case c.broke:
 			c.entry.Done(balance.Failed)

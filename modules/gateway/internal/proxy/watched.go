@@ -14,11 +14,16 @@ type watched struct {
 	status int
 	// own is what the gateway says: the proxy forgets it behind each provisional answer.
 	own http.Header
+	// clock is the service's: an interim response restarts it.
+	clock *clock
 }
 
 func (w *watched) WriteHeader(code int) {
+	if code < http.StatusOK {
+		w.clock.restart()
+	}
 	if code == http.StatusContinue {
-		return // the client was told when its own body was read
+		return // the gateway has told the client
 	}
 	if h := w.Header(); code >= 200 || code == http.StatusSwitchingProtocols {
 		for name, values := range w.own {

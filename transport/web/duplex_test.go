@@ -1,0 +1,47 @@
+package web_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/web"
+)
+
+// only is a way out that takes every request.
+type only struct{ passage *web.Passage }
+
+func (o only) Find(*http.Request) *web.Passage { return o.passage }
+
+// TestFullDuplexStreamKeepsItsTimeLimit holds that each piece of a stream has a minute, also after the response has begun.
+func TestFullDuplexStreamKeepsItsTimeLimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEdge(t, func(*web.API) {})
+		e.GoOutside(only{&web.Passage{Name: "out", Streams: true, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			control := http.NewResponseController(w)
+			_, _ = control.EnableFullDuplex(), control.Flush()
+			n, err := io.Copy(io.Discard, r.Body)
+			fmt.Fprint(w, n, err)
+		})}})
+		s, p := serve(t, e, e.limits)
+		defer stop(t, s)
+		c := p.dial(t)
+		c.send("POST /x HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\n")
+		r, err := http.ReadResponse(c.in, nil)
+		require.NoError(t, err)
+		for range 5 {
+			<-time.After(50 * time.Second)
+			c.send("x")
+		}
+		body, err := io.ReadAll(r.Body)
+		require.NoError(t, err)
+		require.NoError(t, r.Body.Close())
+		require.Equal(t, "5 <nil>", string(body))
+	})
+}
