@@ -19,10 +19,19 @@ type direct struct {
 
 	mu     sync.Mutex
 	status int
+	// said and unsent are the headers and the beginning of an answer that the gateway can still replace; said is nil otherwise.
+	said   http.Header
+	unsent []byte
 	left   bool
 	// taken is the connection where the handler has taken it over.
 	taken net.Conn
 }
+
+// unsentLimit is how many bytes of an answer are held back until the handler flushes or returns, as net/http does on another node.
+const unsentLimit = 2 << 10
+
+// over reports whether nobody waits for the answer any more. A handler may see its context end before the gateway has left.
+func (d *direct) over() bool { return d.left || d.errand.in.Context().Err() != nil }
 
 func (d *direct) Header() http.Header { return d.header }
 
@@ -30,7 +39,7 @@ func (d *direct) Header() http.Header { return d.header }
 func (d *direct) WriteHeader(code int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.left {
+	if d.over() || d.status != 0 {
 		return
 	}
 	if code < 200 && code != http.StatusSwitchingProtocols {
@@ -58,15 +67,34 @@ func (d *direct) provisional(code int) {
 
 // begin is called with mu held.
 func (d *direct) begin(code int) {
-	if d.status != 0 {
-		d.to.WriteHeader(code) // net/http has something to say of it
+	d.status, d.said = code, d.header.Clone()
+	if d.errand.trip.streams || code < 200 || code > 599 {
+		d.send() // a stream may be silent from now on, and of an odd status net/http has something to say
+	}
+}
+
+// send gives the client what was held back. It is called with mu held.
+func (d *direct) send() {
+	if d.status == 0 {
+		d.begin(http.StatusOK)
+	}
+	said := d.said
+	if said == nil {
 		return
 	}
-	d.status = code
-	said := d.header.Clone()
-	d.handler.answered(d.errand, code, said)
+	d.said = nil
+	d.handler.answered(d.errand, d.status, said)
 	d.merge(said)
-	d.to.WriteHeader(code)
+	d.to.WriteHeader(d.status)
+	if len(d.unsent) > 0 {
+		_, _ = d.to.Write(d.unsent) // it goes into a buffer: whoever flushes that gets the error
+	}
+}
+
+// holds reports whether more bytes can be held back. Where net/http may refuse them, the handler has to get its error.
+func (d *direct) holds(more int) bool {
+	return d.said != nil && len(d.unsent)+more <= unsentLimit && d.said["Content-Length"] == nil &&
+		d.status != http.StatusNoContent && d.status != http.StatusNotModified
 }
 
 // merge adds what the handler says to what the gateway has said.
@@ -86,7 +114,7 @@ func (d *direct) merge(said http.Header) {
 func (d *direct) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.left {
+	if d.over() {
 		return 0, http.ErrHandlerTimeout
 	}
 	if d.status == 0 {
@@ -94,6 +122,11 @@ func (d *direct) Write(p []byte) (int, error) {
 	}
 	d.errand.clock.pause()
 	defer d.errand.clock.resume()
+	if d.holds(len(p)) {
+		d.unsent = append(d.unsent, p...)
+		return len(p), nil
+	}
+	d.send()
 	return d.to.Write(p)
 }
 
@@ -101,12 +134,10 @@ func (d *direct) Write(p []byte) (int, error) {
 func (d *direct) FlushError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.left {
+	if d.over() {
 		return http.ErrHandlerTimeout
 	}
-	if d.status == 0 {
-		d.begin(http.StatusOK)
-	}
+	d.send()
 	d.errand.clock.pause()
 	defer d.errand.clock.resume()
 	return http.NewResponseController(d.to).Flush()
@@ -116,8 +147,11 @@ func (d *direct) FlushError() error {
 func (d *direct) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.left {
+	if d.over() {
 		return nil, nil, http.ErrHandlerTimeout
+	}
+	if d.status != 0 {
+		d.send()
 	}
 	c, rw, err := http.NewResponseController(d.to).Hijack()
 	if err == nil {
@@ -133,9 +167,7 @@ func (d *direct) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func (d *direct) finish() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.status == 0 {
-		d.begin(http.StatusOK)
-	}
+	d.send()
 	if d.status == http.StatusSwitchingProtocols {
 		return
 	}
@@ -165,10 +197,13 @@ func (d *direct) cut() {
 	}
 }
 
-// leave has nothing of the handler's come to the client any more, and reports whether the answer has begun.
-func (d *direct) leave() (begun bool) {
+// leave has nothing of the handler's come to the client any more, and returns the status that it has got, 0 for none.
+func (d *direct) leave() (sent int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.left = true
-	return d.status != 0
+	if d.said != nil {
+		return 0
+	}
+	return d.status
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httputil"
@@ -30,12 +31,14 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 	type end struct {
 		served   bool
 		panicked any
+		// late is why the request had ended before the handler did, nil if it had not.
+		late error
 	}
 	ended := make(chan end, 1)
 	go func() { // Adapter.Wait waits for it
 		var is end
 		defer func() {
-			is.panicked = recover()
+			is.panicked, is.late = recover(), context.Cause(r.Context())
 			ended <- is
 		}()
 		is.served = true // unless it says otherwise: a panic is an answer too
@@ -50,21 +53,20 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 		select {
 		case err = <-lent.broken: // what it has made of half a body is no answer
 		default:
-			if is.panicked == nil {
+			if is.panicked == nil && is.late == nil {
 				here.finish()
 				return true
 			}
-			err = errFailed
+			err = cmp.Or(is.late, errFailed)
 		}
 	case err = <-lent.broken:
 	case <-r.Context().Done():
 		err = context.Cause(r.Context())
-		if dismissed(r.Context()) != nil {
-			here.cut()
-		}
 	}
-	begun := here.leave()
-	if begun {
+	if dismissed(r.Context()) != nil {
+		here.cut()
+	}
+	if w.status = here.leave(); w.status != 0 {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}
 	h.fail(w, r, err)

@@ -1,0 +1,65 @@
+package proxy_test
+
+import (
+	"io"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"holon/modules/gateway/internal/routes"
+	"holon/transport/web"
+)
+
+// TestHandlerThatHeedsItsTimeout has handlers react when their time is over. The gateway's 504 is the response in both placements,
+// and a response of which a part was sent does not look whole.
+func TestHandlerThatHeedsItsTimeout(t *testing.T) {
+	t.Parallel()
+	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/shop/half":
+			_, _ = flushed{w}.Write([]byte("half"))
+		case "/shop/unsent":
+			w.WriteHeader(http.StatusCreated)
+			_, _ = io.WriteString(w, "half")
+		}
+		<-r.Context().Done()
+		if r.URL.Path == "/shop/problem" {
+			web.WriteProblem(w, r, r.Context().Err())
+		}
+	})
+	for _, start := range both {
+		f := start(t, app, func(r *routes.Route) { r.Timeout = 20 * time.Millisecond })
+		transport := &http.Transport{DisableKeepAlives: true}
+		get := func(path string) (answer, error) {
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.addr+path, nil)
+			if err != nil {
+				return answer{}, err
+			}
+			resp, err := transport.RoundTrip(r)
+			if err != nil {
+				return answer{}, err
+			}
+			defer func() { _ = resp.Body.Close() }()
+			body, err := io.ReadAll(resp.Body)
+			return answer{code: resp.StatusCode, body: string(body)}, err
+		}
+		var clients sync.WaitGroup
+		for range 20 {
+			clients.Go(func() {
+				for range 3 {
+					for _, path := range []string{"/shop/problem", "/shop/nothing", "/shop/unsent"} {
+						a, err := get(path)
+						assert.Equal(t, []any{nil, 504, "upstream_timeout"}, []any{err, a.code, a.problem()}, path)
+					}
+					if a, err := get("/shop/half"); a.code != 504 { // on a busy machine the time may end before the handler begins
+						assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
+					}
+				}
+			})
+		}
+		clients.Wait()
+	}
+}
