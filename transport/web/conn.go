@@ -35,9 +35,6 @@ type conn struct {
 	missed atomic.Uint32
 	// framing is of the request whose headers are arriving. Nobody else reads or asks meanwhile.
 	framing framing
-	// turn is the doorman's, 0 for none; crowded says that it had no room.
-	turn    int64
-	crowded bool
 }
 
 type connKey struct{}
@@ -70,7 +67,6 @@ func connOf(ctx context.Context) *conn { return ctx.Value(connKey{}).(*conn) }
 func changed(c net.Conn, state http.ConnState) {
 	if c, ok := c.(*conn); ok && state == http.StateIdle {
 		c.framing = framing{}
-		c.goOut()
 		if c.server.slots != nil {
 			c.rests()
 		}
@@ -91,9 +87,6 @@ func (c *conn) Read(p []byte) (int, error) {
 	if n > 0 && (at == waiting || at == arriving) {
 		c.to(arriving)
 		c.framing.look(p[:n])
-		if at == waiting {
-			c.comeIn(p[:n])
-		}
 		at = arriving
 	}
 	if at == arriving && err != nil && errors.Is(err, os.ErrDeadlineExceeded) {

@@ -18,8 +18,6 @@ type framing struct {
 	more bool
 
 	sized, chunked bool
-	// says is what a doorman goes by.
-	says Claim
 	// begun says that a line has passed, for there may be empty ones before the first; whole, that all headers have.
 	begun, whole bool
 	// unseen requests came together with the one before, in whole or in part, and were not looked at.
@@ -59,10 +57,6 @@ func (f *framing) ended() {
 		f.chunked = true
 	case bytes.EqualFold(line[:min(len(line), len("content-length:"))], []byte("content-length:")):
 		f.sized = true
-	case bytes.EqualFold(line[:min(len(line), len("authorization:"))], []byte("authorization:")):
-		f.says.Known = true
-	case bytes.EqualFold(line[:min(len(line), len("idempotency-key:"))], []byte("idempotency-key:")):
-		f.says.Keyed = true
 	}
 	f.begun = f.begun || f.more
 	f.length, f.more = 0, false

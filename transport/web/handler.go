@@ -28,15 +28,15 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	if !ok { // no Server of ours is in front
 		w = &answer{ResponseWriter: rw}
 	}
-	if w.conn != nil && w.conn.crowded {
-		if _, page := r.Header["Origin"]; page {
-			a.meet(w, r, a.find(r))
+	if a.doorman != nil && a.doorman.Busy() && !a.vital(r) {
+		turn, admitted := a.await(w, r)
+		if !admitted {
+			a.tooMany(w, r)
+			return
 		}
-		if w.answersPage(r) {
-			return // for less than a refusal costs, and the page would not see that
+		if turn != 0 {
+			defer a.doorman.Leave(turn)
 		}
-		a.tooMany(w, r)
-		return
 	}
 	r = r.WithContext(a.enter(w, r))
 	defer a.leave(w, r)

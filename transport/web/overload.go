@@ -1,8 +1,6 @@
 package web
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -12,12 +10,13 @@ import (
 	"holon/transport/status"
 )
 
-// Doorman knows what this node can do. A request that it has no room for waits in its connection, where next to nothing has been
-// done for it.
+// Doorman knows what this node can do. A request that it has no room for waits before its token is checked and its body
+// is read.
 type Doorman interface {
-	// Busy reports whether requests have to Come. It is asked about each.
+	// Busy reports whether a request has to Come. It is asked once about each.
 	Busy() bool
-	// Come waits until a request may begin, and reports whether it may; if so, it ends with Leave. When leaving is closed, all may.
+	// Come waits until a request may begin, and reports whether it may; if so, it ends with Leave, unless at is 0. When leaving is
+	// closed, all may.
 	Come(says Claim, leaving <-chan struct{}) (at int64, ok bool)
 	Leave(at int64)
 }
@@ -28,46 +27,23 @@ type Claim struct {
 	Known, Keyed bool
 }
 
-// comeIn waits for a request's turn, whose head has begun to arrive.
-func (c *conn) comeIn(head []byte) {
-	api := c.server.api
-	if api == nil || api.doorman == nil || !api.doorman.Busy() || api.vital(head) {
-		return
+// await waits for a request's turn.
+func (a *API) await(w *answer, r *http.Request) (turn int64, admitted bool) {
+	var leaving <-chan struct{}
+	if w.conn != nil {
+		leaving = w.conn.server.leaving.Done()
 	}
-	at, ok := api.doorman.Come(c.framing.says, c.server.leaving.Done())
-	if c.crowded = !ok; ok {
-		c.turn = at
-	}
-}
-
-// goOut ends the turn, if the request had one.
-func (c *conn) goOut() {
-	if c.turn != 0 {
-		c.server.api.doorman.Leave(c.turn)
-	}
-	c.turn, c.crowded = 0, false
+	return a.doorman.Come(Claim{Known: r.Header["Authorization"] != nil, Keyed: r.Header["Idempotency-Key"] != nil}, leaving)
 }
 
 // vital reports whether a request is for what has to answer just when there is too much to do.
-func (a *API) vital(head []byte) bool {
-	line, _, _ := bytes.Cut(head, []byte("\r\n"))
-	method, target, _ := bytes.Cut(line, []byte(" "))
-	path, _, _ := bytes.Cut(target, []byte(" "))
-	path, _, _ = bytes.Cut(path, []byte("?"))
-	if slices.ContainsFunc(a.routes, func(one *RouteInfo) bool {
-		return one.Alone && one.Path == string(path) && (one.Method == string(method) || string(method) == http.MethodHead)
-	}) {
-		return true
+func (a *API) vital(r *http.Request) bool {
+	if p := a.find(r); p != nil {
+		return p.Vital
 	}
-	if outside, ok := a.outside.(interface{ Vital() bool }); !ok || !outside.Vital() {
-		return false
-	}
-	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(head)))
-	if err != nil {
-		return false
-	}
-	p := a.outside.Find(r)
-	return p != nil && p.Vital
+	return slices.ContainsFunc(a.routes, func(one *RouteInfo) bool {
+		return one.Alone && one.Path == r.URL.Path && (one.Method == r.Method || r.Method == http.MethodHead)
+	})
 }
 
 // crowded is the answer to all who find no room. It has no trace: nothing is written down of them.
@@ -86,7 +62,13 @@ var crowded, crowdedHeader = func() ([]byte, http.Header) {
 }()
 
 // tooMany answers a request that the node has no room for.
-func (a *API) tooMany(w http.ResponseWriter, r *http.Request) {
+func (a *API) tooMany(w *answer, r *http.Request) {
+	if _, page := r.Header["Origin"]; page {
+		a.meet(w, r, a.find(r))
+	}
+	if w.answersPage(r) {
+		return // for less than a refusal costs, and the page would not see that
+	}
 	a.metrics.refused.count(overload)
 	a.overloaded.Do(func() {
 		a.log.Warn("this node is overloaded, and refuses some requests", "metric", "holon_http_refused_total", "hint", "gateway.shed")

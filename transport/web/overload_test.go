@@ -105,10 +105,21 @@ func TestVitalRoutesOutside(t *testing.T) {
 // vital is a way out whose payments are critical.
 type vital struct{}
 
-func (vital) Vital() bool { return true }
-
 func (vital) Find(r *http.Request) *web.Passage {
 	return &web.Passage{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	})}
+}
+
+// TestEveryRequestIsAdmitted by itself, whatever its connection does: also one that arrives together with another, or is the last.
+func TestEveryRequestIsAdmitted(t *testing.T) {
+	t.Parallel()
+	d := &doorman{open: true}
+	_, c := crowdedEdge(t, d)
+	c.send(order + "GET /none HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
+	c.receive()
+	c.receive()
+	c.gone()
+	require.Equal(t, []web.Claim{{Known: true, Keyed: true}, {}}, d.says)
+	require.Equal(t, 2, d.left)
 }

@@ -30,7 +30,7 @@ func newGuard(p Params) (*guard.Guard, *pulse.Pulse, error) {
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
 		in.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { beat.Beat() })
-		beat = pulse.New(in.Node.Worked)
+		beat = pulse.New(in.Node.NextRound)
 	}
 	g, err := guard.New(in)
 	return g, beat, err

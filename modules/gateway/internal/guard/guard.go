@@ -69,16 +69,16 @@ func New(p Params) (*Guard, error) {
 // Load exchanges the rules.
 func (g *Guard) Load(all []Rule) { g.rules.Store(newRules(all)) }
 
-// Busy reports whether requests have to Come.
-func (g *Guard) Busy() bool { return g.params.Node.Busy(time.Now()) }
+// Busy reports whether a request has to Come. One that need not has been admitted.
+func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
 // Come is asked first of all, when nobody knows yet who asks.
 func (g *Guard) Come(says web.Claim, leaving <-chan struct{}) (at int64, ok bool) {
-	return g.params.Node.Enter(claimed(says), time.Now(), leaving)
+	return 0, g.params.Node.Enter(claimed(says), time.Now(), leaving)
 }
 
-// Leave ends what Come has let in.
-func (g *Guard) Leave(at int64) { g.params.Node.Leave(at) }
+// Leave has nothing to give back: a request takes room only while it waits for a core.
+func (g *Guard) Leave(int64) {}
 
 // Admit is for the routes of modules.
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, who contract.Principal) error {

@@ -59,8 +59,7 @@
 //
 // # The node
 //
-// What waits for this process waits outside of it, in sockets, so requests that are counted here tell nothing of a queue. Node is told
-// how much CPU time lies between the arrival of something new and the moment at which this process looks at it, which has no
-// part of other programs, disks or services in it. Under overload it lets in so many between two such measurements that there is
-// always some work left. The others wait, and mostly the newest of them are next.
+// What waits for this process waits in sockets and in Go's run queue, so a count of requests in flight tells nothing: most of them may
+// wait for a disk or a service. Node bounds the run queue instead. It has no state of overload to enter or leave: a round takes
+// microseconds while a core is free. The requests that a round has no room for wait, and mostly the newest of them are next.
 package limit

@@ -11,186 +11,159 @@ import (
 	"holon/modules/gateway/internal/limit"
 )
 
-// node is a limit whose measurements a test gives. It runs in a bubble, where time passes only when all wait.
+// node is a limit for one core whose rounds a test begins. It runs in a bubble, where time passes only when all wait.
 type node struct {
 	*limit.Node
 	asked atomic.Int64
-	// in are the turns of those who came in, out counts those who were refused.
-	in  chan int64
+	// in are the names of those who were admitted, out counts those who were refused.
+	in  chan string
 	out atomic.Int64
 	// leaving is closed when the server stops.
 	leaving chan struct{}
 }
 
-func newNode() *node {
-	n := &node{in: make(chan int64, 10_000), leaving: make(chan struct{})}
-	n.Node = limit.NewNode(1, func() { n.asked.Add(1) })
-	return n
+// withNode runs a test with a node whose first round is full.
+func withNode(t *testing.T, test func(*testing.T, *node)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		n := &node{in: make(chan string, 10_000), leaving: make(chan struct{})}
+		n.Node = limit.NewNode(1, func() { n.asked.Add(1) })
+		defer close(n.leaving)
+		for range 64 {
+			require.True(t, n.TryEnter())
+		}
+		require.False(t, n.TryEnter())
+		test(t, n)
+	})
 }
 
-// enter has so many requests come.
-func (n *node) enter(class limit.Class, count int) {
+// enter has so many requests come, after those before.
+func (n *node) enter(name string, class limit.Class, count int) {
+	<-time.After(time.Millisecond)
 	for range count {
 		go func() {
-			if at, ok := n.Enter(class, time.Now(), n.leaving); ok {
-				n.in <- at
+			if n.Enter(class, time.Now(), n.leaving) {
+				n.in <- name
 			} else {
 				n.out.Add(1)
 			}
 		}()
-		synctest.Wait()
 	}
+	synctest.Wait()
 }
 
-// answer ends all requests that came in, and returns how many they were.
-func (n *node) answer() (count int) {
+// round begins one, and counts whom it admits. The first of them begins after a delay.
+func (n *node) round(runnable int, delay time.Duration) map[string]int {
+	n.NextRound(runnable, time.Now().Add(-delay))
 	synctest.Wait()
-	for ; len(n.in) > 0; count++ {
-		n.Leave(<-n.in)
+	count := map[string]int{}
+	for len(n.in) > 0 {
+		count[<-n.in]++
 	}
 	return count
 }
 
-func TestNodeIsBusyWithMuchWorkAhead(t *testing.T) {
+// TestNodeWithAFreeCore admits any number of requests, though none ends: each measurement comes back at once.
+func TestNodeWithAFreeCore(t *testing.T) {
 	t.Parallel()
-	n, now := newNode(), time.Now()
-	require.False(t, n.Busy(now))
-	require.False(t, n.Busy(now))
-	require.Equal(t, int64(1), n.asked.Load(), "seldom")
-	n.Worked(4*time.Millisecond, now)
-	require.False(t, n.Busy(now), "as some dozen clients make it")
-	n.Worked(6*time.Millisecond, now)
-	require.True(t, n.Busy(now))
-	n.Worked(0, now.Add(1100*time.Millisecond))
-	require.False(t, n.Busy(now), "nobody had to wait for a second")
+	var due bool
+	n, rounds := limit.NewNode(1, func() { due = true }), 0
+	for range 10_000 {
+		require.True(t, n.TryEnter())
+		if due {
+			n.NextRound(0, time.Now())
+			due, rounds = false, rounds+1
+		}
+	}
+	require.Less(t, rounds, 10_000/32)
+	require.Zero(t, n.Snapshot())
 }
 
 func TestOverloadedNode(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.Worked(time.Second, time.Now())
-		n.enter(limit.Read, 200)
-		require.Equal(t, 32, n.answer(), "so many for each core")
-		require.Equal(t, 168, n.Snapshot().Queued)
-
-		for range 10 { // where they take long, fewer at once, but never nobody
-			n.Worked(time.Second, time.Now())
-			require.Contains(t, []int{24, 18, 13, 9, 8}, n.answer())
-		}
-		left := n.Snapshot().Queued
-		require.Positive(t, left)
-		close(n.leaving)
-		require.Equal(t, left, n.answer(), "who waits when a node stops is served")
+	withNode(t, func(t *testing.T, n *node) {
+		n.enter("", limit.Read, 200)
+		require.Empty(t, n.in)
+		asked := n.asked.Load()
+		require.Equal(t, 64, n.round(0, 0)[""])
+		require.Greater(t, n.asked.Load(), asked, "nobody else may come to ask for the next round")
+		require.False(t, n.TryEnter(), "nobody passes those who wait")
+		require.Equal(t, limit.Snapshot{Limit: 64, InFlight: 64, Queued: 136}, n.Snapshot())
+		require.Equal(t, 24, n.round(40, 0)[""], "what still waits for a core counts")
+		require.Equal(t, 4, n.round(1000, 0)[""], "but never stops all requests")
+		require.Equal(t, 64, n.round(0, 0)[""])
+		require.Equal(t, 44, n.round(0, 0)[""])
+		require.True(t, n.TryEnter(), "the overload is over")
 		require.Zero(t, n.out.Load())
+	})
+}
+
+// TestCostlyRequestsMakeSmallRounds, and one long computation between cheap requests does not.
+func TestCostlyRequestsMakeSmallRounds(t *testing.T) {
+	t.Parallel()
+	withNode(t, func(t *testing.T, n *node) {
+		n.enter("", limit.Read, 129)
+		require.Equal(t, 64, n.round(0, time.Second)[""])
+		require.Equal(t, 64, n.round(0, 0)[""], "the pause was one among many")
+		require.Equal(t, 1, n.round(0, 5*time.Millisecond)[""])
+		n.round(0, 0)
+		n.enter("", limit.Read, 100)
+		require.Len(t, n.in, 8, "the only request of the round before took long")
 	})
 }
 
 // TestImportantOnesAreFirst, and of those who are as important the newest; but nobody is forgotten.
 func TestImportantOnesAreFirst(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.Worked(time.Second, time.Now())
-		n.enter(limit.Read, 32)
-		came, began := make(chan string, 100), time.Now()
-		for i, one := range []struct {
-			name  string
-			class limit.Class
-			count int
-		}{{"stranger", limit.Anonymous, 30}, {"reader", limit.Read, 20}, {"late reader", limit.Read, 10}, {"writer", limit.Write, 10}} {
-			for range one.count {
-				go func() {
-					at, _ := n.Enter(one.class, began.Add(time.Duration(i)), n.leaving)
-					came <- one.name
-					n.in <- at
-				}()
-				synctest.Wait()
-			}
-		}
-		n.answer()
-		n.Worked(time.Second, time.Now())
-		synctest.Wait()
-		count := map[string]int{}
-		for len(came) > 0 {
-			count[<-came]++
-		}
-		require.Equal(t, map[string]int{"writer": 10, "late reader": 10, "reader": 1, "stranger": 3}, count)
-		close(n.leaving)
-		n.answer()
+	withNode(t, func(t *testing.T, n *node) {
+		n.enter("stranger", limit.Anonymous, 60)
+		n.enter("reader", limit.Read, 20)
+		n.enter("late reader", limit.Read, 10)
+		n.enter("writer", limit.Write, 10)
+		require.Equal(t, map[string]int{"writer": 10, "late reader": 10, "reader": 1, "stranger": 3}, n.round(40, 0))
 	})
 }
 
-// TestFewTakeTurns: as long as it is no crowd, who came first is first.
+// TestFewTakeTurns: while at most two rounds' worth of requests wait, who came first is first.
 func TestFewTakeTurns(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.Worked(time.Second, time.Now())
-		n.enter(limit.Read, 32)
-		came := make(chan int, 32)
-		for i := range 32 {
-			go func() {
-				at, _ := n.Enter(limit.Read, time.Now(), n.leaving)
-				came <- i
-				n.in <- at
-			}()
-			synctest.Wait()
-		}
-		n.answer()
-		n.Worked(time.Second, time.Now())
-		synctest.Wait()
-		require.Len(t, came, 24)
-		for range 24 {
-			require.Less(t, <-came, 24)
-		}
-		close(n.leaving)
-		n.answer()
+	withNode(t, func(t *testing.T, n *node) {
+		n.enter("first", limit.Read, 32)
+		n.enter("second", limit.Read, 32)
+		require.Equal(t, map[string]int{"first": 32}, n.round(32, 0))
 	})
 }
 
-// TestLateOnesAreRefused, one after the other: refusals take time too.
+// TestLateOnesAreRefused, all of them and no other.
 func TestLateOnesAreRefused(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.Worked(time.Second, time.Now())
-		n.enter(limit.Read, 300)
-		n.answer()
-		for range 4 {
-			n.Worked(0, time.Now().Add(3*time.Second))
-			n.answer()
-		}
-		require.Equal(t, int64(4*32/16), n.out.Load())
-		require.Equal(t, uint64(4*32/16), n.Snapshot().Shed())
-		close(n.leaving)
-		n.answer()
+	withNode(t, func(t *testing.T, n *node) {
+		n.enter("late", limit.Read, 300)
+		n.enter("late", limit.Anonymous, 100)
+		<-time.After(1500 * time.Millisecond)
+		n.enter("in time", limit.Anonymous, 10)
+		<-time.After(time.Second)
+		require.Equal(t, map[string]int{"in time": 10}, n.round(0, 0))
+		require.Equal(t, int64(400), n.out.Load())
+		require.Equal(t, uint64(400), n.Snapshot().Shed())
 	})
 }
 
-// TestWaitingRequestsTakeNoRoom: where requests wait for something else than this node, it goes on with others.
-func TestWaitingRequestsTakeNoRoom(t *testing.T) {
+// TestWaitingOnesAreServedAtShutdown, without a round.
+func TestWaitingOnesAreServedAtShutdown(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.Worked(time.Second, time.Now())
-		n.enter(limit.Read, 64)
-		require.Len(t, n.in, 32)
-		asked := n.asked.Load()
-		n.Worked(0, time.Now())
-		require.Len(t, n.in, 32)
-		require.Eventually(t, func() bool { return n.asked.Load() > asked }, time.Second, time.Millisecond, "it looks again by itself")
-		n.Worked(0, time.Now().Add(200*time.Millisecond))
-		synctest.Wait()
-		require.Len(t, n.in, 64)
-		n.answer()
+	withNode(t, func(t *testing.T, n *node) {
+		leaving := make(chan struct{})
+		time.AfterFunc(time.Minute, func() { close(leaving) })
+		require.True(t, n.Enter(limit.Read, time.Now(), leaving))
 	})
 }
 
 func BenchmarkNode(b *testing.B) {
-	n := limit.NewNode(1, func() {})
+	var n *limit.Node
+	n = limit.NewNode(1, func() { n.NextRound(0, time.Time{}) })
 	b.ReportAllocs()
 	for b.Loop() {
-		n.Busy(time.Now())
+		n.TryEnter()
 	}
 }

@@ -190,11 +190,6 @@ func (d *Door) Find(r *http.Request) *web.Passage {
 	return nil
 }
 
-// Vital reports whether any passage is.
-func (d *Door) Vital() bool {
-	return slices.ContainsFunc(d.now.Load().passages, func(p *web.Passage) bool { return p.Vital })
-}
-
 // Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
 func (d *Door) Start() {
 	d.checks.start()

@@ -1,31 +1,29 @@
-// Package pulse measures how long a request waits until this process looks at it. It sends a byte to itself by way of the
-// kernel: that byte waits for all that requests wait for, for a core of the machine, for the other connections that have
-// something to say, and for the goroutines that may run, and for nothing else. What a disk or another service takes
-// makes it no later.
+// Package pulse tells when this process has caught up with its work. It sends a byte to itself by way of the kernel: that byte
+// waits for all that requests wait for, for a core of the machine, for the other connections that have something to say, and for
+// the goroutines that may run, and for nothing else. What a disk or another service takes makes it no later.
 package pulse
 
 import (
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/metrics"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Pulse is safe for concurrent use. A nil one measures nothing.
 type Pulse struct {
-	tell func(wait time.Duration, now time.Time)
+	tell func(runnable int, now time.Time)
 	// out is nil before Start.
 	out atomic.Pointer[os.File]
-	// sent is when the byte on its way was, as time since began; 0 means that there is none.
-	sent atomic.Int64
+	// sent says that a byte is on its way.
+	sent atomic.Bool
 	done chan struct{}
 }
 
-// New returns a pulse that gives its measurements to tell, one at a time.
-func New(tell func(wait time.Duration, now time.Time)) *Pulse {
+// New returns a pulse that calls tell when a byte has arrived, with how many goroutines still wait for a core.
+func New(tell func(runnable int, now time.Time)) *Pulse {
 	return &Pulse{tell: tell, done: make(chan struct{})}
 }
 
@@ -46,33 +44,25 @@ func (p *Pulse) Start() error {
 func (p *Pulse) listen(in *os.File) {
 	defer close(p.done)
 	defer func() { _ = in.Close() }()
+	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	for one := make([]byte, 1); ; {
 		if _, err := in.Read(one); err != nil {
 			return // Stop has closed the other end
 		}
-		work := (worked() - time.Duration(p.sent.Load())) / time.Duration(runtime.GOMAXPROCS(0))
 		runtime.Gosched() // what arrived together with it is looked at first
-		p.sent.Store(0)
-		p.tell(work, time.Now())
+		metrics.Read(runnable)
+		p.sent.Store(false)
+		p.tell(int(runnable[0].Value.Uint64()), time.Now())
 	}
 }
 
 // Beat begins a measurement, unless there is one.
 func (p *Pulse) Beat() {
 	out := p.out.Load()
-	if out == nil || p.sent.Load() != 0 || !p.sent.CompareAndSwap(0, max(int64(worked()), 1)) {
+	if out == nil || p.sent.Load() || p.sent.Swap(true) {
 		return
 	}
 	_, _ = out.Write([]byte{0}) // it fails only after Stop
-}
-
-// worked is the CPU time that this process has had.
-func worked() time.Duration {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
-		return 0
-	}
-	return time.Duration(t.Nano())
 }
 
 // Stop ends it, where it was started, and waits for that.

@@ -1,6 +1,9 @@
 package pulse_test
 
 import (
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,17 +14,38 @@ import (
 
 func TestPulse(t *testing.T) {
 	t.Parallel()
-	told := make(chan time.Duration)
-	p := pulse.New(func(work time.Duration, _ time.Time) { told <- work })
+	told := make(chan int)
+	p := pulse.New(func(runnable int, _ time.Time) { told <- runnable })
 	p.Beat() // nobody listens yet
 	require.NoError(t, p.Start())
 	for range 3 {
 		p.Beat()
-		require.GreaterOrEqual(t, <-told, time.Duration(0))
+		require.GreaterOrEqual(t, <-told, 0)
 	}
 	p.Stop()
 	p.Beat()
 	p.Stop()
+}
+
+// TestPulseCountsWhatWaitsForACore has more goroutines compute than there are cores.
+func TestPulseCountsWhatWaitsForACore(t *testing.T) {
+	told := make(chan int)
+	p := pulse.New(func(runnable int, _ time.Time) { told <- runnable })
+	require.NoError(t, p.Start())
+	defer p.Stop()
+	var over atomic.Bool
+	var computing sync.WaitGroup
+	defer computing.Wait()
+	defer over.Store(true)
+	for range runtime.GOMAXPROCS(0) + 50 {
+		computing.Go(func() {
+			for !over.Load() {
+				runtime.Gosched()
+			}
+		})
+	}
+	p.Beat()
+	require.GreaterOrEqual(t, <-told, 25, "the count is approximate")
 }
 
 func TestNoPulse(t *testing.T) {
