@@ -148,10 +148,7 @@ func (l *life) wire(ctx context.Context, f *folder, given sockets) (n *node, app
 	if err != nil {
 		return nil, nil, err
 	}
-	traces, err := tracesOf(ctx, identity, l.outside.Env, l.log)
-	if err != nil {
-		return nil, nil, err
-	}
+	traces := tracesOf(ctx, identity, l.outside.Env, l.log)
 	app, err = assemble(l.settings, identity, l.log, fx.Supply(f, l.level, given, traces, own), traces.option(), networked(),
 		fx.Provide(newNode), operator, fx.Populate(&n))
 	return n, app, err

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/go-logr/logr"
+	"github.com/go-logr/logr/funcr"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -21,11 +23,20 @@ import (
 	"holon/modules"
 )
 
-// newTracing returns a provider that sends spans out in batches until it is shut down. Nothing is dialled yet.
-func newTracing(ctx context.Context, n modules.Node, where string, log *slog.Logger) (*sdk.TracerProvider, error) {
+// newTracing returns a provider that sends spans out in batches until it is shut down. Nothing is dialled yet. warn is told of variables
+// that cannot be used.
+func newTracing(ctx context.Context, n modules.Node, where string, env []string, warn func(...string)) (*sdk.TracerProvider, error) {
+	otel.SetLogger(logr.New(withoutValues{funcr.New(func(_, _ string) {}, funcr.Options{}).GetSink(), warn}))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // of variables, which tracesTo has told about
 	var options []otlptracehttp.Option
-	if where == otlpDefault { // the library would speak TLS there when no variable names it
-		options = append(options, otlptracehttp.WithInsecure())
+	if strings.HasPrefix(where, "http:") { // the library would speak TLS to its default, and refuses certificates without TLS
+		options = append(options, otlptracehttp.WithTLSClientConfig(nil))
+		if where == otlpDefault {
+			options = append(options, otlptracehttp.WithInsecure())
+		}
+		if variable, _ := firstSet(env, "OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE", "OTEL_EXPORTER_OTLP_CERTIFICATE"); variable != "" {
+			warn(variable + " is not used, because the endpoint is not https")
+		}
 	}
 	exporter, err := otlptracehttp.New(ctx, options...)
 	if err != nil {
@@ -36,21 +47,32 @@ func newTracing(ctx context.Context, n modules.Node, where string, log *slog.Log
 		attribute.String("service.name", "holon"), attribute.String("service.version", n.Version),
 		attribute.String("service.instance.id", n.Name), attribute.String("holon.boot", n.Boot),
 	), resource.WithFromEnv())
-	if err != nil {
-		return nil, fmt.Errorf("read the OTEL_ variables: %w", err)
+	if err != nil { // about has the rest
+		warn("an entry of OTEL_RESOURCE_ATTRIBUTES is left out: write name=value with commas between entries")
 	}
-	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // of variables, which tracesTo has told about
-	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(about))
-	otel.SetErrorHandler(quietly(log))
-	return provider, nil
+	batches, odd := batching(env)
+	warn(odd...)
+	return sdk.NewTracerProvider(sdk.WithBatcher(exporter, batches...), sdk.WithResource(about)), nil
+}
+
+// withoutValues is the libraries' log while they read the variables. It tells what failed and leaves the rest out, as they repeat the
+// values, which may be secrets.
+type withoutValues struct {
+	logr.LogSink
+	warn func(...string)
+}
+
+func (w withoutValues) Error(_ error, what string, _ ...any) {
+	if !strings.Contains(what, "header") { // oddHeaders says more
+		w.warn("an OTEL_EXPORTER_OTLP_ variable is not used, because this failed: " + what)
+	}
 }
 
 // quietly logs what becomes of traces, a line a minute: a collector that is away is no reason to fill the log.
-func quietly(log *slog.Logger) otel.ErrorHandler {
+func (t traces) quietly() otel.ErrorHandler {
 	now := rate.Sometimes{First: 1, Interval: time.Minute}
 	return otel.ErrorHandlerFunc(func(err error) {
-		now.Do(func() { log.Warn("traces not delivered", "err", err) })
+		now.Do(func() { t.log.Warn("traces not delivered", "err", t.hider.Replace(err.Error())) })
 	})
 }
 
@@ -60,19 +82,29 @@ type traces struct {
 	log      *slog.Logger
 	// where they are sent.
 	where string
+	hider *strings.Replacer
 }
 
 // tracesOf switches tracing on where the environment says so.
-func tracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logger) (traces, error) {
+func tracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logger) traces {
+	warn := func(odd ...string) {
+		for _, w := range odd {
+			log.Warn("check the settings of tracing", "warning", w)
+		}
+	}
 	where, odd := tracesTo(env)
-	for _, w := range odd {
-		log.Warn("check the settings of tracing", "warning", w)
+	if warn(odd...); where == "" {
+		return traces{}
 	}
-	if where == "" {
-		return traces{}, nil
+	provider, err := newTracing(ctx, n, where, env, warn)
+	if err != nil {
+		warn(err.Error() + ": no traces are sent")
+		return traces{}
 	}
-	provider, err := newTracing(ctx, n, where, log)
-	return traces{provider, log, where}, err
+	t := traces{provider: provider, log: log, where: where, hider: headerHider(env)}
+	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
+	otel.SetErrorHandler(t.quietly())
+	return t
 }
 
 // option gives the provider to the graph; without one, nothing there makes spans.
@@ -89,7 +121,7 @@ func (t traces) stop(ctx context.Context) error {
 		return nil
 	}
 	if err := t.provider.Shutdown(ctx); err != nil {
-		t.log.Warn("the last traces were not delivered", "err", err)
+		t.log.Warn("the last traces were not delivered", "err", t.hider.Replace(err.Error()))
 	}
 	return nil
 }

@@ -23,10 +23,12 @@ const (
 	otelProtocol       = "OTEL_EXPORTER_OTLP_PROTOCOL"
 	otelTracesProtocol = "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"
 
+	otelHeaders     = "OTEL_EXPORTER_OTLP_HEADERS"
+	otelPropagators = "OTEL_PROPAGATORS"
+
 	otelSampler    = "OTEL_TRACES_SAMPLER"
 	otelSamplerArg = "OTEL_TRACES_SAMPLER_ARG"
 
-	otlpProtocol = "http/protobuf"
 	// otlpDefault is where traces go when only the exporter is named.
 	otlpDefault = "http://localhost:4318"
 )
@@ -36,35 +38,62 @@ var samplers = []string{
 }
 
 // tracesTo returns the place that the environment names for traces, "" for none: they are off then. What cannot be used is as
-// if it were not set, and odd says so: the variables are there for all programs, and no reason for one not to start.
+// if it were not set, and odd says so: the variables are there for all programs, and no reason for one not to start. Neither result
+// has credentials in it.
 func tracesTo(env []string) (where string, odd []string) {
-	exporter, endpoint := program.Lookup(env, otelExporter), cmp.Or(program.Lookup(env, otelTracesEndpoint), program.Lookup(env, OtelEndpoint))
+	exporter := program.Lookup(env, otelExporter)
 	if strings.EqualFold(program.Lookup(env, otelDisabled), "true") || strings.EqualFold(exporter, "none") {
 		return "", nil
 	}
-	named := strings.FieldsFunc(strings.ToLower(exporter), func(r rune) bool { return r == ',' || r == ' ' })
+	named := listed(exporter)
+	variable, endpoint := firstSet(env, otelTracesEndpoint, OtelEndpoint)
 	if endpoint == "" && slices.Contains(named, "otlp") {
 		endpoint = otlpDefault
 	}
-	if slices.ContainsFunc(named, func(name string) bool { return name != "otlp" }) {
-		odd = append(odd, fmt.Sprintf("%s is %q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(endpoint, "nobody")))
+	if endpoint != "" {
+		where, odd = collectorAt(variable, endpoint)
 	}
-	if endpoint == "" {
+	if slices.ContainsFunc(named, func(name string) bool { return name != "otlp" }) {
+		odd = append(odd, fmt.Sprintf("%s is %q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(where, "nobody")))
+	}
+	if where == "" {
 		return "", odd
 	}
-	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return "", append(odd, fmt.Sprintf("%s is %q, but needs http:// or https:// and a host, such as http://collector:4318: no traces are sent",
-			OtelEndpoint, endpoint))
+	return where, slices.Concat(odd, oddities(env), oddHeaders(env))
+}
+
+// firstSet returns the first of some variables that has a value.
+func firstSet(env []string, variables ...string) (variable, value string) {
+	for _, variable := range variables {
+		if value := strings.TrimSpace(program.Lookup(env, variable)); value != "" {
+			return variable, value
+		}
 	}
-	return endpoint, append(odd, oddities(env)...)
+	return "", ""
+}
+
+// collectorAt returns the part of an endpoint that the exporter uses, "" where it can use none.
+func collectorAt(variable, endpoint string) (where string, odd []string) {
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return "", []string{variable + " needs http:// or https:// and a host, such as http://collector:4318: no traces are sent"}
+	}
+	if u.User != nil || u.RawQuery != "" {
+		odd = []string{fmt.Sprintf("%s has a user or a query, which is not sent: put credentials into %s, such as Authorization=Basic%%20BASE64",
+			variable, otelHeaders)}
+	}
+	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String(), odd
 }
 
 // oddities says what of the way to send traces cannot be used.
 func oddities(env []string) (odd []string) {
-	protocol := cmp.Or(program.Lookup(env, otelTracesProtocol), program.Lookup(env, otelProtocol))
-	if protocol != "" && protocol != otlpProtocol {
-		odd = append(odd, fmt.Sprintf("%s is %q: traces are sent by %s only, so the endpoint must be the collector's port for it, usually 4318",
-			otelProtocol, protocol, otlpProtocol))
+	if variable, protocol := firstSet(env, otelTracesProtocol, otelProtocol); !slices.Contains([]string{"", "http/protobuf", "http/json"}, protocol) {
+		odd = append(odd, fmt.Sprintf("%s is %q: traces are sent by http/protobuf, so the endpoint must be the collector's port for it, usually 4318",
+			variable, protocol))
+	}
+	propagators := program.Lookup(env, otelPropagators)
+	if slices.ContainsFunc(listed(propagators), func(name string) bool { return name != "tracecontext" && name != "baggage" }) {
+		odd = append(odd, fmt.Sprintf("%s is %q, but only tracecontext is supported: traces continue by the header traceparent", otelPropagators, propagators))
 	}
 	sampler, share := strings.ToLower(strings.TrimSpace(program.Lookup(env, otelSampler))), strings.TrimSpace(program.Lookup(env, otelSamplerArg))
 	if !slices.Contains(samplers, sampler) {
@@ -79,4 +108,9 @@ func oddities(env []string) (odd []string) {
 func isShare(text string) bool {
 	share, err := strconv.ParseFloat(text, 64)
 	return err == nil && share >= 0 && share <= 1
+}
+
+// listed returns the names of a list, in lower case.
+func listed(list string) []string {
+	return strings.FieldsFunc(strings.ToLower(list), func(r rune) bool { return r == ',' || r == ' ' })
 }

@@ -26,6 +26,13 @@ func TestTracesTo(t *testing.T) {
 		"an unknown sampler":  {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=some"}, otlpDefault, "parentbased_traceidratio"},
 		"more than all":       {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=10"}, otlpDefault, "from 0 to 1"},
 		"a share of them":     {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=0.1"}, otlpDefault, ""},
+		"json":                {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/json"}, otlpDefault, ""},
+		"other propagators":   {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=b3"}, otlpDefault, "only tracecontext"},
+		"usual propagators":   {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=tracecontext,baggage"}, otlpDefault, ""},
+		"good headers":        {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=Basic%20b==, c = d e,"}, otlpDefault, ""},
+		"a break in a header": {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=b,c=d%0Ae"}, otlpDefault, "entry 2 of"},
+		"credentials":         {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=https://a:b@here/otlp"}, "https://here/otlp", "which is not sent"},
+		"the bad one of two":  {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://a", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=b"}, "", "TRACES_ENDPOINT needs"},
 		"the protocol we use": {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"}, otlpDefault, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
