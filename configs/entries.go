@@ -22,7 +22,7 @@ func (l *Loaded) Entries() []Entry {
 	entries := make([]Entry, 0, len(l.settings.leaves))
 	for _, leaf := range l.settings.leaves {
 		e := Entry{
-			Key: leaf.key, Value: render(leaf.value), Source: leaf.origin.String(),
+			Key: leaf.key, Value: HideSecrets(render(leaf.value)), Source: leaf.origin.String(),
 			Env: leaf.env, Help: leaf.help, Secret: leaf.secret,
 		}
 		if leaf.flag != "" {

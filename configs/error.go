@@ -89,7 +89,7 @@ const maxQuote = 60
 
 // quote repeats what the user wrote, so that it cannot garble the line it is put in.
 func quote(text string) string {
-	if len(text) > maxQuote {
+	if text = HideSecrets(text); len(text) > maxQuote {
 		return strconv.Quote(strings.ToValidUTF8(text[:maxQuote], "")) + "…"
 	}
 	return strconv.Quote(text)

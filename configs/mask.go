@@ -30,6 +30,10 @@ func (s *source) mask(line int) (text string, masked bool) {
 		}
 		orphan, depth = false, min(depth, indent(above))
 	}
+	if safe := HideSecrets(text); safe != text {
+		before, _, _ := strings.Cut(safe, hidden)
+		return before, true
+	}
 	return text, false
 }
 

@@ -27,6 +27,8 @@ type settings struct {
 	names  map[string][]string // the sorted names directly below a group, "" being the top
 	lines  map[string]Origin   // where the file opens a group
 	like   map[string]string   // what other programs call a setting, and its name here
+	// secrets are the names of secret settings without their groups, also those in items of lists that are not read yet.
+	secrets []string
 	// later are settings of later releases, warnings what was said of them.
 	later    map[string]string
 	warnings []string
@@ -127,12 +129,17 @@ func (st *settings) alike(group, name, words string) {
 // tryItem finds out at once whether a list's items can be settings.
 func (st *settings) tryItem(key string, list reflect.Type) error {
 	trial := &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
-	return trial.walk(key, itemOf(list))
+	err := trial.walk(key, itemOf(list))
+	st.secrets = append(st.secrets, trial.secrets...)
+	return err
 }
 
 func (st *settings) add(l *leaf) {
 	if inItem(l.key) || isGroups(l.value.Type()) {
 		l.env = "" // a variable cannot say it
+	}
+	if name := lastName(l.key); l.secret && !slices.Contains(st.secrets, name) {
+		st.secrets = append(st.secrets, name)
 	}
 	st.leaves = append(st.leaves, l)
 	st.byKey[l.key] = l
@@ -157,17 +164,10 @@ func (st *settings) checkNames() error {
 func (st *settings) isGroup(key string) bool { _, ok := st.names[key]; return ok }
 
 // isSecret tells whether a name in a file is that of a secret, or likely a mistyped one.
-func (st *settings) isSecret(name string) bool {
-	for _, l := range st.leaves {
-		if !l.secret {
-			continue
-		}
-		if _, ok := near(name[strings.LastIndexByte(name, '.')+1:], l.key[strings.LastIndexByte(l.key, '.')+1:]); ok {
-			return true
-		}
-	}
-	return false
-}
+func (st *settings) isSecret(name string) bool { return Nearest(lastName(name), st.secrets) != "" }
+
+// lastName is a key without its groups.
+func lastName(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
 func join(group, name string) string {
 	if group == "" {

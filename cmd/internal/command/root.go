@@ -34,7 +34,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
 		line += " (this is release " + e.Program.Version + ")"
 	}
-	fmt.Fprintln(&text.Visible{To: e.Err, Program: e.Program.Name}, line)
+	fmt.Fprintln(&text.Visible{To: e.Err, Program: e.Program.Name}, configs.HideSecrets(line))
 	return code
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -28,16 +29,32 @@ func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *logLevel, e
 	shown := &text.Visible{To: w, Colours: colour(w, e.Env), Program: e.Program.Name}
 	var h slog.Handler = slog.NewJSONHandler(shown, &slog.HandlerOptions{Level: level, ReplaceAttr: readable})
 	if textLog(w, l) {
-		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours})
+		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours, ReplaceAttr: discreet})
 	}
 	log = slog.New(traced{h})
 	return log, level, nil
 }
 
 // readable writes durations as people and the configuration do: 1.5s, not nanoseconds.
-func readable(_ []string, a slog.Attr) slog.Attr {
+func readable(groups []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindDuration {
 		a.Value = slog.StringValue(a.Value.Duration().String())
+	}
+	return discreet(groups, a)
+}
+
+// discreet hides the secrets in texts and errors, such as the key in a URL that could not be fetched.
+func discreet(_ []string, a slog.Attr) slog.Attr {
+	var text string
+	if a.Value.Kind() == slog.KindString {
+		text = a.Value.String()
+	} else if a.Value.Kind() == slog.KindAny {
+		if err, ok := a.Value.Any().(error); ok {
+			text = fmt.Sprint(err) // which survives a nil pointer
+		}
+	}
+	if hidden := configs.HideSecrets(text); hidden != text {
+		a.Value = slog.StringValue(hidden)
 	}
 	return a
 }

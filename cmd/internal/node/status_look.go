@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
@@ -35,6 +36,9 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	}
 	if n.in.Routes != nil {
 		s := n.in.Routes.Status()
+		for i, c := range s.Certificates {
+			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // it names the URL of the issuer
+		}
 		out.Gateway = &s
 	}
 	if n.in.Registry != nil {

@@ -106,6 +106,8 @@ type Health struct {
 	Addr string
 }
 
+func HideSecrets(text string) string
+
 func Invalid(key string, format string, args ...any) error
 
 func Item(key string, i int) string

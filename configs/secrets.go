@@ -1,0 +1,61 @@
+package configs
+
+import (
+	"regexp"
+	"strings"
+)
+
+// HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs, join tokens, API keys, signed
+// access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
+func HideSecrets(text string) string {
+	if strings.Contains(text, "://") {
+		text = anyURL.ReplaceAllStringFunc(text, hideInURL)
+	}
+	for _, s := range secretForms {
+		if strings.Contains(text, s.mark) {
+			text = s.form.ReplaceAllString(text, "${1}"+hidden+"${2}")
+		}
+	}
+	return text
+}
+
+// secretForms have their secret between two groups. The mark spares most texts the search.
+var secretForms = []struct {
+	mark string
+	form *regexp.Regexp
+}{
+	{"hln1.", regexp.MustCompile(`(hln1\.)[a-z2-7]{8,}()`)},
+	{"holon_", regexp.MustCompile(`(holon_[a-z0-9]{16}_)[a-z0-9]{16,}()`)},
+	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
+	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
+	// user:password@host:port, without a scheme
+	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+:\d)`)},
+}
+
+var (
+	// anyURL ends at a blank, or at the closing quote where it is quoted.
+	anyURL = regexp.MustCompile(`"\w+://(?:[^"\\\n]|\\.)*|\w+://[^\s"]*`)
+	// plainHost begins what follows the scheme of a URL without credentials.
+	plainHost = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
+	// secretParameter is in the query of a URL.
+	secretParameter = regexp.MustCompile(`(?i)([?&][\w.-]*(?:key|token|secret|password|auth|credential|signature|sig)=)[^&#\s']*[^&#\s':,;)]`)
+)
+
+// hideInURL goes by the text alone, as a mistyped URL does not parse: a password may have any character, and a long one may have been cut off.
+func hideInURL(url string) string {
+	scheme, rest, _ := strings.Cut(url, "://")
+	end := strings.LastIndexByte(rest, '@')
+	if end < 0 {
+		end = strings.LastIndex(rest, "…")
+	}
+	if end >= 0 && !plainHost.MatchString(rest) {
+		user, _, hasPassword := strings.Cut(rest[:end], ":")
+		switch {
+		case !strings.Contains(scheme, "postgres"): // elsewhere the user may be a token
+			rest = hidden + rest[end:]
+		case hasPassword:
+			rest = user + ":" + hidden + rest[end:]
+		}
+	}
+	return scheme + "://" + secretParameter.ReplaceAllString(rest, "${1}"+hidden)
+}
