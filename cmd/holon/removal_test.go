@@ -189,8 +189,8 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		change("remove", "d", "--ttl", ttl.String())
 		<-time.After(ttl + 15*time.Second)
 		f.sees(f.folders["a"], "a", "a", "b")
-		f.start("c")
-		f.await("c", "node c was removed at", 1) // although it sees d, which has no key to sign with
+		f.run("c", f.folders["c"], "-m", theyRun["c"], "--listen", "10.9.0.3", "--http-addr", f.web("c"))
+		f.await("c", "node c was removed at", 1) // it asks a, although it has no seed and sees only d
 		f.ask(f.web("c"), 503, "POST", "/orders", ada, oneBook)
 		f.ask(f.web("a"), 201, "POST", "/orders", ada, oneBook)
 		f.sees(f.folders["b"], "b", "a", "b")

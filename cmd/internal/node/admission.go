@@ -227,7 +227,7 @@ func (n *node) others() (addrs []string) {
 			addrs = append(addrs, at.Gossip)
 		}
 	}
-	for _, seed := range known(n.in.Settings, n.in.Folder) {
+	for _, seed := range append(known(n.in.Settings, n.in.Folder), n.in.Network.cluster.Missing()...) {
 		if addr := cluster.SeedAddr(seed); !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
 		}

@@ -42,6 +42,7 @@ func (*Cluster) Joined() bool
 func (*Cluster) Leave(ctx context.Context) error
 func (*Cluster) Lost() []*TakenError
 func (*Cluster) Meet(ctx context.Context) error
+func (*Cluster) Missing() []string
 func (*Cluster) Seeded() bool
 func (*Cluster) SetAddr(addr string) error
 func (*Cluster) SetBind(addr string) error
