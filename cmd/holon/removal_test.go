@@ -198,3 +198,27 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		f.keptSight(f.running["a"])
 	})
 }
+
+// TestRemovalEndsTokens has a removed node come with the secret of its token, which has uses left. The token's last part only tells which
+// authority to believe, and is no secret.
+func TestRemovalEndsTokens(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	ca := t.TempDir()
+	seed := start(t, ca, "--name", "first", "-m", "registry").gossip()
+	create := func() string {
+		var made command.NewTokenReply
+		require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
+		return made.Token
+	}
+	old := create()
+	start(t, t.TempDir(), "--name", "lost", "-m", "registry", "--join", seed, "--token", old).stop()
+	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "lost"), "All tokens have ended")
+	fresh := create()
+	start(t, t.TempDir(), "--name", "new", "-m", "registry", "--join", seed, "--token", fresh)
+
+	patched := old[:strings.LastIndex(old, ".")] + fresh[strings.LastIndex(fresh, "."):]
+	back := launch(t, t.TempDir(), "--name", "back", "-m", "registry", "--admin-addr", "127.0.0.1:0", "--join", seed, "--token", patched)
+	require.Equal(t, exit.Config, back.wait())
+	require.Contains(t, back.output.String(), "the token ended at")
+}

@@ -69,6 +69,27 @@ func (s Invitations) forget(now time.Time) error {
 	return err
 }
 
+// End ends all tokens now. One that cannot be read lets nobody in as it is.
+func (s Invitations) End(now time.Time) error {
+	entries, err := os.ReadDir(s.dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		i, unread := s.read(e.Name())
+		if unread != nil || !i.Until.After(now) {
+			continue
+		}
+		i.Until = now
+		text, failed := json.Marshal(i)
+		if failed == nil { // in place, so that the file keeps its owner
+			failed = os.WriteFile(filepath.Join(s.dir, e.Name(), invitationFile), text, 0o600)
+		}
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
 func (s Invitations) read(id string) (i Invitation, err error) {
 	text, err := os.ReadFile(filepath.Join(s.dir, id, invitationFile))
 	if err == nil {

@@ -24,7 +24,7 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",
 		Long: "remove creates a new authority and gives new certificates to all nodes except the named ones. After --ttl the cluster refuses\n" +
-			"the named nodes. They need a token to come back. Nodes of this data dir cannot be locked out: they can read the authority's key.\n" +
+			"the named nodes. They need a new token to come back. Nodes of this data dir cannot be locked out: they can read the authority's key.\n" +
 			"An unknown name is refused. Use --force for a node that is down and has its certificate from an earlier release, or from a copy\n" +
 			"of the authority.",
 		Args: cobra.MinimumNArgs(1),

@@ -61,6 +61,11 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 	if err != nil {
 		return err
 	}
+	if len(removed) > 0 { // or a removed node could come back with the secret of its token
+		if err := node.InvitationsOf(dir).End(time.Now()); err != nil {
+			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
+		}
+	}
 	issued, err := node.ReadIssued(dir)
 	if err != nil {
 		return err
@@ -82,6 +87,9 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 	}
 	if len(removed) > 0 && len(before) > 0 {
 		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(before, ", "))
+	}
+	if len(removed) > 0 {
+		out.WriteString("All tokens have ended: holon token create makes new ones.\n")
 	}
 	if len(bundles) > 0 {
 		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then: %s\n", strings.Join(bundles, ", "))

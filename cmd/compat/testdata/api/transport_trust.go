@@ -74,6 +74,7 @@ type Invitations struct {
 }
 
 func (Invitations) Add(t Token, i Invitation, now time.Time) error
+func (Invitations) End(now time.Time) error
 func (Invitations) Nodes() (names []string)
 
 func InvitationsIn(dir string) Invitations
