@@ -321,7 +321,7 @@ func TestUploadOutlastsResponse(t *testing.T) {
 				_, err = io.ReadAll(resp.Body)
 				_ = resp.Body.Close()
 			}
-			require.True(t, err != nil || resp.StatusCode == 413, "the body is too large, and the client sees a success")
+			require.True(t, err != nil || resp.StatusCode == http.StatusRequestEntityTooLarge, "the body is too large, and the client sees a success")
 			require.Contains(t, <-read, "unexpected EOF")
 		})
 	}

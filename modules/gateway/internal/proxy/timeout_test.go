@@ -1,13 +1,12 @@
 package proxy_test
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/assert"
 
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/web"
@@ -51,11 +50,13 @@ func TestHandlerThatHeedsItsTimeout(t *testing.T) {
 			clients.Go(func() {
 				for range 3 {
 					for _, path := range []string{"/shop/problem", "/shop/nothing", "/shop/unsent"} {
-						a, err := get(path)
-						assert.Equal(t, []any{nil, 504, "upstream_timeout"}, []any{err, a.code, a.problem()}, path)
+						if a, err := get(path); a.code != http.StatusGatewayTimeout || a.problem() != "upstream_timeout" {
+							t.Errorf("%s: %d %s, %v", path, a.code, a.body, err)
+						}
 					}
-					if a, err := get("/shop/half"); a.code != 504 { // on a busy machine the time may end before the handler begins
-						assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
+					// On a busy machine the time may end before the handler begins.
+					if a, err := get("/shop/half"); a.code != http.StatusGatewayTimeout && !errors.Is(err, io.ErrUnexpectedEOF) {
+						t.Errorf("half a response: %d %s, %v", a.code, a.body, err)
 					}
 				}
 			})
