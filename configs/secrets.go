@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs, join tokens, API keys, signed
-// access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
+// HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs and database addresses, join tokens,
+// API keys, signed access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
 func HideSecrets(text string) string {
 	if strings.Contains(text, "://") {
 		text = anyURL.ReplaceAllStringFunc(text, hideInURL)
@@ -28,8 +28,10 @@ var secretForms = []struct {
 	{"holon_", regexp.MustCompile(`(holon_[a-z0-9]{16}_)[a-z0-9]{16,}()`)},
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
-	// user:password@host:port, without a scheme
-	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+:\d)`)},
+	// host=db password=x, as libpq takes it
+	{"password=", regexp.MustCompile(`((?:^|[\s"'])(?:ssl)?password=)(?:'(?:[^'\\]|\\+.)*'|[^\s"]+)()`)},
+	// user:password@host:port or user:password@host/database, without a scheme
+	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+(?::\d|/))`)},
 }
 
 var (
@@ -38,24 +40,36 @@ var (
 	// plainHost begins what follows the scheme of a URL without credentials.
 	plainHost = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
 	// secretParameter is in the query of a URL.
-	secretParameter = regexp.MustCompile(`(?i)([?&][\w.-]*(?:key|token|secret|password|auth|credential|signature|sig)=)[^&#\s']*[^&#\s':,;)]`)
+	secretParameter = parameterEnding("key|token|secret|password|auth|credential|signature|sig")
+	// databaseParameter is the same for PostgreSQL, whose sslkey and require_auth are no secrets.
+	databaseParameter = parameterEnding("secret|password")
 )
+
+func parameterEnding(words string) *regexp.Regexp {
+	return regexp.MustCompile(`(?i)([?&][\w.-]*(?:` + words + `)=)[^&#\s']*[^&#\s':,;)]`)
+}
 
 // hideInURL goes by the text alone, as a mistyped URL does not parse: a password may have any character, and a long one may have been cut off.
 func hideInURL(url string) string {
 	scheme, rest, _ := strings.Cut(url, "://")
+	database, parameter := strings.Contains(scheme, "postgres"), secretParameter
+	if database {
+		parameter = databaseParameter
+	}
 	end := strings.LastIndexByte(rest, '@')
+	beforeQuery, _, _ := strings.Cut(rest, "?")
+	credentials := !plainHost.MatchString(rest) || database && strings.Contains(beforeQuery, "@")
 	if end < 0 {
 		end = strings.LastIndex(rest, "…")
 	}
-	if end >= 0 && !plainHost.MatchString(rest) {
+	if end >= 0 && credentials {
 		user, _, hasPassword := strings.Cut(rest[:end], ":")
 		switch {
-		case !strings.Contains(scheme, "postgres"): // elsewhere the user may be a token
+		case !database: // elsewhere the user may be a token
 			rest = hidden + rest[end:]
 		case hasPassword:
 			rest = user + ":" + hidden + rest[end:]
 		}
 	}
-	return scheme + "://" + secretParameter.ReplaceAllString(rest, "${1}"+hidden)
+	return scheme + "://" + parameter.ReplaceAllString(rest, "${1}"+hidden)
 }

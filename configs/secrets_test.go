@@ -19,6 +19,10 @@ func TestHideSecrets(t *testing.T) {
 		`not "ada:pw@host:80"`:                                `not "ada:***@host:80"`,
 		`postgres://ada:pw@host/db?password=pw&sslmode=off`:   `postgres://ada:***@host/db?password=***&sslmode=off`,
 		`Get "https://host/keys?p=1&API_KEY=pw": EOF`:         `Get "https://host/keys?p=1&API_KEY=***": EOF`,
+		`unknown command "ada:pw@host/db"`:                    `unknown command "ada:***@host/db"`,
+		`"postgres://ada:12/pw@host/db"`:                      `"postgres://ada:***@host/db"`,
+		`"host=db password=pw user=ada"`:                      `"host=db password=*** user=ada"`,
+		`"password='p \\' w' sslpassword=pw"`:                 `"password=*** sslpassword=***"`,
 		`--token=hln1.abcdefghijkl.mnop`:                      `--token=hln1.***.mnop`,
 		`holon_abcdefghijklmnop_abcdefghijklmnopqrstuvw?`:     `holon_abcdefghijklmnop_***?`,
 		`Bearer eyJhbGc.eyJzdWI.c2ln_-x`:                      `Bearer eyJhbGc.eyJzdWI.***`,
@@ -32,6 +36,7 @@ func TestHideSecrets(t *testing.T) {
 		"", "use postgres://user@host:5432/name", "http://host:8080/users/ada@example.com?page=2", `"http://[::1]:80/a@b"`, `"http://host:80…"`,
 		`"http://host:80 refuses ada@example.com"`, "must be scheme://host[:port]", "mailto:ada@example.com", "a token begins with hln1., as",
 		"holon_call_principals_total", "holon_abcdefghijklmnop", "(-----BEGIN CERTIFICATE-----)", "spiffe://shop/node/a",
+		"holon db init 'postgres://ada@db/shop?sslkey=/etc/ada.key&require_auth=scram-sha-256'", `"postgres://db:5432/sho…"`,
 	} {
 		require.Equal(t, text, configs.HideSecrets(text))
 	}
