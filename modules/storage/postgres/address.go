@@ -1,29 +1,37 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 )
 
-// readAddress parses a URL if it is certain which parts of it are passwords, and returns nil otherwise. A password with a character that
+// beforeServer is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
+var beforeServer = regexp.MustCompile(`@[^&]*[:/]`)
+
+// readAddress parses a URL if it is clear which parts of it are passwords, and returns nil otherwise. A password with a character that
 // should be percent-encoded can pass for a port, a database or a parameter, and errors print those.
 func readAddress(text string) *url.URL {
-	u, err := url.Parse(strings.ReplaceAll(text, "#", "%23")) // libpq knows no fragments
-	if err != nil || !strings.HasPrefix(text[len(u.Scheme):], "://") {
-		return nil
-	}
-	beforeQuery, _, _ := strings.Cut(text[len(u.Scheme)+len("://"):], "?")
-	_, path, hasPath := strings.Cut(beforeQuery, "/")
-	if strings.Contains(path, "@") || !hasPath && u.User == nil && strings.Contains(u.RawQuery, "@") {
+	scheme, rest, _ := strings.Cut(strings.ReplaceAll(text, "#", "%23"), "://") // libpq knows no fragments
+	end := strings.IndexAny(rest+"/", "/?")
+	server, more := rest[:end], rest[end:]
+	path, query, _ := strings.Cut(more, "?")
+	// An @ in a name is encoded, or the driver could take it for the end of the user.
+	u, err := url.Parse(scheme + "://" + server + strings.ReplaceAll(more, "@", "%40"))
+	switch {
+	case err != nil || !strings.HasPrefix(text[len(u.Scheme):], "://"),
+		beforeServer.MatchString(cmp.Or(path, query)),
+		u.User == nil && strings.Contains(server, ":") && strings.Contains(path, "@"):
 		return nil
 	}
 	for _, parameter := range parameters(u) {
-		if key, _, has := strings.Cut(parameter, "="); !has || strings.Contains(key, "@") {
+		if key, _, has := strings.Cut(parameter, "="); !has || strings.Contains(key, "%40") {
 			return nil
 		}
 	}
