@@ -146,7 +146,7 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 // demand notes what a binary must know of a part from now on, 0 for nothing.
 //
 // The release of commit 47fb551 does not look at holon_needs, nor do those up to 86a1bbc on a server, but they refuse a store that is
-// another module's. So while anything is demanded, the release follows the owner's name.
+// another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
 func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var was int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
@@ -165,7 +165,7 @@ func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version
 			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
 			WHERE holon_needs.version <> excluded.version`, part, version, d.version)
 	}
-	if err == nil {
+	if err == nil && owner != "" {
 		_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
 			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
 			owner, ofRelease)

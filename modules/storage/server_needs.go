@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -20,11 +19,11 @@ const serverNeedsTable = `CREATE TABLE IF NOT EXISTS holon_needs (part text PRIM
 
 // needs returns what the schema demands.
 func (s *server) needs(ctx context.Context, db querier) ([]need, error) {
-	var owner string
-	if err := db.QueryRowContext(ctx, `SELECT module FROM holon_store`).Scan(&owner); err != nil {
+	var there bool
+	if err := db.QueryRowContext(ctx, `SELECT to_regclass('holon_needs') IS NOT NULL`).Scan(&there); err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
-	if !strings.Contains(owner, ofRelease) {
+	if !there {
 		return nil, nil
 	}
 	return readNeeds(ctx, db, s.where.Where(), s.db.module)
@@ -70,11 +69,9 @@ func (s *server) upgrade(ctx context.Context, pool *sql.DB, h history) error {
 		_, err = h.provider.Up(ctx)
 		return err
 	}
-	noOlderNodes := func() error {
-		if breaking <= has {
-			return nil
-		}
-		return s.checkUnused(ctx, pool)
+	owner, noOlderNodes := s.owner(), func() error { return s.checkUnused(ctx, pool) }
+	if breaking <= has { // if nothing demands it yet, a release that ignores demands has run it, and another owner would keep that one out
+		owner, noOlderNodes = "", func() error { return nil }
 	}
 	if err := noOlderNodes(); err != nil { // before the demand too, which would turn them away while this node only waits
 		return err
@@ -82,14 +79,14 @@ func (s *server) upgrade(ctx context.Context, pool *sql.DB, h history) error {
 	if _, err := pool.ExecContext(ctx, serverNeedsTable); err != nil {
 		return err
 	}
-	if err = s.db.demand(ctx, pool, s.owner(), h.name, breaking); err == nil {
+	if err = s.db.demand(ctx, pool, owner, h.name, breaking); err == nil {
 		err = noOlderNodes()
 	}
 	if err == nil {
 		_, err = h.provider.Up(ctx)
 	}
 	if err != nil { // also when ctx has ended: demand only what has run
-		err = errors.Join(err, s.db.demandFor(context.WithoutCancel(ctx), pool, s.owner(), h, false))
+		err = errors.Join(err, s.db.demandFor(context.WithoutCancel(ctx), pool, owner, h, false))
 	}
 	return err
 }

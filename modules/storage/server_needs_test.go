@@ -79,6 +79,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	ask(t, p, `WITH gone AS (DELETE FROM holon_needs) UPDATE holon_store SET module = 'order' RETURNING module`)
 	openAndClose(t, last)
 	require.ErrorAs(t, newStore(t, first).Open(t.Context()), &newer)
+	require.Equal(t, "order", ask(t, p, owner), "that release has the migration, and must still start")
 }
 
 func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
