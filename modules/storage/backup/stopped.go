@@ -72,7 +72,7 @@ func setAside(dataDir string, m Manifest, heir storage.Heir) (string, error) {
 }
 
 // MovedAway finds the backup with which a store has left a data dir. It returns its manifest and the folder that has the store's
-// files, "" when the store was not moved or that folder was deleted.
+// files, "" when the store was not moved or the files have left that folder.
 func MovedAway(dataDir, storeID string) (m Manifest, aside string) {
 	entries, _ := os.ReadDir(dataDir) // where none can be read, none is known
 	for _, e := range slices.Backward(entries) {
@@ -80,7 +80,11 @@ func MovedAway(dataDir, storeID string) (m Manifest, aside string) {
 			continue
 		}
 		aside := filepath.Join(dataDir, e.Name())
-		if m, err := Read(aside); err == nil && slices.ContainsFunc(m.Stores, func(s Store) bool { return s.StoreID == storeID }) {
+		there := func(s Store) bool {
+			_, err := os.Stat(filepath.Join(aside, s.File))
+			return s.StoreID == storeID && err == nil
+		}
+		if m, err := Read(aside); err == nil && slices.ContainsFunc(m.Stores, there) {
 			return m, aside
 		}
 	}

@@ -56,6 +56,10 @@ func TestTakeStoppedToMove(t *testing.T) {
 	_, found = backup.MovedAway(s.DataDir, beta.StoreID())
 	require.Empty(t, found)
 	require.Len(t, openStore(t, "alpha", aside).bodies(t), 50)
+
+	require.NoError(t, os.Rename(filepath.Join(aside, "alpha.db"), filepath.Join(s.DataDir, "alpha.db")))
+	_, found = backup.MovedAway(s.DataDir, m.Stores[0].StoreID)
+	require.Empty(t, found, "the move was undone: if the file is missing later, it is lost")
 }
 
 // TestTakeStoppedRefuses leaves no backup and moves nothing.
