@@ -89,6 +89,8 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	require.Contains(t, said, "!! node runs runs on this machine")
 	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "down"), "add --force")
 	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "down", "--force"), "Locked out from then on: down\n")
+	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "first", "--force"), "!! node first is not locked out while it runs in")
+	require.Contains(t, verbIn(t, ca, exit.Usage, "cluster", "remove", "", "--force"), "a name is empty")
 
 	down, err := trust.File(filepath.Join(to, "down.pem"), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
@@ -110,7 +112,8 @@ func TestRecordOfCertificates(t *testing.T) {
 {"node":"e","ho`), 0o600))
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "f=order", "--to", t.TempDir())
 	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "b"),
-		"on: b\nRemoved earlier: d\nThese nodes need a new file from holon cluster bundle before then: c, f\n")
+		"on: b\nRemoved earlier: d\nAll tokens have ended: holon token create makes new ones.\n"+
+			"These nodes need a new file from holon cluster bundle before then: c, f\n")
 }
 
 // TestRemovalsAtOnce all count, as with xargs -P.

@@ -29,6 +29,9 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 			"of the authority.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if slices.Contains(args, "") {
+				return exit.Misuse(c, "a name is empty")
+			}
 			dir, err := dirToRotate(c, e, ttl)
 			if err != nil {
 				return err
@@ -149,6 +152,9 @@ func (k *knownNodes) warnings(removed []string) string {
 		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without\n", name)
 	}
 	for _, name := range removed {
+		if slices.Contains(k.own, name) {
+			fmt.Fprintf(&out, "!! node %s is not locked out while it runs in %s, where it can read the authority's key\n", name, k.dir)
+		}
 		if at := k.others[name]; at != "" && text.Loopback(at) {
 			fmt.Fprintf(&out, "!! node %s runs on this machine, where processes of the same user need no certificate: stop it\n", name)
 		}
