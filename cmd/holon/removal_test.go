@@ -58,11 +58,11 @@ func TestRemoveChecksNames(t *testing.T) {
 
 	said := verbIn(t, ca, exit.OK, "cluster", "remove", "c-order", "c-gateway", "c-order")
 	require.Contains(t, said, "Locked out from then on: c-gateway, c-order\n")
-	require.Contains(t, said, "need a new file from holon cluster bundle before then: billing\n")
+	require.Contains(t, said, "need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: billing\n")
 	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "c-order"), "Locked out from then on: c-order\nRemoved earlier: c-gateway\n")
 
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "c-gateway=gateway", "--to", t.TempDir())
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "rotate"), "before then: billing, c-gateway\n")
+	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "rotate"), "said so: billing, c-gateway\n")
 }
 
 // TestRemoveWithoutARecord is in a cluster of an earlier release, which wrote none.
@@ -113,7 +113,7 @@ func TestRecordOfCertificates(t *testing.T) {
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "f=order", "--to", t.TempDir())
 	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "b"),
 		"on: b\nRemoved earlier: d\nAll tokens have ended: holon token create makes new ones.\n"+
-			"These nodes need a new file from holon cluster bundle before then: c, f\n")
+			"These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: c, f\n")
 }
 
 // TestRemovalsAtOnce all count, as with xargs -P.

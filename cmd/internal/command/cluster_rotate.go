@@ -92,7 +92,8 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 		out.WriteString("All tokens have ended: holon token create makes new ones.\n")
 	}
 	if len(bundles) > 0 {
-		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then: %s\n", strings.Join(bundles, ", "))
+		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: %s\n",
+			strings.Join(bundles, ", "))
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, node.AuthorityPath(dir))
 	return err
