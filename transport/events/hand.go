@@ -13,7 +13,7 @@ import (
 
 // hand hands deliveries over until each is settled. Those whose jobs are at work stay in flight, and are handed over again and again.
 func (l *line) hand(ctx context.Context, batch []*item) {
-	atWork := l.handOnce(ctx, batch, l.single && l.isProbe(batch[0]))
+	atWork := l.handOnce(ctx, batch)
 	l.landed(batch)
 	for len(atWork) > 0 {
 		l.nudge() // the answer may have ended a rest, or freed other keys
@@ -31,23 +31,19 @@ func (l *line) hand(ctx context.Context, batch []*item) {
 		})
 		l.mu.Unlock()
 		if len(atWork) > 0 {
-			atWork = l.handOnce(ctx, atWork, false)
+			atWork = l.handOnce(ctx, atWork)
 		}
 	}
 }
 
-// handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work. A quick one
-// is for a probe, whose answer other keys wait for: it takes a subscriber that needs longer than some seconds to be at work.
-func (l *line) handOnce(relay context.Context, batch []*item, quick bool) (atWork []*item) {
-	ctx, began, wait := relay, time.Now(), answerGrace
-	if !quick {
-		wait += l.outbox.settings.Timeout
-	}
+// handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work.
+func (l *line) handOnce(relay context.Context, batch []*item) (atWork []*item) {
+	ctx := relay
 	if !l.single {
 		// An answer is waited for also when the relay stops: whatever is known then need not be asked again.
 		ctx = context.WithoutCancel(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	ctx, cancel := context.WithTimeout(ctx, l.outbox.settings.Timeout+answerGrace)
 	defer cancel()
 	events, err := l.load(ctx, batch)
 	if err != nil {
@@ -95,7 +91,7 @@ func (l *line) handOnce(relay context.Context, batch []*item, quick bool) (atWor
 		if failures != nil {
 			failure = failures[i]
 		}
-		if failure != nil && (verdictOf(failure) == working || quick && time.Since(began) > wait/2) {
+		if failure != nil && verdictOf(failure) == working {
 			atWork = append(atWork, it)
 			continue
 		}

@@ -32,6 +32,9 @@ const (
 	// A job is claimed for claimFor, again after each claimEvery. So that of a node that has died begins elsewhere within claimFor.
 	claimFor   = 30 * time.Second
 	claimEvery = 10 * time.Second
+	// answerWithin is how long a hand-over waits for a job that is declared to take long. A node that stops waits for the hand-over, and
+	// so do other keys if it is a probe.
+	answerWithin = 3 * time.Second
 	// keepFailure is how long the error of a job waits for a hand-over to take it to the relay.
 	keepFailure = time.Minute
 )
@@ -96,6 +99,11 @@ func (js *jobs) await(ctx context.Context, r Receipt, e *Event, handler Handler)
 	if deadline, ok := ctx.Deadline(); ok { // the answer needs time to get there
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/4)))
+		defer cancel()
+	}
+	if js.places != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, answerWithin)
 		defer cancel()
 	}
 	select {

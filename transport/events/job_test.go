@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/contract"
@@ -248,7 +249,7 @@ func TestJobAsFirstAfterARest(t *testing.T) {
 	})
 }
 
-// TestSlowHandlerAsFirstAfterARest is not failed by the short wait of a probe.
+// TestSlowHandlerAsFirstAfterARest has as much time as any other event, although jobs are answered for within seconds.
 func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -266,6 +267,24 @@ func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
 		pass(time.Minute)
 		h.requireOrder(t, 1)
 		require.Empty(t, h.entries(t, events.Parked))
+	})
+}
+
+// TestJobHoldsNoCall has each hand-over of a job answered within seconds: a node that stops waits for the calls in flight.
+func TestJobHoldsNoCall(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		var longest atomic.Int64
+		h.publisher = way(func(topic string, messages ...*message.Message) error {
+			began := time.Now()
+			defer func() { longest.Store(max(longest.Load(), int64(time.Since(began)))) }()
+			return h.local.Publish(topic, messages...)
+		})
+		h.employ(t, time.Hour, 0, &worker{takes: time.Minute})
+		h.sell(t, sale{Key: "key", Version: 1})
+		pass(2 * time.Minute)
+		h.requireOrder(t, 1)
+		require.LessOrEqual(t, time.Duration(longest.Load()), 3*time.Second)
 	})
 }
 

@@ -119,12 +119,6 @@ func (l *line) reached(ctx context.Context) {
 	}
 }
 
-func (l *line) isProbe(it *item) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return it.probe
-}
-
 // landed notes that a hand-over is over, whatever became of it.
 func (l *line) landed(batch []*item) {
 	l.mu.Lock()
