@@ -2,8 +2,6 @@ package storage
 
 import (
 	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"strconv"
@@ -24,12 +22,6 @@ type Server struct {
 	Copy bool
 }
 
-const (
-	defaultWriters = 6
-	serverReaders  = 4
-	looseReaders   = 2
-)
-
 // server is a database on a server, as one module of one node has it. A transaction has a connection to itself. All are in one order,
 // as if there were one writer; the server refuses what would break it, and then the work is run again.
 type server struct {
@@ -37,33 +29,14 @@ type server struct {
 	where postgres.Config
 	// copying is Server.Copy.
 	copying bool
-	// writing, reading and loose are pools; see postgres.Role for what they differ in.
-	writing, reading, loose *sql.DB
-	// free are the connections that no transaction has now.
-	free  chan *writeSlot
-	slots []*writeSlot
-	// retries is how often work was run again.
-	retries atomic.Int64
+	sessions
 	// serving says that start has succeeded: from then on errors go to clients.
 	serving atomic.Bool
 }
 
-// writeSlot is a connection that writes, and the number of the queries that are prepared on it.
-type writeSlot struct {
-	n int
-	// conn is nil when the connection was lost.
-	conn *pinned
-}
-
 func newServer(d *DB, p Server) *server {
 	s := &server{db: d, where: p.Database, copying: p.Copy}
-	if p.Writers < 1 {
-		p.Writers = defaultWriters
-	}
-	s.slots, s.free = make([]*writeSlot, p.Writers), make(chan *writeSlot, p.Writers)
-	for i := range s.slots {
-		s.slots[i] = &writeSlot{n: i}
-	}
+	s.makeSlots(p.Writers)
 	return s
 }
 
@@ -95,17 +68,8 @@ func (s *server) start(ctx context.Context) error {
 	if err := s.migrate(ctx); err != nil {
 		return err
 	}
-	for _, b := range s.db.binds {
-		b.room(len(s.slots))
-		if err := b.bindReaders(ctx, numbered{s.reading}, numbered{s.loose}); err != nil {
-			return err
-		}
-	}
-	for _, slot := range s.slots {
-		if err := s.connect(ctx, slot); err != nil {
-			return err
-		}
-		s.free <- slot
+	if err := s.bind(ctx); err != nil {
+		return err
 	}
 	if err := s.db.remember(); err != nil {
 		return err
@@ -114,38 +78,14 @@ func (s *server) start(ctx context.Context) error {
 	return nil
 }
 
-func (s *server) open() {
-	name := s.sessionName(s.db.node)
-	s.writing = s.where.Open(postgres.Role{Schema: s.db.module, Name: name}, len(s.slots))
-	s.reading = s.where.Open(postgres.Role{Schema: s.db.module, Name: name, Reads: true}, serverReaders)
-	s.loose = s.where.Open(postgres.Role{Schema: s.db.module, Name: name, Reads: true, Loose: true}, looseReaders)
-}
-
 // sessionName is how the server lists the module's sessions of a node.
 func (s *server) sessionName(node string) string { return "holon " + s.db.module + " " + node }
 
-// close ends all connections. Nobody uses them any more.
-func (s *server) close() error {
-	if s.writing == nil {
-		return nil
-	}
-	var errs []error
-	for _, slot := range s.slots {
-		s.drop(slot)
-	}
-	for len(s.free) > 0 {
-		<-s.free
-	}
-	for _, pool := range []*sql.DB{s.reading, s.loose, s.writing} {
-		errs = append(errs, pool.Close())
-	}
-	s.writing, s.reading, s.loose = nil, nil, nil
-	return errors.Join(errs...)
-}
+// schema is the name of the module's schema.
+func (s *server) schema() string { return s.db.module }
 
-func (s *server) stats() *ServerStats {
-	return &ServerStats{At: s.where.Where(), Writers: len(s.slots), Busy: len(s.slots) - len(s.free), Retries: s.retries.Load()}
-}
+// close ends the node's use of the schema.
+func (s *server) close() error { return s.closeSessions() }
 
 // check reports whether the server takes writes.
 func (s *server) check(ctx context.Context) error {
@@ -158,39 +98,6 @@ func (s *server) check(ctx context.Context) error {
 		return err
 	}
 	return s.checkNeeds(ctx, s.loose)
-}
-
-// connect gives a slot a connection, and prepares all queries on it.
-func (s *server) connect(ctx context.Context, slot *writeSlot) error {
-	if slot.conn != nil {
-		return nil
-	}
-	conn, err := s.writing.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	slot.conn = &pinned{Conn: conn}
-	if err := s.checkNeeds(ctx, conn); err != nil { // a later release may have come while this node had no connection
-		s.drop(slot)
-		return err
-	}
-	for _, b := range s.db.binds {
-		if err := b.bindWriter(ctx, slot.n, numbered{slot.conn}); err != nil {
-			s.drop(slot)
-			return err
-		}
-	}
-	return nil
-}
-
-// drop gives up a slot's connection.
-func (s *server) drop(slot *writeSlot) {
-	if slot.conn == nil {
-		return
-	}
-	_ = slot.conn.Raw(func(any) error { return driver.ErrBadConn }) // has the pool close it and not keep it
-	_ = slot.conn.Close()                                           // it is lost already, or of no more use
-	slot.conn = nil
 }
 
 // serverRetryAfter is when to come back to a server that is away, in seconds.

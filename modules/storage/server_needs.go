@@ -38,6 +38,9 @@ func (s *server) checkNeeds(ctx context.Context, db querier) error {
 	return s.db.checkNeeds(&identity{needs: needs})
 }
 
+// mayWrite returns an error when this node must not write to the schema.
+func (s *server) mayWrite(ctx context.Context) error { return s.checkNeeds(ctx, s.loose) }
+
 // newDemand returns the last breaking migration of h, or 0 if there is none or the schema demands as much already.
 func (s *server) newDemand(ctx context.Context, db querier, h history) (int64, error) {
 	version, err := breakingUpTo(h.migrations, h.provider.ListSources(), math.MaxInt64)
