@@ -38,6 +38,10 @@ type Config struct {
 	Database string `yaml:"database" secret:"true" help:"PostgreSQL server that keeps the modules' data, as postgres://user@host:5432/name, so that each may run on any number of nodes; empty keeps it in the data folder"`
 	// DatabaseModules are those whose data it keeps; none means all.
 	DatabaseModules []string `yaml:"database_modules" help:"modules whose data that server keeps, as a comma or YAML list; the others keep theirs in the data folder; empty means all"`
+	// DatabaseConnections is the size of the node's one pool; 0 leaves it to what the server allows.
+	DatabaseConnections int `yaml:"database_connections" help:"most connections to that server, for all modules of this node together; at least 2; 0 means a sixth of what the server allows, from 4 to 16"`
+	// DatabasePrefix stands before a module's name in the name of its schema.
+	DatabasePrefix string `yaml:"database_prefix" help:"what the names of the modules' schemas begin with, such as shop_, so that several programs can use one database"`
 
 	Data     Data     `yaml:"data"`
 	Delivery Delivery `yaml:"delivery"`

@@ -6,6 +6,7 @@ import (
 	"net"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -42,7 +43,23 @@ func (c *Config) Validate() error {
 	if c.Data.Dir == "" {
 		errs = append(errs, Invalid("data.dir", "must name a folder"))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.validateDatabase()...)...)
+}
+
+// schemaPrefix is short enough to leave room for a module's name, also in the name that a schema gets when its data is moved to files.
+var schemaPrefix = regexp.MustCompile(`^([a-z][a-z0-9_]{0,23})?$`)
+
+func (c *Config) validateDatabase() (errs []error) {
+	if n := c.DatabaseConnections; n < 0 || n == 1 {
+		errs = append(errs, Invalid("database_connections", "must be at least 2, or 0 for the default, not %d", n))
+	}
+	switch p := c.DatabasePrefix; {
+	case !schemaPrefix.MatchString(p):
+		errs = append(errs, Invalid("database_prefix", "must be up to 24 lower-case letters, digits or underscores, the first a letter, not %s", quote(p)))
+	case strings.HasPrefix(p, "pg_"):
+		errs = append(errs, Invalid("database_prefix", "must not begin with pg_, which PostgreSQL reserves"))
+	}
+	return errs
 }
 
 // maxPauses and maxPause bound the schedule of retries.

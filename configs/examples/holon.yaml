@@ -78,6 +78,14 @@ health:
 # --database-modules, HOLON_DATABASE_MODULES
 #database_modules: []
 
+# most connections to that server, for all modules of this node together; at least 2; 0 means a sixth of what the server allows, from 4 to 16
+# --database-connections, HOLON_DATABASE_CONNECTIONS
+#database_connections: 0
+
+# what the names of the modules' schemas begin with, such as shop_, so that several programs can use one database
+# --database-prefix, HOLON_DATABASE_PREFIX
+#database_prefix: ""
+
 data:
   # folder that holds the data, shared by the nodes of one machine
   # --data-dir, HOLON_DATA_DIR

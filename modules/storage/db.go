@@ -167,6 +167,9 @@ func New(p Params) (*DB, error) {
 		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
 	if p.Server != nil {
+		if _, err := p.Server.Schema(p.Module); err != nil {
+			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
+		}
 		d.server = newServer(d, *p.Server)
 	} else {
 		d.own = Bind(d, prepareOwn)

@@ -108,6 +108,8 @@ type Stats struct {
 type ServerStats struct {
 	// At is the server's address and the database's name.
 	At string
+	// Schema has the module's tables.
+	Schema string
 	// Writers is how many transactions run at once at most, Busy how many do now, and Retries how many were run again because another one
 	// had come first.
 	Writers, Busy int
@@ -117,7 +119,9 @@ type ServerStats struct {
 // Stats returns the state of the database now. It may be asked at any time and waits for nobody.
 func (d *DB) Stats() Stats {
 	if d.server != nil {
-		return Stats{Free: -1, Server: d.server.stats()}
+		server := d.server.stats()
+		server.Schema = d.server.schema()
+		return Stats{Free: -1, Server: server}
 	}
 	s := Stats{File: sizeOf(d.path), Journal: sizeOf(journalOf(d.path)), Queued: len(d.queue)}
 	var err error

@@ -20,6 +20,20 @@ type Server struct {
 	Writers int
 	// Copy makes a schema for a copy of another store. Nobody else opens it until CompleteCopy.
 	Copy bool
+	// Prefix stands before a module's name in the name of its schema, so that several programs can use one database.
+	Prefix string
+}
+
+// maxName is how many bytes of a name the server keeps. It cuts off the rest without an error.
+const maxName = 63
+
+// Schema returns the name of a module's schema, and an error if that is too long for the server.
+func (p Server) Schema(module string) (string, error) {
+	name := p.Prefix + module
+	if len(name) > maxName {
+		return "", fmt.Errorf("the schema name %s has %d bytes, and PostgreSQL allows %d: use a shorter prefix", name, len(name), maxName)
+	}
+	return name, nil
 }
 
 // server is a database on a server, as one module of one node has it. A transaction has a connection to itself. All are in one order,
@@ -29,13 +43,14 @@ type server struct {
 	where postgres.Config
 	// copying is Server.Copy.
 	copying bool
+	prefix  string
 	sessions
 	// serving says that start has succeeded: from then on errors go to clients.
 	serving atomic.Bool
 }
 
 func newServer(d *DB, p Server) *server {
-	s := &server{db: d, where: p.Database, copying: p.Copy}
+	s := &server{db: d, where: p.Database, copying: p.Copy, prefix: p.Prefix}
 	s.makeSlots(p.Writers)
 	return s
 }
@@ -79,10 +94,10 @@ func (s *server) start(ctx context.Context) error {
 }
 
 // sessionName is how the server lists the module's sessions of a node.
-func (s *server) sessionName(node string) string { return "holon " + s.db.module + " " + node }
+func (s *server) sessionName(node string) string { return "holon " + s.schema() + " " + node }
 
 // schema is the name of the module's schema.
-func (s *server) schema() string { return s.db.module }
+func (s *server) schema() string { return s.prefix + s.db.module }
 
 // close ends the node's use of the schema.
 func (s *server) close() error { return s.closeSessions() }

@@ -48,9 +48,6 @@ func (e *InFileError) Error() string {
 func (s *server) identify(ctx context.Context) error {
 	patient := s.patient()
 	defer func() { _ = patient.Close() }() // its work is done
-	if err := postgres.CheckOrder(ctx, patient); err != nil {
-		return err
-	}
 	var there, syncs bool
 	if err := patient.QueryRowContext(ctx, `SELECT current_schema() IS NOT NULL, current_setting('fsync')::bool`).Scan(&there, &syncs); err != nil {
 		return err
@@ -62,7 +59,7 @@ func (s *server) identify(ctx context.Context) error {
 	if !there {
 		none := &NoSchemaError{Module: s.db.module, Where: s.where.Where()}
 		err := patient.QueryRowContext(ctx, `SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $1)`,
-			ReplacedSchema(s.db.module, ReplacedPrefix)).Scan(&none.Replaced)
+			ReplacedSchema(s.schema(), ReplacedPrefix)).Scan(&none.Replaced)
 		return errors.Join(err, none)
 	}
 	id, err := s.identity(ctx, patient)
@@ -141,5 +138,5 @@ func persist(ctx context.Context, do func() error) error {
 
 // patient returns a pool without time limits, for what changes the schema.
 func (s *server) patient() *sql.DB {
-	return s.where.Open(postgres.Role{Schema: s.db.module, Name: s.sessionName("schema"), Loose: true, Patient: true}, 4)
+	return s.where.Open(postgres.Role{Schema: s.schema(), Name: s.sessionName("schema"), Loose: true, Patient: true}, 4)
 }

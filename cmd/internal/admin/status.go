@@ -90,7 +90,9 @@ type StoreStatus struct {
 // ServerStatus is how a node stands with a database server: where it is, how many transactions run at once at most and now, and how many
 // were run again because another one had come first.
 type ServerStatus struct {
-	At      string `json:"at"`
+	At string `json:"at"`
+	// Schema is empty in the answer of a release that always names it after the module.
+	Schema  string `json:"schema,omitempty"`
 	Writers int    `json:"writers"`
 	Busy    int    `json:"busy"`
 	Retries int64  `json:"retries"`

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,7 +169,7 @@ func dumpOf(s admin.NodeStatus) (modules, command string) {
 	var server, schemas string
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Server != nil {
-			names, server, schemas = append(names, m.Name), m.Store.Server.At, schemas+` -n '"`+m.Name+`"'`
+			names, server, schemas = append(names, m.Name), m.Store.Server.At, schemas+` -n '"`+cmp.Or(m.Store.Server.Schema, m.Name)+`"'`
 		}
 	}
 	if len(names) == 0 {

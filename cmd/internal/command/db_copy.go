@@ -60,6 +60,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	}
 	onlyDataDir(c)
 	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names it
+	c.Flags().Lookup("database-prefix").Hidden = false
 	c.Flags().StringVar(&p.from, "from", "", "where the data is: a data dir, or the address of a database")
 	c.Flags().StringVar(&p.to, "to", "", "where it goes: the other of the two")
 	c.Flags().StringSliceVar(&p.only, "only", nil, "move the data of these modules alone")
@@ -112,14 +113,14 @@ func (p *copying) do(c *cobra.Command, s *node.Settings) (err error) {
 		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
 	}
 	mover, err := move.Begin(move.Params{
-		DataDir: p.dir, Server: p.server,
+		DataDir: p.dir, Server: p.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
 			return node.Store(s, module, dataDir, server)
 		},
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
 	})
 	if err != nil {
-		return p.refused(err, "")
+		return p.refused(err, s, "")
 	}
 	defer func() { err = errors.Join(err, mover.Close()) }()
 	one := mover.ToServer
@@ -130,7 +131,7 @@ func (p *copying) do(c *cobra.Command, s *node.Settings) (err error) {
 	for _, module := range modules {
 		r, err := one(c.Context(), module)
 		if err != nil {
-			return errors.Join(p.refused(err, module), p.print(c, done))
+			return errors.Join(p.refused(err, s, module), p.print(c, done))
 		}
 		done = append(done, r)
 	}
@@ -193,7 +194,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *node.Settings) e
 		return err == nil
 	})
 	if len(onServer) > 0 {
-		next += " --database " + text.Quoted(postgres.Redact(p.url))
+		next += " --database " + text.Quoted(postgres.Redact(p.url)) + node.PrefixFlag(s)
 	}
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")
@@ -203,10 +204,11 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *node.Settings) e
 }
 
 // refused adds the command to type next.
-func (p *copying) refused(err error, module string) error {
+func (p *copying) refused(err error, s *node.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, isThere := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.DifferError](err)
+	schema := s.Config.DatabasePrefix + module
 	again := "type the same again: it starts over with module " + module
 	switch {
 	case errors.Is(err, context.Canceled):
@@ -214,14 +216,14 @@ func (p *copying) refused(err error, module string) error {
 	case isRunning:
 		return &exit.Error{Code: exit.Taken, Text: running.Error(), Next: "stop them, and type the same again"}
 	case isThere && exists.Server:
-		return exit.Errorf(fmt.Sprintf(`use another database. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, module), "%v", err)
+		return exit.Errorf(fmt.Sprintf(`use another database or --database-prefix. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, schema), "%v", err)
 	case isThere:
 		return exit.Errorf("use another folder", "%v", err)
 	case isDifferent:
 		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
-			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, module, module), "%v", err)
+			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, schema, schema), "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+" --admin postgres://postgres@HOST", "%v", err)
+		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+node.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.UnlikeError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
 	case isA[*storage.LaterSchemaError](err):

@@ -71,7 +71,11 @@ func moduleInWords(m *admin.ModuleStatus) string {
 	line := fmt.Sprintf("  %s since %s", m.State, m.Since.UTC().Format(time.RFC3339))
 	if m.Store != nil {
 		if s := m.Store.Server; s != nil {
-			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d connections write, %d transactions were run again)", s.At, s.Busy, s.Writers, s.Retries)
+			at := s.At
+			if s.Schema != "" && s.Schema != m.Name {
+				at += " in schema " + s.Schema
+			}
+			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d connections write, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
 		} else {
 			line += fmt.Sprintf(", %s of data and %s of journal", text.Size(m.Store.File), text.Size(m.Store.Journal))
 		}

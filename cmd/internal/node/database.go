@@ -30,12 +30,26 @@ func databaseOf(s *Settings) (func(module string) *storage.Server, error) {
 				strings.Join(s.Program.Names(), ", "))}
 		}
 	}
+	server := storage.Server{Database: database.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix}
+	for _, name := range s.Placed {
+		if _, err := server.Schema(name); err != nil {
+			return nil, &exit.Error{Code: exit.Config, Text: "database_prefix: " + err.Error()}
+		}
+	}
 	return func(module string) *storage.Server {
 		if some := s.Config.DatabaseModules; len(some) > 0 && !slices.Contains(some, module) {
 			return nil
 		}
-		return &storage.Server{Database: database}
+		return new(server)
 	}, nil
+}
+
+// PrefixFlag is what a command in a hint needs to find the schemas of these settings: a space and a flag, or nothing.
+func PrefixFlag(s *Settings) string {
+	if s.Config.DatabasePrefix == "" {
+		return ""
+	}
+	return " --database-prefix " + s.Config.DatabasePrefix
 }
 
 // warnOfDatabase tells of what others could read or change on the way to the server.
@@ -57,7 +71,7 @@ func warnOfDatabase(s *Settings, log *slog.Logger) {
 
 // adviseDatabase says what to type when the database was not made ready.
 func adviseDatabase(err error, s *Settings) error {
-	address := text.Quoted(postgres.Redact(s.Config.Database))
+	address := text.Quoted(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
 			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
@@ -116,5 +130,5 @@ func otherData(d *storage.DB, at cluster.Node, inFile, onServer string) error {
 		how = inFile
 	}
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has other data of module %s: it %s", at.Name, at.Addr, d.Module(), how),
-		Next: "start all nodes that run " + d.Module() + " with the same --database, or stop the other one first"}
+		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}
 }

@@ -128,7 +128,7 @@ func (n *node) storeOf(module string) *admin.StoreStatus {
 	stats := stores[at].Stats()
 	out := &admin.StoreStatus{ID: stores[at].StoreID(), File: stats.File, Journal: stats.Journal, Queued: stats.Queued}
 	if s := stats.Server; s != nil {
-		out.Server = &admin.ServerStatus{At: s.At, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+		out.Server = &admin.ServerStatus{At: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
 	}
 	return out
 }

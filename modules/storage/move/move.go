@@ -19,6 +19,8 @@ type Params struct {
 	DataDir string
 	// Server is the database on a server.
 	Server postgres.Config
+	// Prefix is storage.Server.Prefix.
+	Prefix string
 	// Store returns a module's database that is not open yet, with the module's parts: in a data dir, or on a server.
 	Store func(module, dataDir string, server *storage.Server) (*storage.DB, error)
 	// Node is told to those who find the data locked; it may be empty.
@@ -95,6 +97,9 @@ func (m *Mover) Close() error { return errors.Join(m.clear(), m.lock.Release()) 
 
 func (m *Mover) stage() string { return filepath.Join(m.DataDir, stageDir) }
 
+// schema is the name of a module's schema.
+func (m *Mover) schema(module string) string { return m.Prefix + module }
+
 func (m *Mover) clear() error {
 	if err := os.RemoveAll(m.stage()); err != nil {
 		return fmt.Errorf("remove what a copy has left: %w", err)
@@ -135,7 +140,7 @@ func (m *Mover) prepareServer(ctx context.Context, module string, anew bool) err
 	if err := m.makeStage(); err != nil {
 		return err
 	}
-	_, err := m.prepare(ctx, module, m.stage(), &storage.Server{Database: m.Server, Writers: 1, Copy: anew})
+	_, err := m.prepare(ctx, module, m.stage(), &storage.Server{Database: m.Server, Prefix: m.Prefix, Writers: 1, Copy: anew})
 	return err
 }
 
@@ -158,16 +163,17 @@ func (m *Mover) hasFile(module string) (bool, error) {
 
 // connect returns a connection to the schema of a module.
 func (m *Mover) connect(ctx context.Context, module string) (_ *sql.Conn, end func() error, err error) {
-	pool := m.Server.Open(postgres.Role{Schema: module, Name: "holon " + module + " copy", Loose: true, Patient: true}, 1)
+	schema, err := storage.Server{Prefix: m.Prefix}.Schema(module)
+	if err != nil {
+		return nil, nil, err
+	}
+	pool := m.Server.Open(postgres.Role{Schema: schema, Name: "holon " + schema + " copy", Loose: true, Patient: true}, 1)
 	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return nil, nil, errors.Join(err, pool.Close())
 	}
 	// With this, a policy that would hide rows from the copy is an error.
-	if _, err = conn.ExecContext(ctx, "SET row_security = off"); err == nil {
-		err = postgres.CheckOrder(ctx, conn)
-	}
-	if err != nil {
+	if _, err = conn.ExecContext(ctx, "SET row_security = off"); err != nil {
 		return nil, nil, errors.Join(err, conn.Close(), pool.Close())
 	}
 	return conn, func() error { return errors.Join(conn.Close(), pool.Close()) }, nil

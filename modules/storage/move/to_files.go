@@ -88,8 +88,8 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 		if err := m.before("rename " + module); err != nil {
 			return err
 		}
-		r.Replaced = storage.ReplacedSchema(module, storage.ReplacedPrefix+time.Now().UTC().Format("20060102T150405Z"))
-		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(module)+" RENAME TO "+quoted(r.Replaced))
+		r.Replaced = storage.ReplacedSchema(m.schema(module), storage.ReplacedPrefix+time.Now().UTC().Format("20060102T150405Z"))
+		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(m.schema(module))+" RENAME TO "+quoted(r.Replaced))
 		return err
 	})
 	return r, err
@@ -123,7 +123,7 @@ func (m *Mover) checkStopped(ctx context.Context, db storage.DBTX, module string
 // connections, which a pooler in between may hide.
 func (m *Mover) nodes(ctx context.Context, db storage.DBTX, module string) (n int, err error) {
 	err = db.QueryRowContext(ctx, `SELECT count(DISTINCT application_name) FROM pg_stat_activity
-		WHERE datname = current_database() AND pid <> pg_backend_pid() AND starts_with(application_name, left($1, 63))`, "holon "+module+" ").Scan(&n)
+		WHERE datname = current_database() AND pid <> pg_backend_pid() AND starts_with(application_name, left($1, 63))`, "holon "+m.schema(module)+" ").Scan(&n)
 	if err != nil {
 		return 0, fmt.Errorf("look for nodes: %w", err)
 	}

@@ -75,12 +75,12 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 // fillServer makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
 func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID string, hasSchema bool) (done []Table, err error) {
 	if !hasSchema {
-		_, err := conn.ExecContext(ctx, "CREATE SCHEMA "+quoted(module))
+		_, err := conn.ExecContext(ctx, "CREATE SCHEMA "+quoted(m.schema(module)))
 		if postgres.KindOf(err) == postgres.Refused {
 			return nil, &storage.NoSchemaError{Module: module, Where: m.Server.Where()}
 		}
 		if err != nil {
-			return nil, fmt.Errorf("make schema %s: %w", module, err)
+			return nil, fmt.Errorf("make schema %s: %w", m.schema(module), err)
 		}
 	}
 	if err := m.prepareServer(ctx, module, true); err != nil {
