@@ -1,4 +1,5 @@
-// Package postgrestest starts a PostgreSQL server for tests: the one that Debian's package or conda-forge's installs.
+// Package postgrestest starts a PostgreSQL server for tests: the one that Debian's package or conda-forge's installs. It can put
+// PgBouncer or a slow and faulty network in front of it.
 package postgrestest
 
 import (
@@ -8,7 +9,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,8 +42,17 @@ var shared struct {
 }
 
 // Database returns the address of a new, empty database, which is there until the test ends. The test is skipped where no server
-// is installed; in CI it fails.
+// is installed; in CI it fails. With HOLON_TEST_POOLER set to "transaction" or "session", the address leads through a [Pooler] in that mode.
 func Database(t testing.TB) string {
+	t.Helper()
+	if mode := os.Getenv("HOLON_TEST_POOLER"); mode != "" {
+		return Pooler(t, direct(t), mode)
+	}
+	return direct(t)
+}
+
+// direct makes a database on the shared server.
+func direct(t testing.TB) string {
 	t.Helper()
 	bin := find(t)
 	shared.mu.Lock()
@@ -117,11 +126,17 @@ func find(t testing.TB) string {
 			return filepath.Dir(found[len(found)-1])
 		}
 	}
-	if os.Getenv("CI") != "" {
-		t.Fatal("no PostgreSQL server is installed: apt-get install postgresql")
-	}
-	t.Skip("skipped: no PostgreSQL server is installed (Debian: postgresql)")
+	missing(t, "PostgreSQL server", "postgresql")
 	return ""
+}
+
+// missing skips a test that needs a program, and fails it in CI.
+func missing(t testing.TB, program, debianPackage string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("no %s is installed: apt-get install %s", program, debianPackage)
+	}
+	t.Skipf("skipped: no %s is installed (Debian: %s)", program, debianPackage)
 }
 
 // initdb is the command that makes the data folder of a new server.
@@ -130,7 +145,7 @@ var initdb = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--l
 // start runs a server on the data folder that the command fill makes.
 func start(bin string, fill []string, settings ...string) (_ *Server, err error) {
 	s := &Server{bin: bin, settings: settings}
-	if s.dir, err = os.MkdirTemp("", "holon-postgres-"); err != nil {
+	if s.dir, err = tempDir(); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -138,36 +153,18 @@ func start(bin string, fill []string, settings ...string) (_ *Server, err error)
 			err = errors.Join(err, os.RemoveAll(s.dir))
 		}
 	}()
-	if os.Geteuid() == 0 { // the server refuses to run as root
-		if err := os.Chown(s.dir, nobody, nobody); err != nil {
-			return nil, err
-		}
-	}
 	data := filepath.Join(s.dir, "data")
 	if out, err := s.command(fill[0], slices.Concat(fill[1:], []string{"-D", data, "--no-sync"})...).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%s: %w: %s", fill[0], err, out)
 	}
-	free, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	s.port = free.Addr().(*net.TCPAddr).Port
-	if err := free.Close(); err != nil {
+	if s.port, err = freePort(); err != nil {
 		return nil, err
 	}
 	return s, s.Run()
 }
 
-// nobody is whom the server runs as when the test is root.
-const nobody = 65534
-
 func (s *Server) command(name string, args ...string) *exec.Cmd {
-	c := exec.CommandContext(context.Background(), filepath.Join(s.bin, name), args...)
-	c.Dir, c.Env = s.dir, append(os.Environ(), "LC_ALL=C", "HOME="+s.dir)
-	if os.Geteuid() == 0 {
-		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-	}
-	return c
+	return command(s.dir, filepath.Join(s.bin, name), args...)
 }
 
 // Run starts the server, after Kill once more, and returns when it takes connections.

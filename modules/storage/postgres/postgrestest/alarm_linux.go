@@ -1,0 +1,34 @@
+package postgrestest
+
+import (
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// alarm sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late.
+type alarm struct {
+	fd   int
+	file *os.File
+}
+
+func newAlarm() (alarm, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return alarm{}, os.NewSyscallError("timerfd_create", err)
+	}
+	return alarm{fd, os.NewFile(uintptr(fd), "timer")}, nil
+}
+
+// sleep needs a positive duration.
+func (a alarm) sleep(d time.Duration) error {
+	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}, nil); err != nil {
+		return os.NewSyscallError("timerfd_settime", err)
+	}
+	var expirations [8]byte
+	_, err := a.file.Read(expirations[:])
+	return err
+}
+
+func (a alarm) close() { _ = a.file.Close() } // nothing was written

@@ -1,0 +1,103 @@
+package postgrestest
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// Pooler starts PgBouncer in front of the one server that the URL address names, and returns the address that leads through it until
+// the test ends. Mode is "session" or "transaction". Settings are as in pgbouncer.ini, such as "default_pool_size=2"; all others have
+// PgBouncer's defaults. Clients need no password. The test is skipped where PgBouncer is not installed; in CI it fails.
+func Pooler(t testing.TB, address, mode string, settings ...string) string {
+	t.Helper()
+	bin, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		if bin, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
+			missing(t, "PgBouncer", "pgbouncer")
+		}
+	}
+	u := parse(t, address)
+	dir, err := tempDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	port, err := freePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The user of the address is in the file. As that user, PgBouncer asks the server about any other.
+	password, _ := u.User.Password()
+	users := fmt.Sprintf("\"%s\" \"%s\"\n", u.User.Username(), strings.ReplaceAll(password, `"`, `""`))
+	ini := fmt.Sprintf(`[databases]
+* = host=%s port=%s
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = %d
+unix_socket_dir =
+auth_type = trust
+auth_file = users
+auth_user = %s
+pool_mode = %s
+%s
+`, u.Hostname(), u.Port(), port, u.User.Username(), mode, strings.Join(settings, "\n"))
+	for name, text := range map[string]string{"users": users, "pgbouncer.ini": ini} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := runPooler(t, command(dir, bin, "pgbouncer.ini")); err != nil {
+		t.Fatal(err)
+	}
+	u.Host = fmt.Sprintf("127.0.0.1:%d", port)
+	return u.String()
+}
+
+// runPooler returns when PgBouncer takes connections, and kills it when the test ends.
+func runPooler(t testing.TB, run *exec.Cmd) error {
+	log, err := run.StderrPipe()
+	if err != nil {
+		return err
+	}
+	if err := run.Start(); err != nil {
+		return err
+	}
+	var reading sync.WaitGroup
+	t.Cleanup(func() {
+		_ = run.Process.Kill() // it may have ended by itself
+		reading.Wait()
+		_ = run.Wait() // it did not end well
+	})
+	said := ""
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "process up") {
+			reading.Go(func() { _, _ = io.Copy(io.Discard, log) }) // until it ends
+			return nil
+		}
+		said += "\n" + lines.Text()
+	}
+	return errors.New("PgBouncer does not come up:" + said)
+}
+
+// parse reads a URL with one host and its port.
+func parse(t testing.TB, address string) *url.URL {
+	t.Helper()
+	u, err := url.Parse(address)
+	if err != nil || u.Port() == "" || strings.Contains(u.Host, ",") {
+		t.Fatalf("%q is not a URL with one host and its port", address)
+	}
+	return u
+}
