@@ -116,6 +116,7 @@ fuzz: ## run every fuzz target for FUZZTIME
 bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd transport/rpc/peers && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
+	cd cmd/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done

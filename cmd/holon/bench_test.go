@@ -79,15 +79,6 @@ func newRequest(b *testing.B, method, url, token, body string) *http.Request {
 	return r
 }
 
-// load sends b.N requests.
-func load(b *testing.B, pid int, request func() *http.Request, want int) {
-	b.ResetTimer()
-	cpu, rate := sendAll(b, b.N, pid, request, want)
-	b.StopTimer()
-	b.ReportMetric(cpu, "cpu-µs/op")
-	b.ReportMetric(rate, "req/s")
-}
-
 // sendAll sends n requests over 64 connections. It returns the CPU time that a process took for each, in microseconds, and their rate.
 func sendAll(b *testing.B, n, pid int, request func() *http.Request, want int) (cpu, rate float64) {
 	const connections = 64

@@ -1,0 +1,76 @@
+package bench
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestCounting measures briefly, and checks the counts that do not depend on the machine's speed.
+func TestCounting(t *testing.T) {
+	const brief = 200 * time.Millisecond
+	on, with := startServer(t), setup{nodes: 1, users: 50, via: delayed}
+
+	t.Run("peer", func(t *testing.T) {
+		t.Parallel()
+		checkPeer(t, startPeer(t, on, with))
+	})
+	t.Run("files", func(t *testing.T) {
+		t.Parallel()
+		require.Positive(t, measureOrders(t, startFiles(t, with.users), brief)["orders/s"])
+	})
+	// The server counts the statements of all its databases together, so these take turns.
+	t.Run("peer's orders", func(t *testing.T) {
+		s := startPeer(t, on, with)
+		f := measureOrders(t, s, brief)
+		require.Equal(t, s.query(t, "SELECT count(*) FROM orders")(), s.effects())
+		// BEGIN, key, order, job, COMMIT and the effect; River adds a little for each batch.
+		require.GreaterOrEqual(t, f["statements/order"], 6.0)
+		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
+	})
+	t.Run("holon's orders", func(t *testing.T) {
+		s := startHolon(t, on, with)
+		f := measureOrders(t, s, brief)
+		require.Equal(t, s.query(t, `SELECT count(*) FROM "order".orders`)(), s.effects())
+		require.GreaterOrEqual(t, f["runs/event"], 1.0)
+		require.Positive(t, f["round-trips/order"])
+	})
+}
+
+// checkPeer checks that the peer does the work that makes it a fair one, and that the benchmarks notice wrong sums.
+func checkPeer(t *testing.T, s *system) {
+	sh := warmUp(t, s)
+	once := func(send func(*client) error) error {
+		return startLoad(t, s.nodes, times(1), func(c *client, _ int) error { return send(c) }).err()
+	}
+	ada, before := s.customers[0], s.effects()
+	place := func(body string, want int) (id string) {
+		var placed struct{ ID string }
+		require.NoError(t, once(func(c *client) error {
+			err := c.post("/orders", "Authorization: Bearer "+ada.token+"\r\nIdempotency-Key: 1\r\n", body, want)
+			_ = json.Unmarshal(c.body.Bytes(), &placed) // a refusal has no id
+			return err
+		}))
+		return placed.ID
+	}
+
+	first := place(orderBody, http.StatusCreated)
+	require.NotEmpty(t, first)
+	require.Equal(t, first, place(orderBody, http.StatusCreated), "a repeated request gets the first order")
+	place(orderBody+" ", http.StatusUnprocessableEntity)
+	require.ErrorContains(t, once(func(c *client) error {
+		return c.getUser(customer{id: ada.id, token: ada.token[:len(ada.token)-4] + "AAAA"})
+	}), "401")
+
+	s.awaitSettled(t)
+	execute(t, s.db.DB, "INSERT INTO river_job (kind, args, max_attempts) SELECT kind, args, max_attempts FROM river_job")
+	s.awaitSettled(t)
+	require.Equal(t, before+1, s.effects(), "a job that runs twice has one effect")
+
+	require.ErrorContains(t, sh.checkSums(s.nodes[0]), "miscounted")
+	sh.placed[0].Add(1)
+	require.NoError(t, sh.checkSums(s.nodes[0]))
+}

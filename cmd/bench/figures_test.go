@@ -1,0 +1,66 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+)
+
+// figures are the results of a measurement, by unit.
+type figures map[string]float64
+
+// beside adds the figures of another system under its name, and the ratio of the rates.
+func (f figures) beside(name, rate string, other figures) {
+	for unit, value := range other {
+		f[name+"-"+unit] = value
+	}
+	f["x-"+name] = f[rate] / other[rate]
+}
+
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// table has the main figures of each benchmark that has run.
+var table []string
+
+// report runs rounds of a measurement and reports the median of each figure. Those that headline names go into the table too.
+func report(b *testing.B, usualRounds int, round func() figures, headline ...string) {
+	all := make(map[string][]float64)
+	for range b.N * setting(b, "HOLON_BENCH_ROUNDS", usualRounds) {
+		for unit, value := range round() {
+			all[unit] = append(all[unit], value)
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	for unit, values := range all {
+		b.ReportMetric(median(values), unit)
+	}
+	row := strings.TrimPrefix(b.Name(), "Benchmark")
+	for _, unit := range headline {
+		if values := all[unit]; values != nil {
+			table = append(table, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\n", row, unit, rounded(median(values)), rounded(slices.Min(values)), rounded(slices.Max(values))))
+			row = ""
+		}
+	}
+}
+
+func rounded(v float64) string {
+	if v > -100 && v < 100 {
+		return fmt.Sprintf("%.2f", v)
+	}
+	return fmt.Sprintf("%.0f", v)
+}
+
+func printTable(out io.Writer) error {
+	if len(table) == 0 {
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprint(w, "\nROW\tFIGURE\tMEDIAN\tLOWEST\tHIGHEST\n", strings.Join(table, ""))
+	return w.Flush()
+}

@@ -1,0 +1,103 @@
+// Command ledger is a team's program with the plainest handler of events: it reads a row, and writes it back changed. The module uses
+// nothing that makes handlers faster, such as storage.Tally or MayRepeat.
+package main
+
+import (
+	"context"
+	"embed"
+	"encoding/json"
+	"io/fs"
+	"net/http"
+	"os"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/fx"
+
+	"holon/cmd"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+type payment struct {
+	ID      string `json:"id"`
+	Account int64  `json:"account"`
+	Amount  int64  `json:"amount"`
+}
+
+// The key is the payment, so holon cannot tell which events change the same row.
+var paid = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
+	Key: func(p payment) string { return p.ID }, Version: func(payment) int64 { return 1 }}
+
+var balances = contract.Subscriber{Name: "ledger.balances", Topics: []contract.AnyTopic{paid}}
+
+//go:embed migrations
+var migrations embed.FS
+
+func main() {
+	m := modules.FromHTTP(modules.HTTP{
+		Name: "ledger", About: "balances of accounts", Version: "1.0.0", Prefix: "/payments/", Access: web.Public, Handler: newHandler,
+	})
+	m.Contract.Topics = []contract.AnyTopic{paid}
+	m.Subscribers = []contract.Subscriber{balances}
+	m.Offer = fx.Options(m.Offer,
+		modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
+		modules.Subscriptions(func(l *ledger) []events.Subscription {
+			return []events.Subscription{events.Subscribe(balances, events.On(paid, l.book))}
+		}),
+		fx.Provide(newLedger, fx.Private))
+	os.Exit(cmd.Main(gatewayfx.Module(), m))
+}
+
+type ledger struct {
+	store *storage.Queries[storage.DBTX]
+	runs  prometheus.Counter
+}
+
+func newLedger(db *storage.DB, metrics prometheus.Registerer) (*ledger, error) {
+	l := &ledger{
+		store: storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }),
+		runs:  prometheus.NewCounter(prometheus.CounterOpts{Name: "ledger_handler_runs_total", Help: "Runs of the handler, also those that were rolled back."}),
+	}
+	return l, metrics.Register(l.runs)
+}
+
+func (l *ledger) book(ctx context.Context, p payment) error {
+	l.runs.Inc()
+	sql, err := l.store.Within(ctx)
+	if err != nil {
+		return err
+	}
+	var balance int64
+	if err := sql.QueryRowContext(ctx, "SELECT balance FROM balances WHERE account = $1", p.Account).Scan(&balance); err != nil {
+		return err
+	}
+	_, err = sql.ExecContext(ctx, "UPDATE balances SET balance = $2 WHERE account = $1", p.Account, balance+p.Amount)
+	return err
+}
+
+// newHandler announces the list of payments in a request.
+func newHandler(l *ledger, outbox *events.Outbox) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var payments []payment
+		if err := json.NewDecoder(r.Body).Decode(&payments); err != nil {
+			web.WriteProblem(w, r, status.New(status.Invalid, "", "send a JSON list of payments"))
+			return
+		}
+		err := l.store.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error {
+			for _, p := range payments {
+				if err := outbox.Announce(ctx, paid.Fact(p)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			web.WriteProblem(w, r, err)
+		}
+	})
+}

@@ -1,0 +1,60 @@
+package bench
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+)
+
+// paymentsAtOnce is how many payments a request announces.
+const paymentsAtOnce = 20
+
+// measureHandler fills the backlog of drained nodes with payments to random ones of the first accounts. The clock runs from the
+// end of the drain to the last effect.
+func measureHandler(t testing.TB, on *server, with setup, accounts, payments int) figures {
+	binary, dir := ledgerBinary(t), t.TempDir()
+	s := startOnServer(t, on, binary, dir, with)
+	s.effects = s.query(t, "SELECT sum(balance) FROM ledger.balances")
+	s.unsettled = s.query(t, "SELECT count(*) FROM ledger.deliveries")
+	execute(t, s.db.DB, "INSERT INTO ledger.balances SELECT generate_series(0, $1 - 1), 0", with.users)
+	execute(t, s.db.DB, "VACUUM ANALYZE ledger.balances")
+	onAllNodes := func(verb string) {
+		for i := range s.nodes {
+			run(t, binary, verb, fmt.Sprint("n", i), "--config", "none", "--data-dir", dir)
+		}
+	}
+
+	onAllNodes("drain")
+	want := make([]int64, with.users)
+	list := make([]string, payments)
+	for i := range list {
+		account := rand.N(accounts)
+		want[account]++
+		list[i] = fmt.Sprintf(`{"id":%q,"account":%d,"amount":1}`, uuid.Must(uuid.NewV7()), account)
+	}
+	startLoad(t, s.nodes, times(payments/paymentsAtOnce), func(c *client, i int) error {
+		return c.post("/payments/", "", "["+strings.Join(list[i*paymentsAtOnce:][:paymentsAtOnce], ",")+"]", http.StatusOK)
+	}).wait(t)
+	require.Zero(t, s.effects(), "drained nodes have delivered events")
+
+	m := startMeter(t, s, time.Second)
+	began := time.Now()
+	onAllNodes("undrain")
+	events := float64(payments)
+	s.awaitEffects(t, events)
+	took := time.Since(began)
+	s.awaitSettled(t)
+
+	f := m.per(events, "event")
+	f["events/s"] = events / took.Seconds()
+	f["runs/event"] = scrape(t, s.nodes)["ledger_handler_runs_total"] / events
+	wrong := number(t, s.db.DB, "SELECT count(*) FROM ledger.balances WHERE balance <> ($1::bigint[])[account + 1]", want)
+	require.Zero(t, wrong, "accounts with a wrong balance")
+	return f
+}

@@ -1,0 +1,137 @@
+package bench
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	connections = 64
+	orderBody   = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"pen-7","quantity":1,"unit_price":999}]}`
+	orderTotal  = 2*1999 + 999
+)
+
+// client sends requests over one connection. An http.Client would take more of the CPU time that the nodes need.
+type client struct {
+	conn          net.Conn
+	in            *bufio.Reader
+	request, body bytes.Buffer
+	// retries counts the responses 503 and 504.
+	retries *atomic.Int64
+}
+
+func (c *client) getUser(who customer) error {
+	c.request.Reset()
+	fmt.Fprintf(&c.request, "GET /users/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n", who.id, who.token)
+	return c.send(http.StatusOK)
+}
+
+func (c *client) placeOrder(who customer) error {
+	key := fmt.Sprintf("Authorization: Bearer %s\r\nIdempotency-Key: %016x%016x\r\n", who.token, rand.Uint64(), rand.Uint64())
+	return c.post("/orders", key, orderBody, http.StatusCreated)
+}
+
+func (c *client) post(path, headers, body string, want int) error {
+	c.request.Reset()
+	fmt.Fprintf(&c.request, "POST %s HTTP/1.1\r\nHost: localhost\r\n%sContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", path, headers, len(body), body)
+	return c.send(want)
+}
+
+// send sends the request, and again after 503 or 504, for a minute at most. It leaves the response in body.
+func (c *client) send(want int) error {
+	if err := c.conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		return err
+	}
+	for {
+		if _, err := c.conn.Write(c.request.Bytes()); err != nil {
+			return err
+		}
+		response, err := http.ReadResponse(c.in, nil)
+		if err != nil {
+			return err
+		}
+		c.body.Reset()
+		if _, err := c.body.ReadFrom(response.Body); err != nil {
+			return err
+		}
+		switch response.StatusCode {
+		case want:
+			return nil
+		case http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+			c.retries.Add(1)
+			<-time.After(10 * time.Millisecond)
+		default:
+			return fmt.Errorf("%s: %s", response.Status, &c.body)
+		}
+	}
+}
+
+// load is requests over all connections, which are divided among the nodes.
+type load struct {
+	answered, retries atomic.Int64
+	// done is closed after the last response; then took and failures are set.
+	done     chan struct{}
+	took     time.Duration
+	failures [connections]error
+}
+
+// startLoad has each connection call send again and again, as long as more says so. Both get the number of the request.
+func startLoad(t testing.TB, nodes []*node, more func(i int) bool, send func(c *client, i int) error) *load {
+	l := &load{done: make(chan struct{})}
+	var next atomic.Int64
+	var clients sync.WaitGroup
+	t.Cleanup(clients.Wait)
+	began := time.Now()
+	for k := range connections {
+		conn, err := net.Dial("tcp", nodes[k%len(nodes)].http)
+		require.NoError(t, err)
+		t.Cleanup(func() { conn.Close() })
+		clients.Go(func() {
+			defer conn.Close()
+			c := &client{conn: conn, in: bufio.NewReader(conn), retries: &l.retries}
+			for i := int(next.Add(1) - 1); more(i); i = int(next.Add(1) - 1) {
+				if l.failures[k] = send(c, i); l.failures[k] != nil {
+					return
+				}
+				l.answered.Add(1)
+			}
+		})
+	}
+	go func() {
+		defer close(l.done)
+		clients.Wait()
+		l.took = time.Since(began)
+	}()
+	return l
+}
+
+// wait returns the number of requests that were answered.
+func (l *load) wait(t testing.TB) float64 {
+	t.Helper()
+	require.NoError(t, l.err())
+	return float64(l.answered.Load())
+}
+
+// err waits for the end of the load, and returns the error of one connection that failed.
+func (l *load) err() error {
+	<-l.done
+	return cmp.Or(l.failures[:]...)
+}
+
+func times(n int) func(int) bool { return func(i int) bool { return i < n } }
+
+func during(d time.Duration) func(int) bool {
+	end := time.Now().Add(d)
+	return func(int) bool { return time.Now().Before(end) }
+}

@@ -1,0 +1,118 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/require"
+)
+
+// meter measures what a system uses from one moment on.
+type meter struct {
+	t      testing.TB
+	system *system
+	before figures
+	// stopProbe is nil without a link.
+	stopProbe func() (delay, pings float64)
+	// profile is the path of the profiles without their endings, or empty.
+	profile   string
+	profiling sync.WaitGroup
+}
+
+// startMeter begins a measurement. With HOLON_BENCH_PROFILE it also profiles the first node for the given time.
+func startMeter(t testing.TB, s *system, d time.Duration) *meter {
+	m := &meter{t: t, system: s}
+	if s.db != nil {
+		execute(t, s.db.DB, "CHECKPOINT") // so that none is due in the middle
+		s.db.server.resetStatements(t)
+	}
+	if dir := os.Getenv("HOLON_BENCH_PROFILE"); dir != "" {
+		require.NoError(t, os.MkdirAll(dir, 0o750))
+		m.profile = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Benchmark"), "/", "-")+"-"+s.name)
+		if s.nodes[0].admin != "" {
+			m.profiling.Go(func() { m.profileCPU(d) })
+			t.Cleanup(m.profiling.Wait)
+		}
+	}
+	if s.route.link != nil {
+		m.stopProbe = probeDelay(t, s.route.link, s.db.address)
+	}
+	m.before = m.totals()
+	return m
+}
+
+func (m *meter) profileCPU(d time.Duration) {
+	profile, err := m.system.nodes[0].get(fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
+	if err == nil {
+		err = os.WriteFile(m.profile+".pprof", profile, 0o600)
+	}
+	if err != nil {
+		m.t.Errorf("profile a node: %v", err)
+	}
+}
+
+// totals are counters that only grow.
+func (m *meter) totals() figures {
+	s := m.system
+	f := figures{"client-cpu-µs": cpu(m.t, os.Getpid())}
+	for _, n := range s.nodes {
+		f["node-cpu-µs"] += cpu(m.t, n.cmd.Process.Pid)
+	}
+	if s.db == nil {
+		return f
+	}
+	f["server-cpu-µs"] = cpuWithChildren(m.t, s.db.server.pid)
+	f["statements"] = s.db.server.statements(m.t, "%")
+	if s.route.link != nil {
+		f["round-trips"] = float64(s.route.link.RoundTrips())
+	}
+	return f
+}
+
+// per ends the measurement, and returns what was used for each of n operations.
+func (m *meter) per(n float64, operation string) figures {
+	f := make(figures)
+	if m.stopProbe != nil {
+		delay, pings := m.stopProbe()
+		f["delay-ms"] = delay
+		m.before["round-trips"] += pings
+	}
+	for unit, total := range m.totals() {
+		f[unit+"/"+operation] = (total - m.before[unit]) / n
+	}
+	if db := m.system.db; db != nil && m.profile != "" {
+		list := db.server.dearest(m.t, n)
+		fmt.Fprintf(os.Stderr, "\n%s\n%s", m.profile, list) // the log of a benchmark is cut after ten lines
+		require.NoError(m.t, os.WriteFile(m.profile+".txt", []byte(list), 0o600))
+	}
+	return f
+}
+
+// cpu returns the CPU time of a process in microseconds.
+func cpu(t testing.TB, pid int) float64 {
+	p, err := procfs.NewProc(pid)
+	require.NoError(t, err)
+	stat, err := p.Stat()
+	require.NoError(t, err)
+	return stat.CPUTime() * 1e6
+}
+
+// cpuWithChildren adds the time of the children of a process, running and ended.
+func cpuWithChildren(t testing.TB, pid int) (micros float64) {
+	const microsPerTick = 1e6 / 100 // USER_HZ is the same on every Linux
+	all, err := procfs.AllProcs()
+	require.NoError(t, err)
+	for _, p := range all {
+		// A child that has just ended has no stat: its time is with its parent.
+		if stat, err := p.Stat(); err == nil && (stat.PID == pid || stat.PPID == pid) {
+			micros += stat.CPUTime()*1e6 + float64(stat.CUTime+stat.CSTime)*microsPerTick
+		}
+	}
+	return micros
+}

@@ -1,0 +1,71 @@
+package bench
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// route is the way from nodes to a database.
+type route struct {
+	address string
+	// link is nil without a delay.
+	link *postgrestest.Link
+}
+
+// network makes the route to a database.
+type network func(t testing.TB, database string) route
+
+func loopback(_ testing.TB, database string) route { return route{address: database} }
+
+func pooled(t testing.TB, database string) route {
+	return route{address: postgrestest.Pooler(t, database, "transaction")}
+}
+
+func delayed(t testing.TB, database string) route {
+	link := postgrestest.StartLink(t, database, time.Millisecond)
+	return route{address: link.Address, link: link}
+}
+
+// probeDelay pings a database through a link and directly, 20 times a second: on a busy machine a link adds more than it was told to.
+// stop returns the difference of the medians in milliseconds, and the number of pings through the link.
+func probeDelay(t testing.TB, link *postgrestest.Link, database string) (stop func() (delay, pings float64)) {
+	var conns [2]*pgconn.PgConn
+	for i, address := range []string{link.Address, database} {
+		conn, err := pgconn.Connect(t.Context(), address)
+		require.NoError(t, err)
+		t.Cleanup(func() { conn.Close(context.Background()) })
+		conns[i] = conn
+	}
+	var took [2][]float64
+	var probing sync.WaitGroup
+	running, end := context.WithCancel(t.Context())
+	probing.Go(func() {
+		for {
+			for i, conn := range conns {
+				began := time.Now()
+				if err := conn.Ping(context.Background()); err != nil {
+					t.Errorf("ping the database: %v", err)
+				}
+				took[i] = append(took[i], 1000*time.Since(began).Seconds())
+			}
+			select {
+			case <-running.Done():
+				return
+			case <-time.After(50 * time.Millisecond):
+			}
+		}
+	})
+	t.Cleanup(func() { end(); probing.Wait() })
+	return func() (float64, float64) {
+		end()
+		probing.Wait()
+		return median(took[0]) - median(took[1]), float64(len(took[0]))
+	}
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// statusError is an error that is the client's fault.
+type statusError int
+
+func (e statusError) Error() string { return http.StatusText(int(e)) }
+
+// route checks the token of a request, and responds with the JSON that handle returns.
+func (s *server) route(success int, handle func(r *http.Request, userID string) ([]byte, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		userID, err := s.tokens.subject(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+		var body []byte
+		if err == nil {
+			body, err = handle(r, userID)
+		}
+		if err != nil {
+			code, ok := errors.AsType[statusError](err)
+			if !ok {
+				code = http.StatusInternalServerError
+				s.log.Error("request failed", "err", err)
+			}
+			http.Error(w, code.Error(), int(code))
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(success)
+		_, _ = w.Write(body) // the client may be gone
+	}
+}
+
+// tokens verifies the signature of each token once, as holon's gateway does.
+type tokens struct {
+	key      ed25519.PublicKey
+	verified sync.Map // *jwt.RegisteredClaims by token
+}
+
+func (t *tokens) subject(token string) (string, error) {
+	if found, ok := t.verified.Load(token); ok {
+		if claims := found.(*jwt.RegisteredClaims); time.Now().Before(claims.ExpiresAt.Time) {
+			return claims.Subject, nil
+		}
+		t.verified.Delete(token)
+	}
+	claims := new(jwt.RegisteredClaims)
+	_, err := jwt.ParseWithClaims(token, claims, func(*jwt.Token) (any, error) { return t.key, nil },
+		jwt.WithValidMethods([]string{jwt.SigningMethodEdDSA.Alg()}), jwt.WithExpirationRequired())
+	if err != nil {
+		return "", statusError(http.StatusUnauthorized)
+	}
+	t.verified.Store(token, claims)
+	return claims.Subject, nil
+}

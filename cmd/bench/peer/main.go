@@ -1,0 +1,106 @@
+// Command peer takes orders and counts them for their users, as a team would write it with net/http, pgx and River. The benchmarks
+// compare holon with it. It promises less than holon: READ COMMITTED, jobs in any order, no limits and no metrics.
+//
+// It makes its tables in an empty database, prints the address where it listens, and serves until it is killed.
+package main
+
+import (
+	"context"
+	"crypto/ed25519"
+	_ "embed"
+	"encoding/hex"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+)
+
+// With River's default pause of 100 ms between two fetches, 300 workers could not finish more than 3,000 jobs a second.
+const (
+	connections = 24
+	workers     = 300
+	fetchPause  = 20 * time.Millisecond
+)
+
+//go:embed schema.sql
+var schema string
+
+type server struct {
+	pool   *pgxpool.Pool
+	jobs   *river.Client[pgx.Tx]
+	tokens *tokens
+	log    *slog.Logger
+}
+
+func main() {
+	database := flag.String("database", "", "URL of an empty PostgreSQL database")
+	key := flag.String("key", "", "Ed25519 public key of the tokens, in hex")
+	flag.Parse()
+	fmt.Fprintln(os.Stderr, run(context.Background(), *database, *key))
+	os.Exit(1)
+}
+
+func run(ctx context.Context, database, key string) error {
+	public, err := hex.DecodeString(key)
+	if err != nil || len(public) != ed25519.PublicKeySize {
+		return fmt.Errorf("-key must be %d bytes in hex", ed25519.PublicKeySize)
+	}
+	s := &server{tokens: &tokens{key: public}, log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	if err := s.open(ctx, database); err != nil {
+		return fmt.Errorf("open the database: %w", err)
+	}
+	if err := s.work(ctx); err != nil {
+		return fmt.Errorf("start the workers: %w", err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("POST /orders", s.route(http.StatusCreated, s.placeOrder))
+	mux.Handle("GET /users/{id}", s.route(http.StatusOK, s.getUser))
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	fmt.Println("listening on", listener.Addr())
+	return (&http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}).Serve(listener)
+}
+
+func (s *server) open(ctx context.Context, database string) error {
+	config, err := pgxpool.ParseConfig(database)
+	if err != nil {
+		return err
+	}
+	config.MinConns, config.MaxConns = connections, connections
+	if s.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
+		return err
+	}
+	migrator, err := rivermigrate.New(riverpgxv5.New(s.pool), &rivermigrate.Config{Logger: s.log})
+	if err != nil {
+		return err
+	}
+	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
+		return err
+	}
+	_, err = s.pool.Exec(ctx, schema)
+	return err
+}
+
+func (s *server) work(ctx context.Context) (err error) {
+	kinds := river.NewWorkers()
+	river.AddWorker(kinds, river.WorkFunc(s.countOrder))
+	s.jobs, err = river.NewClient(riverpgxv5.New(s.pool), &river.Config{
+		Workers: kinds, Logger: s.log, FetchCooldown: fetchPause,
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
+	})
+	if err != nil {
+		return err
+	}
+	return s.jobs.Start(ctx)
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+)
+
+const errInvalid = statusError(http.StatusUnprocessableEntity)
+
+type item struct {
+	SKU       string `json:"sku"`
+	Quantity  int32  `json:"quantity"`
+	UnitPrice int32  `json:"unit_price"`
+}
+
+type order struct {
+	ID        uuid.UUID `json:"id"`
+	UserID    string    `json:"user_id"`
+	Status    string    `json:"status"`
+	Currency  string    `json:"currency"`
+	Items     []item    `json:"items"`
+	Total     int64     `json:"total"`
+	CreatedAt time.Time `json:"created_at"`
+}
+
+func parseOrder(body []byte, userID string) (o order, err error) {
+	if json.Unmarshal(body, &o) != nil || o.Currency != "EUR" || len(o.Items) == 0 {
+		return order{}, errInvalid
+	}
+	o.UserID, o.Status, o.Total, o.CreatedAt = userID, "created", 0, time.Now()
+	for _, i := range o.Items {
+		if i.SKU == "" || i.Quantity < 1 || i.UnitPrice < 0 {
+			return order{}, errInvalid
+		}
+		o.Total += int64(i.Quantity) * int64(i.UnitPrice)
+	}
+	o.ID, err = uuid.NewV7()
+	return o, err
+}
+
+// placeOrder writes the idempotency key, the order and its job in one transaction. A repeated request gets the first response.
+func (s *server) placeOrder(r *http.Request, userID string) ([]byte, error) {
+	ctx, key := r.Context(), r.Header.Get("Idempotency-Key")
+	body, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
+	if err != nil || key == "" {
+		return nil, errInvalid
+	}
+	o, err := parseOrder(body, userID)
+	if err != nil {
+		return nil, err
+	}
+	response, err := json.Marshal(o)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.Sum256(body)
+	err = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+		claimed, err := tx.Exec(ctx, `INSERT INTO idempotency_keys (user_id, key, request_hash, response) VALUES ($1, $2, $3, $4)
+			ON CONFLICT DO NOTHING`, userID, key, hash[:], response)
+		if err != nil {
+			return err
+		}
+		if claimed.RowsAffected() == 0 {
+			response, err = firstResponse(ctx, tx, userID, key, hash[:])
+			return err
+		}
+		return s.insertOrder(ctx, tx, o)
+	})
+	return response, err
+}
+
+func firstResponse(ctx context.Context, tx pgx.Tx, userID, key string, hash []byte) (response []byte, err error) {
+	var first []byte
+	err = tx.QueryRow(ctx, `SELECT request_hash, response FROM idempotency_keys WHERE user_id = $1 AND key = $2`, userID, key).Scan(&first, &response)
+	if err == nil && !bytes.Equal(first, hash) {
+		return nil, errInvalid
+	}
+	return response, err
+}
+
+// insertOrder checks in the same statement that the user still exists.
+func (s *server) insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
+	inserted, err := tx.Exec(ctx, `INSERT INTO orders (id, user_id, status, currency, items, total, created_at)
+		SELECT $1, id, $3, $4, $5, $6, $7 FROM users WHERE id = $2`, o.ID, o.UserID, o.Status, o.Currency, o.Items, o.Total, o.CreatedAt)
+	if err != nil {
+		return err
+	}
+	if inserted.RowsAffected() == 0 {
+		return statusError(http.StatusUnauthorized)
+	}
+	_, err = s.jobs.InsertTx(ctx, tx, orderPlaced{OrderID: o.ID, UserID: o.UserID, Total: o.Total}, nil)
+	return err
+}

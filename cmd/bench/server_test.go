@@ -1,0 +1,89 @@
+package bench
+
+import (
+	"database/sql"
+	"fmt"
+	"net/url"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// server is a PostgreSQL server that syncs its commits and counts its statements.
+type server struct {
+	*postgrestest.Server
+	pid int
+	// control is a session in a database that no system uses.
+	control *sql.DB
+}
+
+func startServer(t testing.TB) *server {
+	s := &server{Server: postgrestest.Start(t, "fsync=on", "shared_buffers=512MB", "max_wal_size=4GB", "shared_preload_libraries=pg_stat_statements")}
+	s.control = observe(t, s.Database(t))
+	execute(t, s.control, "CREATE EXTENSION pg_stat_statements")
+	s.pid = int(number(t, s.control, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`))
+	return s
+}
+
+// observe opens a database for the benchmark's own statements, which the server does not count.
+func observe(t testing.TB, address string) *sql.DB {
+	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none")
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func execute(t testing.TB, db *sql.DB, statement string, args ...any) {
+	t.Helper()
+	_, err := db.Exec(statement, args...)
+	require.NoError(t, err, statement)
+}
+
+func number(t testing.TB, db *sql.DB, query string, args ...any) (n float64) {
+	t.Helper()
+	require.NoError(t, db.QueryRow(query, args...).Scan(&n), query)
+	return n
+}
+
+// database is a new database, which is dropped at the end so that autovacuum and checkpoints do not work on it later.
+type database struct {
+	*sql.DB
+	server  *server
+	address string
+}
+
+func (s *server) database(t testing.TB) *database {
+	address := s.Database(t)
+	parsed, err := url.Parse(address)
+	require.NoError(t, err)
+	t.Cleanup(func() { execute(t, s.control, "DROP DATABASE "+parsed.Path[1:]+" (FORCE)") })
+	return &database{DB: observe(t, address), server: s, address: address}
+}
+
+func (s *server) resetStatements(t testing.TB) {
+	execute(t, s.control, "SELECT pg_stat_statements_reset()")
+}
+
+// statements returns how many statements that match a LIKE pattern have succeeded since the reset, committed or not.
+func (s *server) statements(t testing.TB, pattern string) float64 {
+	return number(t, s.control, "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE $1", pattern)
+}
+
+// dearest lists the statements that took the most time since the reset, with their costs for each of n operations.
+func (s *server) dearest(t testing.TB, n float64) string {
+	rows, err := s.control.Query(`SELECT calls, total_exec_time * 1000, rows, shared_blks_hit + shared_blks_read, max_exec_time,
+		left(regexp_replace(regexp_replace(query, '^--[^\n]*', ''), '\s+', ' ', 'g'), 110) FROM pg_stat_statements ORDER BY total_exec_time DESC LIMIT 25`)
+	require.NoError(t, err)
+	defer rows.Close()
+	list := fmt.Sprintf("%9s %9s %9s %9s %9s\n", "calls/op", "µs/op", "rows/op", "pages/op", "max ms")
+	for rows.Next() {
+		var calls, micros, returned, pages, longest float64
+		var query string
+		require.NoError(t, rows.Scan(&calls, &micros, &returned, &pages, &longest, &query))
+		list += fmt.Sprintf("%9.3f %9.1f %9.2f %9.1f %9.1f  %s\n", calls/n, micros/n, returned/n, pages/n, longest, query)
+	}
+	require.NoError(t, rows.Err())
+	return list
+}

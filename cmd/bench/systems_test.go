@@ -1,0 +1,103 @@
+package bench
+
+import (
+	"crypto/ed25519"
+	"database/sql"
+	"encoding/hex"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite" // writes accounts into the files of a stopped node
+)
+
+// system is a running program with its data.
+type system struct {
+	name  string
+	nodes []*node
+	// db is nil with files.
+	db    *database
+	route route
+	// effects returns how many events or jobs have had their effect.
+	effects func() float64
+	// unsettled returns how many are not yet marked as done.
+	unsettled func() float64
+
+	customers []customer
+}
+
+// setup is the size of a system, and how it reaches the server.
+type setup struct {
+	nodes, users int
+	via          network
+}
+
+// The series of holon's histogram of the time from announcing an order to its effect.
+const (
+	lagCount     = `holon_event_lag_seconds_count{subscriber="user.orders"}`
+	lagSum       = `holon_event_lag_seconds_sum{subscriber="user.orders"}`
+	lagOneSecond = `holon_event_lag_seconds_bucket{subscriber="user.orders",le="1"}`
+)
+
+// startOnServer starts the nodes of one of holon's programs on a new database.
+func startOnServer(t testing.TB, on *server, binary, dir string, with setup) *system {
+	s := &system{name: "holon", db: on.database(t)}
+	run(t, binary, "db", "init", s.db.address)
+	s.route = with.via(t, s.db.address)
+	s.nodes = startNodes(t, binary, dir, with.nodes, "--database", s.route.address)
+	return s
+}
+
+// query returns a function that asks the system's database for a number.
+func (s *system) query(t testing.TB, query string) func() float64 {
+	return func() float64 { return number(t, s.db.DB, query) }
+}
+
+func startHolon(t testing.TB, on *server, with setup) *system {
+	s := startOnServer(t, on, holonBinary(t), t.TempDir(), with)
+	s.customers = addAccounts(t, with.users, tables{s.db.DB, `"user".`}, tables{s.db.DB, `"order".`})
+	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
+	s.effects = s.query(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
+	s.unsettled = s.query(t, `SELECT count(*) FROM "order".deliveries`)
+	return s
+}
+
+func startFiles(t testing.TB, users int) *system {
+	dir := t.TempDir()
+	startNodes(t, holonBinary(t), dir, 1)[0].stop(syscall.SIGTERM)
+	open := func(file string) tables {
+		db, err := sql.Open("sqlite", filepath.Join(dir, file))
+		require.NoError(t, err)
+		db.SetMaxIdleConns(0) // the node gets the file back after each statement
+		t.Cleanup(func() { db.Close() })
+		return tables{db: db}
+	}
+	s := &system{name: "files", customers: addAccounts(t, users, open("user.db"), open("order.db"))}
+	s.nodes = startNodes(t, holonBinary(t), dir, 1)
+	s.effects = func() float64 { return scrape(t, s.nodes)[lagCount] }
+	s.unsettled = func() float64 { return scrape(t, s.nodes)["holon_event_backlog"] }
+	return s
+}
+
+var listening = regexp.MustCompile(`listening on (\S+)\n`)
+
+// startPeer starts one process, whatever the setup says.
+func startPeer(t testing.TB, on *server, with setup) *system {
+	public, private, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	s := &system{name: "peer", db: on.database(t), customers: newCustomers(t, with.users, "peer", private)}
+	s.route = with.via(t, s.db.address)
+	s.nodes = []*node{launch(t, command(peerBinary(t), "-database", s.route.address, "-key", hex.EncodeToString(public)), func(n *node) bool {
+		if found := listening.FindStringSubmatch(n.output()); found != nil {
+			n.http = found[1]
+		}
+		return n.http != ""
+	})}
+	insert(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
+	execute(t, s.db.DB, "VACUUM ANALYZE users")
+	s.effects = s.query(t, "SELECT sum(order_count) FROM users")
+	s.unsettled = s.query(t, "SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')")
+	return s
+}

@@ -1,0 +1,65 @@
+package bench
+
+import (
+	"crypto/ed25519"
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/user"
+)
+
+// customer is a user who has signed in.
+type customer struct{ id, token string }
+
+// newCustomers makes tokens as the module user does. Signing up and in would hash two passwords for each, which takes minutes.
+func newCustomers(t testing.TB, count int, keyID string, key ed25519.PrivateKey) []customer {
+	customers := make([]customer, count)
+	now := time.Now()
+	for i := range customers {
+		id := uuid.Must(uuid.NewV7()).String()
+		token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.RegisteredClaims{
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.NewString(),
+			IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(time.Hour)),
+		})
+		token.Header["kid"] = keyID
+		signed, err := token.SignedString(key)
+		require.NoError(t, err)
+		customers[i] = customer{id: id, token: signed}
+	}
+	return customers
+}
+
+// insert adds a row for each customer. In row, %[1]s stands for the id.
+func insert(t testing.TB, db *sql.DB, into, row string, customers []customer) {
+	rows := make([]string, len(customers))
+	for i, c := range customers {
+		rows[i] = fmt.Sprintf(row, c.id)
+	}
+	execute(t, db, "INSERT INTO "+into+" VALUES "+strings.Join(rows, ", "))
+}
+
+// tables is where a module has its data: a file, or a schema of a database.
+type tables struct {
+	db     *sql.DB
+	prefix string
+}
+
+// addAccounts writes what holon has of users after their sign-up.
+func addAccounts(t testing.TB, count int, users, orders tables) []customer {
+	var keyID string
+	var key []byte
+	require.NoError(t, users.db.QueryRow("SELECT id, private_key FROM "+users.prefix+"signing_keys WHERE state = 'current'").Scan(&keyID, &key))
+	customers := newCustomers(t, count, keyID, key)
+	const hashLength = 97
+	insert(t, users.db, users.prefix+"accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at)",
+		"('%[1]s', 'Ada Lovelace', '%[1]s@example.com', '%[1]s@example.com', '"+strings.Repeat("-", hashLength)+"', false, 1, 1, 1)", customers)
+	insert(t, orders.db, orders.prefix+"customers (user_id, version, deleted)", "('%[1]s', 1, false)", customers)
+	return customers
+}
