@@ -29,9 +29,15 @@ var secretForms = []struct {
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
 	// host=db password=x, as libpq takes it
-	{"password=", regexp.MustCompile(`((?:^|[\s"'])(?:ssl)?password=)(?:'(?:[^'\\]|\\+.)*'|[^\s"]+)()`)},
+	{"password", pairOf(`(?:ssl)?password`)},
+	{"oauth_client_secret", pairOf(`oauth_client_secret`)},
+	{"scram_", pairOf(`scram_\w+_key`)},
 	// user:password@host:port or user:password@host/database, without a scheme
 	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+(?::\d|/))`)},
+}
+
+func pairOf(key string) *regexp.Regexp {
+	return regexp.MustCompile(`((?:^|[\s"'])` + key + `(?: += *|=))(?:'(?:[^'\\]|\\+.)*'|(?:\\+ |[^\s"])+)()`)
 }
 
 var (
@@ -40,13 +46,15 @@ var (
 	// plainHost begins what follows the scheme of a URL without credentials.
 	plainHost = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
 	// secretParameter is in the query of a URL.
-	secretParameter = parameterEnding("key|token|secret|password|auth|credential|signature|sig")
-	// databaseParameter is the same for PostgreSQL, whose sslkey and require_auth are no secrets.
-	databaseParameter = parameterEnding("secret|password")
+	secretParameter = parameterEnding("key|token|secret|password|auth|credential|signature|sig", "&#")
+	// databaseParameter is the same for PostgreSQL, whose sslkey and require_auth are no secrets, and whose URLs have no fragment.
+	databaseParameter = parameterEnding(`secret|password|scram_\w+_key`, "&")
+	// beforeServer ends the password in a database's URL: it is before the query, or a host with a port or a database follows.
+	beforeServer = regexp.MustCompile(`^[^?]*@|^[^/]*@[^&]*[:/]`)
 )
 
-func parameterEnding(words string) *regexp.Regexp {
-	return regexp.MustCompile(`(?i)([?&][\w.-]*(?:` + words + `)=)[^&#\s']*[^&#\s':,;)]`)
+func parameterEnding(words, ends string) *regexp.Regexp {
+	return regexp.MustCompile(`(?i)([?&][\w.-]*(?:` + words + `)=)[^` + ends + `\s']*[^` + ends + `\s':,;)]`)
 }
 
 // hideInURL goes by the text alone, as a mistyped URL does not parse: a password may have any character, and a long one may have been cut off.
@@ -57,8 +65,7 @@ func hideInURL(url string) string {
 		parameter = databaseParameter
 	}
 	end := strings.LastIndexByte(rest, '@')
-	beforeQuery, _, _ := strings.Cut(rest, "?")
-	credentials := !plainHost.MatchString(rest) || database && strings.Contains(beforeQuery, "@")
+	credentials := !plainHost.MatchString(rest) || database && beforeServer.MatchString(rest)
 	if end < 0 {
 		end = strings.LastIndex(rest, "…")
 	}
