@@ -68,9 +68,9 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// isURL also matches what is meant for a server and is no URL, such as "host=db password=x" or "user:x@db": errors would print that as
+// isURL matches both forms of an address. It also matches what is only meant as one, such as "user:x@db": errors would print that as
 // the name of a folder.
-var isURL = regexp.MustCompile(`://|(?i:password)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
+var isURL = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
 // read finds out which of the two is the server.
 func (p *copying) read(c *cobra.Command) (err error) {

@@ -65,7 +65,7 @@ func warnOfDatabase(s *Settings, log *slog.Logger) {
 	}
 	if database, err := postgres.Parse(s.Config.Database); err == nil && database.Unproved() {
 		log.Warn("the database server is on another machine, and its certificate is not checked: anyone on the network path can read and change all data",
-			"at", database.Where(), "hint", "leave sslmode out of database, or use sslmode=verify-full")
+			"at", database.Where(), "hint", "leave sslmode out of database and unset PGSSLMODE, or use sslmode=verify-full")
 	}
 }
 

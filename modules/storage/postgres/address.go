@@ -1,95 +1,193 @@
 package postgres
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/jackc/pgx/v5"
 )
 
-// beforeServer is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
-var beforeServer = regexp.MustCompile(`@[^&]*[:/]`)
+// address is a connection string in one of libpq's two forms. The driver reads them too, but tells neither which parameters were stated
+// nor where the passwords are. No error of this file quotes the string.
+type address struct {
+	// scheme is "" for the form key=value.
+	scheme string
+	// head is a URL up to its query, without the password.
+	head       string
+	parameters []parameter
+}
 
-// readAddress parses a URL if it is clear which parts of it are passwords, and returns nil otherwise. A password with a character that
-// should be percent-encoded can pass for a port, a database or a parameter, and errors print those.
-func readAddress(text string) *url.URL {
-	scheme, rest, _ := strings.Cut(strings.ReplaceAll(text, "#", "%23"), "://") // libpq knows no fragments
-	end := strings.IndexAny(rest+"/", "/?")
-	server, more := rest[:end], rest[end:]
-	path, query, _ := strings.Cut(more, "?")
-	// An @ in a name is encoded, or the driver could take it for the end of the user.
-	u, err := url.Parse(scheme + "://" + server + strings.ReplaceAll(more, "@", "%40"))
-	switch {
-	case err != nil || !strings.HasPrefix(text[len(u.Scheme):], "://"),
-		beforeServer.MatchString(cmp.Or(path, query)),
-		u.User == nil && strings.Contains(server, ":") && strings.Contains(path, "@"):
-		return nil
+// parameter has its text as it was written, or none if it is part of a URL's head.
+type parameter struct{ key, value, text string }
+
+var (
+	urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
+	// server is a host, or an IPv6 address in brackets, with or without a port.
+	server = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:\[\]]*))(?::(\d*))?$`)
+	// beforeServer is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
+	beforeServer = regexp.MustCompile(`@[^&]*[:/]`)
+	// lastKey is the key of the parameter in which a text ends.
+	lastKey = regexp.MustCompile(`[?&](\w+)=[^&]*$`)
+	// pair begins a string of the form key=value. A value is in quotes or ends at a blank, and a backslash escapes.
+	pair    = regexp.MustCompile(`(?s)^([^=\s]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^'\s\\]|\\.)(?:[^\s\\]|\\.)*)?\\?(?:\s|$))`)
+	escaped = regexp.MustCompile(`(?s)\\(.)`)
+	// strayPassword is in the value of another parameter, as in "host= password=x" or "dbname=postgres://ada:x@db".
+	strayPassword = regexp.MustCompile(`(?i)(?:^|[^\w.])(?:ssl)?password\s*=|://[^/]*:.*@`)
+
+	errNoAddress = errors.New(`use postgres://user@host:5432/name or "host=HOST user=USER dbname=NAME"`)
+	errUnclear   = errors.New("in a URL, write the characters / % & and @ of a password or a name as %2F %25 %26 and %40")
+)
+
+// readAddress parses a connection string if it is clear which parts of it are passwords. A password with a character that should be
+// escaped can pass for a port, a database or a parameter, and errors print those.
+func readAddress(text string) (a address, err error) {
+	if scheme := urlScheme.FindString(text); scheme != "" {
+		a, err = readURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), text[len(scheme):])
+	} else {
+		a, err = readPairs(text)
 	}
-	for _, parameter := range parameters(u) {
-		if key, _, has := strings.Cut(parameter, "="); !has || strings.Contains(key, "%40") {
-			return nil
+	for _, p := range a.parameters {
+		switch {
+		case strings.ContainsRune(p.key+p.value, 0):
+			err = errors.New("it has a NUL")
+		case !p.secret() && strayPassword.MatchString(p.value):
+			err = errors.New("a password is inside the value of another parameter: check for an empty value or a missing separator before it")
 		}
 	}
-	return u
+	return a, err
 }
 
-// parameters returns those of an address as they were written.
-func parameters(u *url.URL) []string {
-	return strings.FieldsFunc(u.RawQuery, func(r rune) bool { return r == '&' })
+// readPairs reads "host=db dbname='my shop'".
+func readPairs(text string) (a address, err error) {
+	const blanks = " \t\n\v\f\r"
+	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
+		m := pair.FindStringSubmatch(text)
+		if m == nil || !known(m[1]) {
+			break
+		}
+		p := parameter{key: m[1], value: escaped.ReplaceAllString(m[2]+m[3], "$1")}
+		p.text = p.key + "=" + quoteValue(p.value)
+		a.parameters, text = append(a.parameters, p), text[len(m[0]):]
+	}
+	switch {
+	case len(a.parameters) == 0:
+		return a, errNoAddress
+	case text != "":
+		return a, fmt.Errorf("what follows %s is not key=value with a key that libpq knows: put a value with blanks in single quotes",
+			a.parameters[len(a.parameters)-1].key)
+	}
+	return a, nil
 }
 
-// addressOf returns u as text, with more parameters.
-func addressOf(u url.URL, more ...string) string {
-	u.RawQuery = strings.Join(append(parameters(&u), more...), "&")
-	// String leaves the slashes out where neither a host nor a database follows.
-	return u.Scheme + "://" + strings.TrimPrefix(strings.TrimPrefix(u.String(), u.Scheme+":"), "//")
+// quoteValue writes a value for the form key=value.
+func quoteValue(value string) string {
+	if value != "" && !strings.ContainsAny(value, " \t\n\v\f\r'\\") {
+		return value
+	}
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
 }
 
-// isSecret reports whether a parameter is password, sslpassword or the like.
-func isSecret(parameter string) bool {
-	key, _, _ := strings.Cut(parameter, "=")
-	key, err := url.QueryUnescape(key)
-	key = strings.ToLower(key)
-	return err != nil || strings.Contains(key, "password") || strings.Contains(key, "secret")
+// readURL reads what follows the scheme: user:password@host:port,host:port/database?key=value&key=value.
+func readURL(scheme, rest string) (address, error) {
+	credentials, rest, hasUser := cutCredentials(rest)
+	user, password, _ := strings.Cut(credentials, ":")
+	rest, query, _ := strings.Cut(rest, "?")
+	servers, database, hasPath := strings.Cut(rest, "/")
+	if beforeServer.MatchString(database) || !hasPath && beforeServer.MatchString(query) ||
+		!hasUser && strings.Contains(servers, ":") && strings.Contains(database, "@") {
+		return address{}, errUnclear
+	}
+	var hosts, ports []string
+	for one := range strings.SplitSeq(servers, ",") {
+		m := server.FindStringSubmatch(one)
+		if m == nil {
+			return address{}, fmt.Errorf("a server is not HOST:PORT or [IPV6]:PORT; %w", errUnclear)
+		}
+		hosts, ports = append(hosts, m[1]+m[2]), append(ports, m[3])
+	}
+	// With each @ of a name encoded, libpq reads the printed address in the same way.
+	encode := strings.NewReplacer("@", "%40").Replace
+	a := address{scheme: scheme, head: encode(rest)}
+	if user != "" {
+		a.head = encode(user) + "@" + a.head
+	}
+	a.parameters = slices.DeleteFunc([]parameter{
+		{key: "user", value: user}, {key: "password", value: password}, {key: "dbname", value: database},
+		{key: "host", value: strings.Join(hosts, ",")}, {key: "port", value: strings.Join(ports, ",")},
+	}, func(p parameter) bool { return p.value == "" })
+	for text := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
+		key, value, has := strings.Cut(text, "=")
+		if !has || key == "" || strings.Contains(key, "@") || !known(key) && beforeServer.MatchString(value) {
+			return address{}, fmt.Errorf("a parameter is not key=value; %w", errUnclear)
+		}
+		a.parameters = append(a.parameters, parameter{key, value, encode(text)})
+	}
+	for i, p := range a.parameters {
+		key, badKey := url.PathUnescape(p.key)
+		value, badValue := url.PathUnescape(p.value)
+		if badKey != nil || badValue != nil {
+			return address{}, errUnclear
+		}
+		a.parameters[i].key, a.parameters[i].value = key, value
+	}
+	return a, nil
+}
+
+// cutCredentials finds the @ after the user and the password. libpq takes the first one before any slash. Where that leaves it with no
+// host to connect to, this takes the last one, or none if it is in a parameter, as in postgres://db?user=ada@example.
+func cutCredentials(text string) (credentials, rest string, found bool) {
+	beforePath, _, _ := strings.Cut(text, "/")
+	first := strings.IndexByte(beforePath, '@')
+	if first < 0 {
+		return "", text, false
+	}
+	if start, _, isQuery := strings.Cut(text[:first], "?"); isQuery {
+		if m := lastKey.FindStringSubmatch(text[:first]); !strings.Contains(start, ":") || m != nil && known(m[1]) {
+			return "", text, false
+		}
+	}
+	servers, _, _ := strings.Cut(beforePath[first:], "?")
+	last := first + strings.LastIndexByte(servers, '@')
+	return text[:last], text[last+1:], true
+}
+
+// secret reports whether a parameter is password, sslpassword or the like.
+func (p parameter) secret() bool {
+	key := strings.ToLower(p.key)
+	return strings.Contains(key, "password") || strings.Contains(key, "secret") || strings.HasPrefix(key, "scram_")
+}
+
+// redacted returns the address without its passwords.
+func (a address) redacted() string {
+	var texts []string
+	for _, p := range a.parameters {
+		if p.text != "" && !p.secret() {
+			texts = append(texts, p.text)
+		}
+	}
+	if a.scheme == "" {
+		return strings.Join(texts, " ")
+	}
+	if len(texts) == 0 {
+		return a.scheme + "://" + a.head
+	}
+	return a.scheme + "://" + a.head + "?" + strings.Join(texts, "&")
 }
 
 // Redact returns an address without its passwords, fit for a command that finds them in PGPASSWORD or ~/.pgpass. It returns "(unreadable)"
 // for other text, which may have a password anywhere.
 func Redact(text string) string {
-	u := readAddress(text)
-	if u == nil {
+	a, err := readAddress(text)
+	if err != nil {
 		return "(unreadable)"
 	}
-	if u.User != nil {
-		u.User = url.User(u.User.Username())
-	}
-	u.RawQuery = strings.Join(slices.DeleteFunc(parameters(u), isSecret), "&")
-	return addressOf(*u)
+	return a.redacted()
 }
 
 // HasPassword reports whether an address has a password in it.
 func HasPassword(text string) bool {
-	u := readAddress(text)
-	if u == nil {
-		return false
-	}
-	_, has := u.User.Password()
-	return has || slices.ContainsFunc(parameters(u), isSecret)
-}
-
-// parseConfig has the driver read an address. The driver's errors quote parts of it, so they come from the address without passwords.
-func parseConfig(address string) (*pgx.ConnConfig, error) {
-	c, err := pgx.ParseConfig(address)
-	if err == nil {
-		return c, nil
-	}
-	if _, err = pgx.ParseConfig(Redact(address)); err == nil {
-		err = errors.New("its password has characters that must be percent-encoded")
-	}
-	return nil, fmt.Errorf("read the address of the database: %w", err)
+	a, err := readAddress(text)
+	return err == nil && slices.ContainsFunc(a.parameters, parameter.secret)
 }

@@ -1,9 +1,13 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"holon/configs"
@@ -13,30 +17,43 @@ import (
 func TestPasswordsStayOut(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]struct{ redacted, password string }{
-		"postgres://ada:hunter2@db/shop":                                 {"postgres://ada@db/shop", "hunter2"},
-		"postgres://ada:a@hunter@db/shop?sslmode=disable":                {"postgres://ada@db/shop?sslmode=disable", "a@hunter"},
-		"postgres://ada:12#hunter@db/shop":                               {"postgres://ada@db/shop", "12#hunter"},
-		"postgres://db/shop?password=hunter2":                            {"postgres://db/shop", "hunter2"},
-		"postgres://db/shop?password=a#hunter&user=ada@example":          {"postgres://db/shop?user=ada%40example", "a#hunter"},
-		"postgres://db/shop?pass%77ord=a%20hunter+b&sslpassword=hunter3": {"postgres://db/shop", "a hunter+b"},
-		"postgresql://?host=/run/db&password=hunter2":                    {"postgresql://?host=/run/db", "hunter2"},
-		"postgres://ada:hunter2@a:1,b:2/shop":                            {"postgres://ada@a:1,b:2/shop", "hunter2"},
-		"postgres://db?password=a@hunter":                                {"postgres://db", "a@hunter"},
+		"postgres://ada:hunter2@db/shop":                                        {"postgres://ada@db/shop", "hunter2"},
+		"postgres://ada:a@hunter@db/shop?sslmode=disable":                       {"postgres://ada@db/shop?sslmode=disable", "a@hunter"},
+		"postgres://ada:12#hunter@db/shop":                                      {"postgres://ada@db/shop", "12#hunter"},
+		"postgres://db/shop?password=hunter2":                                   {"postgres://db/shop", "hunter2"},
+		"postgres://db/shop?password=a#hunter&user=ada@example":                 {"postgres://db/shop?user=ada%40example", "a#hunter"},
+		"postgres://db/shop?pass%77ord=a%20hunter+b&sslpassword=hunter3":        {"postgres://db/shop", "a hunter+b"},
+		"postgresql://?host=/run/db&password=hunter2":                           {"postgresql://?host=/run/db", "hunter2"},
+		"postgres://ada:hunter2@a:1,b:2/shop":                                   {"postgres://ada@a:1,b:2/shop", "hunter2"},
+		"postgres://db?password=a@hunter":                                       {"postgres://db", "a@hunter"},
+		"postgres://ada:12?a=hunter@db/shop":                                    {"postgres://ada@db/shop", "12?a=hunter"},
+		"postgres://ada:12?hunter@db/shop":                                      {"postgres://ada@db/shop", "12?hunter"},
+		"postgres://ada:a[hunter]^|@[::1]:1,db/shop":                            {"postgres://ada@[::1]:1,db/shop", "a[hunter]^|"},
+		"postgres://ada:hunter2@%2Frun%2Fdb/shop":                               {"postgres://ada@%2Frun%2Fdb/shop", "hunter2"},
+		"host=db password='a hunter'":                                           {"host=db", "a hunter"},
+		`password = a\ hunter dbname='ada\'s shop' oauth_client_secret=hunter3`: {`dbname='ada\'s shop'`, "a hunter"},
 
 		// These are refused.
-		"postgres://db/shop?password=hunter2&sslmode=never": {redacted: "postgres://db/shop?sslmode=never"},
-		"postgres://db/shop?password=%zzhunter":             {redacted: "postgres://db/shop"},
-		"mysql://ada:hunter2@db/shop":                       {redacted: "mysql://ada@db/shop"},
-		"postgres://db/shop?password=a&hunter":              {redacted: "(unreadable)"},
-		"postgres://ada:12?a=hunter@db/shop":                {redacted: "(unreadable)"},
-		"postgres://ada:12/hunter@db":                       {redacted: "(unreadable)"},
-		"postgres://ada:a@b/hunter@db/shop":                 {redacted: "(unreadable)"},
-		"postgres://ada:12/hunter@db/shop":                  {redacted: "(unreadable)"},
-		"postgres://ada:12?hunter@db/shop":                  {redacted: "(unreadable)"},
-		"postgres://ada:a[hunter@db/shop":                   {redacted: "(unreadable)"},
-		"postgres:/ada:hunter2@db/shop":                     {redacted: "(unreadable)"},
-		"ada:hunter2@db/shop":                               {redacted: "(unreadable)"},
-		"host=db password='a hunter'":                       {redacted: "(unreadable)"},
+		"host=db password=hunter2 sslrootcert=/no/such/file":  {redacted: "host=db sslrootcert=/no/such/file"},
+		"host=db scram_client_key=hunter2":                    {redacted: "host=db"},
+		"host=db password=a hunter":                           {redacted: "(unreadable)"},
+		"host=db password=a hunter=2":                         {redacted: "(unreadable)"},
+		"host=db password='hunter2":                           {redacted: "(unreadable)"},
+		"host= password=hunter2":                              {redacted: "(unreadable)"},
+		"host=db;Password=hunter2":                            {redacted: "(unreadable)"},
+		"dbname=postgres://ada:hunter2@db/shop":               {redacted: "(unreadable)"},
+		"postgres://db/shop?sslmode=require?password=hunter2": {redacted: "(unreadable)"},
+		"postgres://ada:12/a?b=hunter@db/shop":                {redacted: "(unreadable)"},
+		"postgres://ada:hunter2":                              {redacted: "(unreadable)"},
+		"postgres://db/shop?password=hunter2&sslmode=never":   {redacted: "postgres://db/shop?sslmode=never"},
+		"postgres://db/shop?password=%zzhunter":               {redacted: "(unreadable)"},
+		"mysql://ada:hunter2@db/shop":                         {redacted: "mysql://ada@db/shop"},
+		"postgres://db/shop?password=a&hunter":                {redacted: "(unreadable)"},
+		"postgres://ada:12/hunter@db":                         {redacted: "(unreadable)"},
+		"postgres://ada:a@b/hunter@db/shop":                   {redacted: "(unreadable)"},
+		"postgres://ada:12/hunter@db/shop":                    {redacted: "(unreadable)"},
+		"postgres:/ada:hunter2@db/shop":                       {redacted: "(unreadable)"},
+		"ada:hunter2@db/shop":                                 {redacted: "(unreadable)"},
 	} {
 		t.Run(address, func(t *testing.T) {
 			require.Equal(t, want.redacted, Redact(address))
@@ -51,6 +68,7 @@ func TestPasswordsStayOut(t *testing.T) {
 			require.NotContains(t, c.Where(), "hunter")
 			require.True(t, HasPassword(address))
 			require.False(t, HasPassword(want.redacted))
+			require.NotContains(t, configs.HideSecrets(strings.ReplaceAll(address, "%77", "w")), "hunter")
 		})
 	}
 }
@@ -72,4 +90,53 @@ func TestAddressesWithAnAt(t *testing.T) {
 		}
 		require.Equal(t, Redact(address), configs.HideSecrets(Redact(address)), "a hint must stay fit to be typed")
 	}
+}
+
+// FuzzAddress compares the parser with the driver's, which follows libpq, and checks that Redact removes passwords and nothing else.
+func FuzzAddress(f *testing.F) {
+	for _, seed := range []string{
+		"postgres://ada:a#b@[::1]:1,db:2/shop?sslmode=require&options=-c%20a%3Db", "postgresql://%2Frun%2Fdb/shop@prod?password=x",
+		"postgres://db:5433?user=ada@example", "postgres://ada:12?x@db", `host=db password = 'a \' b' dbname=a\ b user=ada`,
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		a, err := readAddress(text)
+		if err != nil {
+			require.Equal(t, "(unreadable)", Redact(text))
+			return
+		}
+		public, got := settings{}, settings{}
+		for _, p := range a.parameters {
+			if !p.secret() {
+				public[p.key] = p.value
+			}
+		}
+		if again, err := readAddress(a.redacted()); err == nil {
+			for _, p := range again.parameters {
+				got[p.key] = p.value
+			}
+			require.Equal(t, public, got, "%s became %s", text, a.redacted())
+		}
+
+		// The driver reads the files that other keys name, has rules of its own for an @, and drops blanks in a URL.
+		written := settings{}
+		for _, p := range a.parameters {
+			written.set(p.key, p.value)
+			if p.value == "" || !slices.Contains([]string{"user", "password", "host", "port", "dbname", "options", "sslmode"}, p.key) {
+				return
+			}
+		}
+		if a.scheme != "" && (!strings.HasPrefix(text, "postgres://") || strings.Contains(a.redacted(), "%40") || strings.Contains(text, " ") ||
+			strings.Count(text, "@") != strings.Count(a.head, "@")) {
+			return
+		}
+		if theirs, err := pgconn.ParseConfig(text); err == nil {
+			for key, value := range map[string]string{"user": theirs.User, "password": theirs.Password, "dbname": theirs.Database} {
+				require.Equal(t, cmp.Or(written[key], value), value, "%s of %s", key, text)
+			}
+			first, _, _ := strings.Cut(written["host"], ",")
+			require.Equal(t, cmp.Or(first, theirs.Host), theirs.Host, text)
+		}
+	})
 }

@@ -1,79 +1,155 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"net"
-	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/jackc/pgpassfile"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // Config says how to reach a database.
 type Config struct {
 	pgx     *pgx.ConnConfig
-	address *url.URL
+	source  *source
 	silence time.Duration
 	// shared is what the shared roles of this Config and its copies have in common.
 	shared *shared
 }
 
-// Parse reads a connection string: postgres://user@host:5432/name, with the parameters that libpq knows. What it leaves out
-// comes from PGHOST, PGPASSWORD, ~/.pgpass and so on. Unless sslmode says otherwise, the server's certificate is verified when
-// it is on another machine.
-func Parse(text string) (Config, error) {
-	u := readAddress(text)
-	if u == nil { // it is not quoted, as it may have a password anywhere
-		return Config{}, errors.New("the value is not the address of a database: use postgres://user@host:5432/name, " +
-			"and percent-encode special characters in a password")
-	}
-	if u.Scheme != "postgres" && u.Scheme != "postgresql" {
-		return Config{}, fmt.Errorf("%q is not the address of a database: use postgres://user@host:5432/name", Redact(text))
-	}
-	c, err := parseConfig(addressOf(*u))
-	if err == nil && !local(c.Host) && !u.Query().Has("sslmode") {
-		verify := []string{"sslmode=verify-full"}
-		if !u.Query().Has("sslrootcert") {
-			verify = append(verify, "sslrootcert=system")
-		}
-		c, err = parseConfig(addressOf(*u, verify...))
-	}
-	if err != nil {
-		return Config{}, err
-	}
-	c.ConnectTimeout = connectTimeout
-	return Config{pgx: c, address: u, silence: silence, shared: &shared{}}, nil
+// source is what a Config was made from.
+type source struct {
+	address  address
+	settings settings
+	hosts    []host
 }
 
-// renewPassword gives a new connection the password that the password file has now.
+// Parse reads a connection string as libpq does: postgres://user@host:5432/name, or "host=db user=ada dbname=shop". What it leaves out
+// comes from its service, PGHOST, PGPASSWORD, ~/.pgpass and so on. Unless one of them has an sslmode, the certificate of each server on
+// another machine is verified. A parameter that asks for what holon cannot do, such as gssencmode=require, is an error. No error has a password.
+func Parse(text string) (Config, error) {
+	a, err := readAddress(text)
+	if err != nil {
+		return Config{}, fmt.Errorf("the value is not the address of a database: %w", err)
+	}
+	if a.scheme != "" && a.scheme != "postgres" && a.scheme != "postgresql" {
+		return Config{}, fmt.Errorf("%q is not the address of a database: %w", a.redacted(), errNoAddress)
+	}
+	c := Config{source: &source{address: a}, silence: silence, shared: &shared{}}
+	if c.pgx, err = c.source.resolve(); err != nil {
+		return Config{}, fmt.Errorf("read the address of the database: %w", err)
+	}
+	return c, nil
+}
+
+// resolve completes the address, and returns the driver's configuration.
+func (from *source) resolve() (*pgx.ConnConfig, error) {
+	s, err := from.address.stated()
+	if err != nil {
+		return nil, err
+	}
+	from.settings = s
+	if from.hosts, err = s.hosts(); err != nil {
+		return nil, err
+	}
+	c, err := s.driverConfig(from.hosts)
+	if err != nil {
+		return nil, err
+	}
+	if c.DialFunc, c.ConnectTimeout, err = s.dialer(); err != nil {
+		return nil, err
+	}
+	c.Database = cmp.Or(c.Database, c.User)
+	c.Password = cmp.Or(s["password"], from.passwordInFile(c))
+	return c, s.secure(&c.Config, from.hosts)
+}
+
+// settingName is a key that the form key=value can hold.
+var settingName = regexp.MustCompile(`^[\w.$-]+$`)
+
+// driverConfig has the driver read the parameters that it knows.
+func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
+	s, hosts = maps.Clone(s), slices.Clone(hosts)
+	if s["load_balance_hosts"] == "random" {
+		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] }) //nolint:gosec // it spreads load
+	}
+	var ats, ports []string
+	for _, h := range hosts {
+		ats, ports = append(ats, h.at), append(ports, strconv.Itoa(int(h.port)))
+	}
+	s["host"], s["port"], s["connect_timeout"] = strings.Join(ats, ","), strings.Join(ports, ","), "0"
+	s["target_session_attrs"] = cmp.Or(s["target_session_attrs"], "any")
+	if s["sslmode"] == "disable" && s["sslrootcert"] != "system" {
+		s["sslrootcert"] = "" // the file need not exist
+	}
+	if s["service"] == "" {
+		delete(s, "service")
+	}
+	var text strings.Builder
+	for key, value := range s {
+		if !settingName.MatchString(key) {
+			return nil, fmt.Errorf("a parameter has no valid name; %w", errUnclear)
+		}
+		fmt.Fprintf(&text, "%s=%s ", key, quoteValue(value))
+	}
+	c, err := pgx.ParseConfig(text.String())
+	if e, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		e.ConnString = "" // it has the passwords
+		return nil, errors.New(strings.TrimPrefix(e.Error(), "cannot parse ``: "))
+	}
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(c.RuntimeParams, func(key, value string) bool { return !forServer(key, value) })
+	return c, nil
+}
+
+// passwordInFile returns what the password file has for the host of a connection, or else for another host of the address.
+func (from *source) passwordInFile(c *pgx.ConnConfig) string {
+	home, _ := os.UserHomeDir() // without one there is no such file
+	file, err := pgpassfile.ReadPassfile(cmp.Or(from.settings["passfile"], filepath.Join(cmp.Or(home, "/"), ".pgpass")))
+	if err != nil {
+		return ""
+	}
+	for _, h := range append([]host{hostOf(from.hosts, c.Host, c.Port)}, from.hosts...) {
+		port := strconv.Itoa(int(h.port))
+		password := file.FindPassword(h.name, port, c.Database, c.User)
+		if password == "" && isSocket(h.at) {
+			password = file.FindPassword("localhost", port, c.Database, c.User)
+		}
+		if password != "" {
+			return password
+		}
+	}
+	return ""
+}
+
+// renewPassword gives a new connection the password that the service file or the password file has now.
 func (c Config) renewPassword(_ context.Context, config *pgx.ConnConfig) error {
-	if now, err := pgx.ParseConfig(addressOf(*c.address)); err == nil && now.Password != "" { // else a file is just being replaced
-		config.Password = now.Password
+	if now, err := c.source.address.stated(); err == nil { // else a file is just being replaced
+		config.Password = cmp.Or(now["password"], c.source.passwordInFile(config), config.Password)
 	}
 	return nil
 }
 
-// local reports whether a host is this machine: a socket, or a loopback address.
-func local(host string) bool {
-	if host == "" || strings.HasPrefix(host, "/") || host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
-}
-
-// Unproved reports whether the server's certificate is not verified though the server is on another machine.
-func (c Config) Unproved() bool {
-	return !local(c.pgx.Host) && (c.pgx.TLSConfig == nil || c.pgx.TLSConfig.InsecureSkipVerify && c.pgx.TLSConfig.VerifyPeerCertificate == nil)
-}
-
-// Where is the server's address and the database's name, for people.
+// Where is the first server's address and the database's name, for people.
 func (c Config) Where() string {
-	return net.JoinHostPort(c.pgx.Host, fmt.Sprint(c.pgx.Port)) + "/" + c.pgx.Database
+	first := c.source.hosts[0]
+	return net.JoinHostPort(first.name, strconv.Itoa(int(first.port))) + "/" + c.pgx.Database
 }
 
 // ErrCollation is the error of a database that orders text by a language.

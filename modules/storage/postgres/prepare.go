@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -68,15 +69,14 @@ func (c Config) in(database string) Config {
 // ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
 // c the same one. That is the admin's, unless c's address has it.
 func (c Config) ownPassword(admin Config) string {
-	_, written := c.address.User.Password()
-	if written || c.address.Query().Has("password") || c.pgx.Password != admin.pgx.Password {
+	written := slices.ContainsFunc(c.source.address.parameters, func(p parameter) bool { return p.key == "password" })
+	if written || c.pgx.Password != admin.pgx.Password {
 		return c.pgx.Password
 	}
-	inFile, err := pgx.ParseConfig(addressOf(*c.address, "password=")) // an empty one hides PGPASSWORD
-	if err != nil || inFile.Password == admin.pgx.Password {
-		return ""
+	if inFile := c.source.passwordInFile(c.pgx); inFile != admin.pgx.Password {
+		return inFile
 	}
-	return inFile.Password
+	return ""
 }
 
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }

@@ -1,0 +1,122 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// host is one of the servers of an address.
+type host struct {
+	// name is what the certificate and the password file call it, and at what the driver dials. They differ with hostaddr.
+	name, at string
+	port     uint16
+}
+
+// abstract begins the path that the driver gets for a socket in Linux's abstract namespace, which libpq writes as @name.
+const abstract = "/@"
+
+// hosts returns the servers in the order of the address.
+func (s settings) hosts() ([]host, error) {
+	names, addresses, ports := strings.Split(s["host"], ","), strings.Split(s["hostaddr"], ","), strings.Split(s["port"], ",")
+	if s["hostaddr"] == "" {
+		addresses = make([]string, len(names))
+	} else if s["host"] == "" {
+		names = make([]string, len(addresses))
+	}
+	if len(addresses) != len(names) {
+		return nil, fmt.Errorf("host has %d entries and hostaddr %d: give both the same number", len(names), len(addresses))
+	}
+	if len(ports) != 1 && len(ports) != len(names) {
+		return nil, fmt.Errorf("there are %d ports for %d hosts: give one for all, or one for each", len(ports), len(names))
+	}
+	hosts := make([]host, len(names))
+	for i, name := range names {
+		if _, err := netip.ParseAddr(addresses[i]); err != nil && addresses[i] != "" {
+			return nil, fmt.Errorf("%s is %q: use an IP address", named("hostaddr"), addresses[i])
+		}
+		port, err := strconv.ParseUint(cmp.Or(strings.TrimSpace(ports[i%len(ports)]), "5432"), 10, 16)
+		if err != nil || port == 0 {
+			return nil, fmt.Errorf("%s is not a number from 1 to 65535", named("port"))
+		}
+		if name = cmp.Or(name, addresses[i]); name == "" {
+			name = defaultSocket()
+		}
+		h := host{name: name, at: cmp.Or(addresses[i], name), port: uint16(port)}
+		if strings.HasPrefix(h.at, "@") {
+			h.at = abstract + h.at[1:]
+		}
+		if isSocket(h.at) && s["requirepeer"] != "" {
+			return nil, errors.New(named("requirepeer") + " is refused: holon cannot check who owns a socket: leave it out to connect without that check")
+		}
+		hosts[i] = h
+	}
+	return hosts, nil
+}
+
+// defaultSocket returns the folder in which the system's packages of PostgreSQL have their socket.
+func defaultSocket() string {
+	const ofLinux = "/var/run/postgresql"
+	if _, err := os.Stat(ofLinux); err == nil {
+		return ofLinux
+	}
+	return "/tmp"
+}
+
+func isSocket(at string) bool { return strings.HasPrefix(at, "/") }
+
+// local reports whether a host is this machine: a socket, or a loopback address.
+func local(at string) bool {
+	ip, err := netip.ParseAddr(at)
+	return isSocket(at) || at == "localhost" || err == nil && ip.IsLoopback()
+}
+
+// dialer returns what connects as the parameters for TCP say, and how long a connection to one host may take.
+func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
+	var errs []error
+	number := func(key string) int {
+		n, err := s.number(key)
+		errs = append(errs, err)
+		return n
+	}
+	seconds := func(key string) time.Duration { return time.Duration(number(key)) * time.Second }
+	d := &net.Dialer{
+		// 0 means no limit to libpq, but a node that waited for ever would never try the next host.
+		Timeout:   cmp.Or(seconds("connect_timeout"), connectTimeout),
+		KeepAlive: -1, // only KeepAliveConfig turns them on
+		KeepAliveConfig: net.KeepAliveConfig{
+			Enable: s["keepalives"] == "" || number("keepalives") != 0,
+			Idle:   seconds("keepalives_idle"), Interval: seconds("keepalives_interval"), Count: number("keepalives_count"),
+		},
+	}
+	if ms := number("tcp_user_timeout"); ms > 0 {
+		d.Control = func(network, _ string, c syscall.RawConn) error {
+			if network == "unix" {
+				return nil
+			}
+			return setUserTimeout(c, ms)
+		}
+	}
+	return func(ctx context.Context, network, at string) (net.Conn, error) {
+		if strings.HasPrefix(at, abstract) {
+			at = at[1:]
+		}
+		return d.DialContext(ctx, network, at)
+	}, d.Timeout, errors.Join(errs...)
+}
+
+// hostOf returns the host that the driver dials so, or else the first.
+func hostOf(hosts []host, at string, port uint16) host {
+	return hosts[max(slices.IndexFunc(hosts, func(h host) bool { return h.at == at && h.port == port }), 0)]
+}

@@ -1,0 +1,178 @@
+package postgres
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgservicefile"
+)
+
+// libpq has the parameters of libpq 15 to 18, each with its environment variable.
+var libpq = map[string]string{
+	// The driver follows these.
+	"host": "PGHOST", "port": "PGPORT", "dbname": "PGDATABASE", "user": "PGUSER", "password": "PGPASSWORD", "passfile": "PGPASSFILE",
+	"service": "PGSERVICE", "options": "PGOPTIONS", "application_name": "PGAPPNAME", "target_session_attrs": "PGTARGETSESSIONATTRS",
+	"sslmode": "PGSSLMODE", "sslrootcert": "PGSSLROOTCERT", "sslcert": "PGSSLCERT", "sslkey": "PGSSLKEY", "sslpassword": "",
+	"sslcertmode": "PGSSLCERTMODE", "sslsni": "PGSSLSNI", "sslnegotiation": "PGSSLNEGOTIATION", "channel_binding": "PGCHANNELBINDING",
+	"require_auth": "PGREQUIREAUTH", "min_protocol_version": "PGMINPROTOCOLVERSION", "max_protocol_version": "PGMAXPROTOCOLVERSION",
+
+	// This package follows these.
+	"hostaddr": "PGHOSTADDR", "load_balance_hosts": "PGLOADBALANCEHOSTS", "connect_timeout": "PGCONNECT_TIMEOUT", "requiressl": "",
+	"keepalives": "", "keepalives_idle": "", "keepalives_interval": "", "keepalives_count": "", "tcp_user_timeout": "",
+	"ssl_min_protocol_version": "PGSSLMINPROTOCOLVERSION", "ssl_max_protocol_version": "PGSSLMAXPROTOCOLVERSION",
+	"client_encoding": "PGCLIENTENCODING",
+
+	// These are refused where they ask for something.
+	"gssencmode": "PGGSSENCMODE", "sslcrl": "PGSSLCRL", "sslcrldir": "PGSSLCRLDIR", "requirepeer": "PGREQUIREPEER", "replication": "",
+	"scram_client_key": "", "scram_server_key": "",
+
+	// These are ignored. A server that asks for Kerberos or OAuth does not let holon in.
+	"fallback_application_name": "", "sslcompression": "", "sslkeylogfile": "", "krbsrvname": "", "gsslib": "", "gssdelegation": "",
+	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "",
+}
+
+func known(key string) bool {
+	_, is := libpq[key]
+	return is
+}
+
+// choices are the values of the parameters that have few, where the driver does not name them.
+var choices = map[string][]string{
+	"sslmode":                  {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
+	"sslnegotiation":           {"postgres", "direct"},
+	"gssencmode":               {"disable", "prefer", "require"},
+	"load_balance_hosts":       {"disable", "random"},
+	"target_session_attrs":     {"any", "read-write", "primary", "read-only", "standby", "prefer-standby"},
+	"ssl_min_protocol_version": tlsVersions,
+	"ssl_max_protocol_version": tlsVersions,
+}
+
+// settings are parameters by their keys. An empty value stands for the default.
+type settings map[string]string
+
+// set takes a parameter under the key that libpq has for it today.
+func (s settings) set(key, value string) {
+	switch {
+	case key == "database":
+		key = "dbname"
+	case key == "ssl" && value == "true", key == "requiressl" && strings.HasPrefix(value, "1"):
+		key, value = "sslmode", "require"
+	}
+	s[key] = value
+}
+
+// stated returns what the address says, or else its service, or else the environment.
+func (a address) stated() (settings, error) {
+	s, written := settings{}, settings{}
+	s.set("requiressl", os.Getenv("PGREQUIRESSL"))
+	for key, variable := range libpq {
+		if value := os.Getenv(variable); value != "" {
+			s[key] = value
+		}
+	}
+	for _, p := range a.parameters {
+		written.set(p.key, p.value)
+	}
+	if name := cmp.Or(written["service"], s["service"]); name != "" {
+		file, service, err := findService(name, written["servicefile"])
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range slices.Sorted(maps.Keys(service)) {
+			s.set(key, service[key])
+		}
+		written["service"], written["servicefile"] = name, file // the driver looks it up too
+	}
+	maps.Copy(s, written)
+	return s, s.check()
+}
+
+// findService looks for a service in the user's file, and then in that of the system.
+func findService(name, own string) (file string, _ map[string]string, err error) {
+	home, _ := os.UserHomeDir() // without one there is no such file
+	files := []string{
+		cmp.Or(own, os.Getenv("PGSERVICEFILE"), filepath.Join(cmp.Or(home, "/"), ".pg_service.conf")),
+		filepath.Join(cmp.Or(os.Getenv("PGSYSCONFDIR"), "/etc/postgresql-common"), "pg_service.conf"),
+	}
+	for _, file := range files {
+		services, err := pgservicefile.ReadServicefile(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return "", nil, fmt.Errorf("read the service file %s: %w", file, err)
+		}
+		if service, err := services.GetService(name); err == nil {
+			return file, service.Settings, nil
+		}
+	}
+	return "", nil, fmt.Errorf("service %q is neither in %s nor in %s", name, files[0], files[1])
+}
+
+// check refuses wrong values, and what holon cannot do and must not ignore.
+func (s settings) check() error {
+	for _, key := range slices.Sorted(maps.Keys(choices)) {
+		if s[key] != "" && !slices.ContainsFunc(choices[key], func(choice string) bool {
+			return choice == s[key] || strings.HasSuffix(key, "_version") && strings.EqualFold(choice, s[key])
+		}) {
+			return fmt.Errorf("%s is %q: use one of %s", named(key), s[key], strings.Join(choices[key], ", "))
+		}
+	}
+	is := func(key string, values ...string) bool { return slices.Contains(values, strings.ToLower(s[key])) }
+	const noLists = "holon cannot check certificates against a revocation list: leave it out to connect without that check"
+	const noKeys = "holon cannot sign in with SCRAM keys: give it the password"
+	for _, rule := range []struct {
+		key     string
+		refused bool
+		why     string
+	}{
+		{"target_session_attrs", is("target_session_attrs", "read-only", "standby", "prefer-standby"),
+			"it asks for a standby or a read-only server, and holon writes: use read-write, or leave it out"},
+		{"gssencmode", is("gssencmode", "require"), "holon cannot encrypt with GSSAPI: use gssencmode=disable and sslmode=verify-full"},
+		{"sslnegotiation", is("sslnegotiation", "direct") && is("sslmode", "disable", "allow"), "direct needs TLS: use sslmode=verify-full"},
+		{"sslcrl", s["sslcrl"] != "" && !is("sslmode", "disable"), noLists},
+		{"sslcrldir", s["sslcrldir"] != "" && !is("sslmode", "disable"), noLists},
+		{"replication", !is("replication", "", "0", "false", "no", "off"), "holon needs ordinary connections: leave it out"},
+		{"scram_client_key", s["scram_client_key"] != "", noKeys},
+		{"scram_server_key", s["scram_server_key"] != "", noKeys},
+	} {
+		if rule.refused {
+			return fmt.Errorf("%s is refused: %s", named(rule.key), rule.why)
+		}
+	}
+	return nil
+}
+
+// named returns a key for an error, with its variable if that is set.
+func named(key string) string {
+	if os.Getenv(libpq[key]) != "" {
+		return key + " (or " + libpq[key] + ")"
+	}
+	return key
+}
+
+// number returns the value of a parameter, 0 for none or a negative one.
+func (s settings) number(key string) (int, error) {
+	n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("%s is %q: use a whole number", named(key), s[key])
+	}
+	return max(int(n), 0), nil
+}
+
+// forServer reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
+// of the server, such as timezone. holon's text is UTF-8, so any other client_encoding would garble it.
+func forServer(key, value string) bool {
+	if key == "client_encoding" {
+		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
+	}
+	return !known(key) || value != "" && (key == "options" || key == "application_name")
+}

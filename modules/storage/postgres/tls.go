@@ -1,0 +1,87 @@
+package postgres
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// tlsVersions are in the order of their numbers, from tls.VersionTLS10 on.
+var tlsVersions = []string{"TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"}
+
+// tlsVersion returns the number of a version, 0 for none.
+func tlsVersion(name string) uint16 {
+	i := slices.IndexFunc(tlsVersions, func(version string) bool { return strings.EqualFold(version, name) })
+	if i < 0 {
+		return 0
+	}
+	return tls.VersionTLS10 + uint16(i)
+}
+
+// attempts returns the ways in which the driver tries to connect, in their order: to each host with TLS, without it, or both.
+func attempts(c *pgconn.Config) []*pgconn.FallbackConfig {
+	return append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
+}
+
+// secure completes the driver's TLS settings. Unless sslmode is stated, a host on another machine gets verify-full. It changes them in
+// place, since the driver finds the client's certificate by their pointers.
+func (s settings) secure(c *pgconn.Config, hosts []host) error {
+	least, most := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
+	if most != 0 && least > most {
+		return errors.New("ssl_min_protocol_version is above ssl_max_protocol_version")
+	}
+	var kept []*pgconn.FallbackConfig
+	for _, a := range attempts(c) {
+		verify, t := s["sslmode"] == "" && !local(a.Host), a.TLSConfig
+		if t == nil && verify {
+			continue
+		}
+		if kept = append(kept, a); t == nil {
+			continue
+		}
+		t.MinVersion, t.MaxVersion = least, most
+		if verify {
+			t.InsecureSkipVerify, t.VerifyPeerCertificate = false, nil
+		}
+		if verify && s["sslrootcert"] == "" && t.RootCAs != nil {
+			var err error
+			if t.RootCAs, err = defaultRoots(); err != nil {
+				return fmt.Errorf("read the certificate authorities: %w", err)
+			}
+		}
+		if !t.InsecureSkipVerify || s["sslsni"] != "0" { // Go verifies the name that it sends
+			t.ServerName = hostOf(hosts, a.Host, a.Port).name
+		}
+	}
+	c.Host, c.Port, c.TLSConfig, c.Fallbacks = kept[0].Host, kept[0].Port, kept[0].TLSConfig, kept[1:]
+	return nil
+}
+
+// defaultRoots returns the certificate authorities of the system, and those in the file that libpq reads.
+func defaultRoots() (*x509.CertPool, error) {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		return nil, err
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return nil, err
+	}
+	own, err := os.ReadFile(filepath.Join(home, ".postgresql", "root.crt"))
+	roots.AppendCertsFromPEM(own)
+	return roots, err
+}
+
+// Unproved reports whether the certificate of a server on another machine is not verified.
+func (c Config) Unproved() bool {
+	return slices.ContainsFunc(attempts(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
+		return !local(a.Host) && (a.TLSConfig == nil || a.TLSConfig.InsecureSkipVerify && a.TLSConfig.VerifyPeerCertificate == nil)
+	})
+}
