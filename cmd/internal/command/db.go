@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
+	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 )
 
@@ -28,6 +29,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 		Use: "init URL", Short: "make a database ready for the modules",
 		Long: "init makes the database that URL names, its owner and a schema for each module that keeps data. What is there already stays\n" +
 			"as it is, so the command may be typed again, as after an upgrade that brings a new module.\n\n" +
+			"No superuser is needed: the account needs CREATEROLE and CREATEDB only for a role or a database that is missing.\n" +
 			"A new owner gets the password in URL, ~/.pgpass or PGPASSWORD, but never the one that --admin uses.",
 		Example: "  holon db init postgres://holon@db.example.com/holon --admin postgres://postgres@db.example.com\n" +
 			"  holon run --database postgres://holon@db.example.com/holon",
@@ -43,26 +45,42 @@ func newDBInit(e program.Environment) *cobra.Command {
 					return exit.Misuse(c, "--admin: "+err.Error())
 				}
 			}
+			if postgres.HasPassword(args[0]) || postgres.HasPassword(admin) {
+				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
+			}
 			s, err := node.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
-			schemas, err := node.Storing(s.Everywhere())
+			modules, err := node.Storing(s.Everywhere())
 			if err != nil {
 				return err
+			}
+			schemas := make([]string, len(modules))
+			for i, module := range modules {
+				if schemas[i], err = (storage.Server{Prefix: s.Config.DatabasePrefix}).Schema(module); err != nil {
+					return exit.Misuse(c, "database_prefix: "+err.Error())
+				}
 			}
 			made, err := postgres.Prepare(c.Context(), maker, database, schemas)
 			for _, what := range made {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
+			address := text.Quoted(postgres.Redact(args[0])) + node.PrefixFlag(s)
 			if err != nil {
-				return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(args[0]))+" --admin postgres://postgres@HOST", "prepare the database at %s: %v", database.Where(), err)
+				next := "mend that, and type the same again"
+				if postgres.KindOf(err) == postgres.Refused {
+					next = "holon db init " + address + " --admin postgres://postgres@HOST"
+				}
+				return exit.Errorf(next, "prepare the database at %s: %v", database.Where(), err)
 			}
-			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: holon run --database %s\n", strings.Join(schemas, ", "),
-				text.Quoted(postgres.Redact(args[0])))
+			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: holon run --database %s\n", strings.Join(modules, ", "), address)
 			return nil
 		},
 	}
+	onlyDataDir(c)
+	c.Flags().Lookup("data-dir").Hidden = true
+	c.Flags().Lookup("database-prefix").Hidden = false
 	c.Flags().StringVar(&admin, "admin", "", "address of an account that may make databases and roles; without it the one in URL does")
 	return c
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -12,51 +13,168 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Prepare makes the database that c names, unless it is there, and in it a schema for each module. It connects as admin says, which is
-// for an account that may do so; whoever c names becomes the owner, and is made too where he is missing, never with
-// the admin's password. It returns what it has made.
+// Prepare makes the role and the database that c names, and in it the schemas, as far as they are missing. The role owns them, and never
+// gets the admin's password. Prepare connects as admin, who needs CREATEROLE and CREATEDB only for what is missing, and becomes a member of
+// the role where that takes it. It returns what it has made, and an error if the role cannot use what was there.
 func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
-	owner, name := c.pgx.User, c.pgx.Database
-	server := admin.in("postgres").Open(Role{Name: "holon db init", Loose: true, Patient: true}, 1)
-	defer func() { err = errors.Join(err, server.Close()) }()
-	do := func(db *sql.DB, what string, there string, arg any, statement string) error {
-		var has bool
-		if err := db.QueryRowContext(ctx, there, arg).Scan(&has); err != nil || has {
-			return err
+	p := &preparation{admin: admin, role: c.pgx.User, database: c.pgx.Database}
+	defer func() {
+		if made = p.made; p.db != nil {
+			err = errors.Join(err, p.db.Close())
 		}
-		if _, err := db.ExecContext(ctx, statement); err != nil {
-			return fmt.Errorf("make %s: %w", what, err)
-		}
-		made = append(made, what)
-		return nil
-	}
-	what, role := "role "+owner, "CREATE ROLE "+quote(owner)+" LOGIN"
-	if password := c.ownPassword(admin); password != "" {
-		role += " PASSWORD '" + strings.ReplaceAll(password, "'", "''") + "'"
-	} else if admin.pgx.Password != "" {
-		what += ` without a password: if the server asks for one, set it in psql with \password ` + quote(owner)
-	}
-	if err := do(server, what, "SELECT EXISTS (SELECT 1 FROM pg_roles WHERE rolname = $1)", owner, role); err != nil {
-		return made, redactPassword(err)
-	}
-	err = do(server, "database "+name, "SELECT EXISTS (SELECT 1 FROM pg_database WHERE datname = $1)", name,
-		"CREATE DATABASE "+quote(name)+" OWNER "+quote(owner)+" TEMPLATE template0 ENCODING 'UTF8' LC_COLLATE 'C' LC_CTYPE 'C'")
+	}()
+	inside, err := p.connectAnywhere(ctx)
 	if err != nil {
-		return made, err
+		return nil, err
 	}
-	inside := admin.in(name).Open(Role{Name: "holon db init", Loose: true, Patient: true}, 1)
-	defer func() { err = errors.Join(err, inside.Close()) }()
-	if err := CheckOrder(ctx, inside); err != nil {
-		return made, err
+	if err := p.makeRole(ctx, c.ownPassword(admin)); err != nil {
+		return nil, err
+	}
+	if !inside {
+		if err := p.enterDatabase(ctx); err != nil {
+			return nil, err
+		}
 	}
 	for _, schema := range schemas {
-		err := do(inside, "schema "+schema, "SELECT EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1)", schema,
-			"CREATE SCHEMA "+quote(schema)+" AUTHORIZATION "+quote(owner))
-		if err != nil {
-			return made, err
+		if err := p.makeSchema(ctx, schema); err != nil {
+			return nil, err
 		}
 	}
-	return made, nil
+	return nil, checkRights(ctx, p.db, p.role, p.database, schemas)
+}
+
+// preparation is one run of Prepare.
+type preparation struct {
+	admin          Config
+	role, database string
+	// db is the admin's connection.
+	db   *sql.DB
+	made []string
+}
+
+// connect moves the admin's connection to a database.
+func (p *preparation) connect(ctx context.Context, database string) error {
+	if p.db != nil {
+		_ = p.db.Close() // its statements have been committed
+	}
+	p.db = p.admin.in(database).Open(Role{Name: "holon db init", Loose: true, Patient: true}, 1)
+	return p.db.PingContext(ctx)
+}
+
+// connectAnywhere connects to the database that is to be prepared, and says so, or else to one that lets the admin in.
+func (p *preparation) connectAnywhere(ctx context.Context) (inside bool, _ error) {
+	refusal := p.connect(ctx, p.database)
+	if code := codeOf(refusal); code == "" || code == "28P01" { // another database changes nothing about a wrong password
+		return refusal == nil, refusal
+	}
+	for _, other := range []string{cmp.Or(p.admin.source.settings["dbname"], p.database), "postgres", "template1"} {
+		if other != p.database && p.connect(ctx, other) == nil {
+			return false, nil
+		}
+	}
+	return false, fmt.Errorf("%s may connect neither to this database nor to postgres or template1; name one in the admin's address: %w",
+		p.admin.pgx.User, refusal)
+}
+
+// codeOf returns the SQLSTATE of an error, "" if it is not the server's.
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// unless runs create if a query about a name returns false, and notes what it has made.
+func (p *preparation) unless(ctx context.Context, query, name string, create func() (what string, _ error)) error {
+	var there bool
+	if err := p.db.QueryRowContext(ctx, query, name).Scan(&there); err != nil || there {
+		return err
+	}
+	what, err := create()
+	if err != nil {
+		return fmt.Errorf("make %s: %w", what, err)
+	}
+	p.made = append(p.made, what)
+	return nil
+}
+
+func (p *preparation) makeRole(ctx context.Context, password string) error {
+	return p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)`, p.role, func() (string, error) {
+		what, statement := "role "+p.role, "CREATE ROLE "+quote(p.role)+" LOGIN"
+		if password != "" {
+			statement += " PASSWORD E'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(password) + "'"
+		}
+		_, err := p.db.ExecContext(ctx, statement)
+		if err == nil && password == "" && p.admin.pgx.Password != "" {
+			what += ` without a password: if the server asks for one, set it in psql with \password ` + quote(p.role)
+		}
+		return what, err
+	})
+}
+
+// joinRole lets the admin act as the role, which PostgreSQL demands of whoever gives it a database or a schema. Since version 16, the
+// maker of a role is its member at once, but without that right.
+func (p *preparation) joinRole(ctx context.Context) error {
+	const may = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
+	return p.unless(ctx, may, p.role, func() (string, error) {
+		_, err := p.db.ExecContext(ctx, "GRANT "+quote(p.role)+" TO "+quote(p.admin.pgx.User))
+		return p.admin.pgx.User + " a member of role " + p.role, err
+	})
+}
+
+// enterDatabase makes the database if it is missing, and connects to it.
+func (p *preparation) enterDatabase(ctx context.Context) error {
+	if err := p.joinRole(ctx); err != nil {
+		return err
+	}
+	err := p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)`, p.database, func() (string, error) { return p.makeDatabase(ctx) })
+	if err != nil {
+		return err
+	}
+	return p.connect(ctx, p.database)
+}
+
+// makeDatabase makes one that sorts by bytes, as files do and earlier releases demand, and knows the upper and lower case of all letters.
+func (p *preparation) makeDatabase(ctx context.Context) (what string, err error) {
+	what = "database " + p.database
+	var provider string // the server's default may be ICU, which ignores LC_COLLATE
+	const since15 = `SELECT CASE WHEN current_setting('server_version_num')::int < 150000 THEN '' ELSE ' LOCALE_PROVIDER libc' END`
+	if err := p.db.QueryRowContext(ctx, since15).Scan(&provider); err != nil {
+		return what, err
+	}
+	statement := "CREATE DATABASE " + quote(p.database) + " OWNER " + quote(p.role) + " TEMPLATE template0 ENCODING 'UTF8'" + provider + " LC_COLLATE 'C'"
+	for _, locale := range []string{"C.UTF-8", "en_US.UTF-8"} {
+		if _, err := p.db.ExecContext(ctx, statement+" LC_CTYPE '"+locale+"'"); codeOf(err) != "42809" { // the server has no such locale
+			return what, err
+		}
+	}
+	if _, err = p.db.ExecContext(ctx, statement+" LC_CTYPE 'C'"); err == nil {
+		what += ", in which only ASCII letters have a case: the server has no UTF-8 locale"
+	}
+	return what, err
+}
+
+func (p *preparation) makeSchema(ctx context.Context, schema string) error {
+	return p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema, func() (what string, _ error) {
+		what = "schema " + schema
+		if err := p.joinRole(ctx); err != nil {
+			return what, err
+		}
+		tx, err := p.db.BeginTx(ctx, nil)
+		if err != nil {
+			return what, err
+		}
+		defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+		// An admin who does not inherit the role's rights has them only as the role.
+		_, err = tx.ExecContext(ctx, `SELECT set_config('role', $1, true) WHERE NOT has_database_privilege(current_database(), 'CREATE')`, p.role)
+		if err == nil {
+			_, err = tx.ExecContext(ctx, "CREATE SCHEMA "+quote(schema)+" AUTHORIZATION "+quote(p.role))
+		}
+		if err != nil {
+			return what, err
+		}
+		return what, tx.Commit()
+	})
 }
 
 // in is the same server with another database.
@@ -80,11 +198,3 @@ func (c Config) ownPassword(admin Config) string {
 }
 
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
-
-// redactPassword keeps a statement with a password out of an error.
-func redactPassword(err error) error {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return fmt.Errorf("make the role: %s", e.Message)
-	}
-	return err
-}
