@@ -33,10 +33,12 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	t.Parallel()
 	database := postgrestest.Database(t)
 	missing := database + "_missing"
+	server, err := url.Parse(missing)
+	require.NoError(t, err)
 	for _, address := range []string{
 		missing + "?password=hunter2",
 		missing + "?sslmode=disable&sslpassword=hunter2",
-		"host=127.0.0.1 password=hunter2",
+		"host=127.0.0.1 port=" + server.Port() + " user=holon dbname=" + server.Path[1:] + " password=hunter2",
 		strings.Replace(missing, "postgres://holon", "holon:hunter2", 1),
 	} {
 		refused := launch(t, t.TempDir(), "--database", address, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
