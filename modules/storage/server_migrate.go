@@ -69,6 +69,9 @@ func (s *server) migrate(ctx context.Context) error {
 		if err := s.apply(ctx, pool, h, table); err != nil {
 			return fmt.Errorf("migrate %s: %w", h.name, err)
 		}
+		if err := s.sortBytewise(ctx, pool, h); err != nil {
+			return fmt.Errorf("migrate %s: %w", h.name, err)
+		}
 	}
 	return nil
 }

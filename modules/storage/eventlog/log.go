@@ -12,7 +12,7 @@ import (
 	"holon/transport/events"
 )
 
-//go:embed migrations/*.sql migrations/postgres/*.sql
+//go:embed migrations
 var embedded embed.FS
 
 // Log is the event log and the inbox of one module. It is safe for concurrent use while its database is open.

@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -150,21 +149,4 @@ func (c Config) renewPassword(_ context.Context, config *pgx.ConnConfig) error {
 func (c Config) Where() string {
 	first := c.source.hosts[0]
 	return net.JoinHostPort(first.name, strconv.Itoa(int(first.port))) + "/" + c.pgx.Database
-}
-
-// ErrCollation is the error of a database that orders text by a language.
-var ErrCollation = errors.New(`the database orders text by the rules of a language, and lists would come out wrong: make one with LC_COLLATE 'C', as "db init" does`)
-
-// CheckOrder refuses a database that orders text other than by its bytes, as ids and pages need it.
-func CheckOrder(ctx context.Context, db interface {
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-}) error {
-	var bytewise bool
-	if err := db.QueryRowContext(ctx, `SELECT '~' > 'z' AND 'a' > 'B'`).Scan(&bytewise); err != nil {
-		return err
-	}
-	if !bytewise {
-		return ErrCollation
-	}
-	return nil
 }
