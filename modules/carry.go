@@ -18,10 +18,14 @@ func batches(subscriber string) string      { return subscriber + "#batches" }
 func firstBatches(subscriber string) string { return subscriber + "#events" }
 
 // carrier takes batches to other nodes on the same roads as calls.
-type carrier struct{ d *rpc.Dispatcher }
+type carrier struct {
+	d *rpc.Dispatcher
+	// affinity has the subscribers whose batches all go to one instance: two would roll back each other's transactions. Jobs go to any.
+	affinity map[string]string
+}
 
 func (c carrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
-	err := c.d.SendRaw(ctx, contract.Node, batches(subscriber), batch, take)
+	err := c.d.SendRawFor(ctx, c.affinity[subscriber], contract.Node, batches(subscriber), batch, take)
 	if errors.Is(err, rpc.ErrUnknownMethod) {
 		return fmt.Errorf("%w: %w", events.ErrFirstRelease, err)
 	}
@@ -32,8 +36,14 @@ func (c carrier) CarryFirst(ctx context.Context, subscriber string, batch []byte
 	return c.d.SendRaw(ctx, contract.Node, firstBatches(subscriber), batch, take)
 }
 
-func newDirect(l *events.Local, d *rpc.Dispatcher) *events.Direct {
-	return events.NewDirect(l, carrier{d})
+func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement) *events.Direct {
+	c := carrier{d: d, affinity: make(map[string]string)}
+	for _, s := range p.subscribers() {
+		if s.Timeout == 0 && s.Concurrency == 0 {
+			c.affinity[s.Name] = s.Name
+		}
+	}
+	return events.NewDirect(l, c)
 }
 
 // receive takes the batches that other nodes carry here for the subscribers of placed modules.

@@ -2,12 +2,14 @@ package balance
 
 import (
 	"io"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holon/transport/rendezvous"
 	"holon/transport/wake"
 
 	"github.com/go-kit/kit/endpoint"
@@ -123,15 +125,23 @@ func (s *Set) Instances() []Instance {
 // Pick chooses an instance and begins a call on it, which Done ends; nil when there is none but those to leave out. A
 // repeatable call may be a probe of an ejected instance whose time has come. Where nobody makes such calls any call
 // is one after twice the time.
-func (s *Set) Pick(repeatable bool, leaveOut []*Entry) *Entry { return s.pick(repeatable, leaveOut, 4) }
+func (s *Set) Pick(repeatable bool, leaveOut []*Entry) *Entry {
+	return s.pick("", repeatable, leaveOut, 4)
+}
+
+// PickFor is Pick that gives the same instance for a key on every node, however busy it is, as long as no other is wanted more. With an
+// empty key it is Pick.
+func (s *Set) PickFor(key string, repeatable bool, leaveOut []*Entry) *Entry {
+	return s.pick(key, repeatable, leaveOut, 4)
+}
 
 // PickWell is Pick that takes no ejected instance, but for a probe, and none that cannot be reached.
 func (s *Set) PickWell(repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick(repeatable, leaveOut, 2)
+	return s.pick("", repeatable, leaveOut, 2)
 }
 
 // pick chooses among those that are wanted so much.
-func (s *Set) pick(repeatable bool, leaveOut []*Entry, ranks int) *Entry {
+func (s *Set) pick(key string, repeatable bool, leaveOut []*Entry, ranks int) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -145,16 +155,30 @@ func (s *Set) pick(repeatable bool, leaveOut []*Entry, ranks int) *Entry {
 	// By how much they are wanted: ready ones, draining ones, and when there is nothing else ejected ones and those that cannot
 	// be reached.
 	for wanted := range ranks {
-		one, other := s.two(wanted, leaveOut)
-		if other != nil && other.inFlight < one.inFlight {
-			one = other
-		}
-		if one != nil {
-			one.inFlight++
-			return one
+		if e := s.choose(key, wanted, leaveOut); e != nil {
+			e.inFlight++
+			return e
 		}
 	}
 	return nil
+}
+
+// choose returns one of the instances that are wanted so much, nil for none. The caller holds mu.
+func (s *Set) choose(key string, wanted int, leaveOut []*Entry) *Entry {
+	if key == "" {
+		one, other := s.two(wanted, leaveOut)
+		if other != nil && other.inFlight < one.inFlight {
+			return other
+		}
+		return one
+	}
+	byID := make(map[string]*Entry)
+	for _, e := range s.entries {
+		if rank(e) == wanted && !slices.Contains(leaveOut, e) {
+			byID[e.instance.ID] = e
+		}
+	}
+	return byID[rendezvous.Owner("affinity", key, slices.Collect(maps.Keys(byID)))]
 }
 
 // mayProbe reports whether a call may try the ejected instance. The caller holds mu.

@@ -54,12 +54,20 @@ var errAlone = errors.New("this node reaches no others")
 func (d *Dispatcher) SendRaw(
 	ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error,
 ) error {
+	return d.SendRawFor(ctx, "", caller, name, body, take)
+}
+
+// SendRawFor is SendRaw to the instance that all nodes choose for a key, or to the next one while that fails or drains. With an
+// empty key it is any instance.
+func (d *Dispatcher) SendRawFor(
+	ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error,
+) error {
 	module, _, _ := strings.Cut(name, ".")
 	if d.remote == nil || d.remote.modules[module] == nil {
 		return wire.NotBegun(fmt.Errorf("send to %s: %w", name, errAlone))
 	}
 	q := outgoing{
-		module: d.remote.modules[module], take: take, impatient: true,
+		module: d.remote.modules[module], take: take, impatient: true, affinity: key,
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
 	return d.remote.do(ctx, &q)

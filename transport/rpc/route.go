@@ -29,6 +29,8 @@ type outgoing struct {
 	waiting *atomic.Int64
 	// impatient calls do not wait for an instance.
 	impatient bool
+	// affinity sends calls that have the same one to the same instance, as long as that works; "" for any instance.
+	affinity string
 	// instance is where it was tried last, for whoever asks afterwards.
 	instance balance.Instance
 }
@@ -86,7 +88,7 @@ func (r *Remote) do(ctx context.Context, q *outgoing) error {
 				return errHere
 			}
 		}
-		e := q.module.set.Pick(q.repeatable, tried)
+		e := q.module.set.PickFor(q.affinity, q.repeatable, tried)
 		if e == nil {
 			if q.impatient {
 				return wire.NotBegun(unreached(q.module.name, last, errImpatient))

@@ -68,6 +68,7 @@ func (*Set) Follow(i sd.Instancer, tell func(error)) (stop func())
 func (*Set) Instances() []Instance
 func (*Set) Pick(repeatable bool, leaveOut []*Entry) *Entry
 func (*Set) PickAt(node string) *Entry
+func (*Set) PickFor(key string, repeatable bool, leaveOut []*Entry) *Entry
 func (*Set) PickWell(repeatable bool, leaveOut []*Entry) *Entry
 func (*Set) States() []State
 func (*Set) Update(instances []string) (gone []io.Closer, bad []error)

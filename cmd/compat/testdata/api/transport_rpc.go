@@ -26,6 +26,7 @@ func (*Dispatcher) Loads() []Load
 func (*Dispatcher) Offered(contracts []contract.Contract) []wire.Module
 func (*Dispatcher) Register(c contract.Contract, handlers ...Handler) error
 func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
+func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
 func (*Dispatcher) Serve(module string)
 func (*Dispatcher) Traffic() []Traffic
 func (*Dispatcher) Withdraw(module string)
