@@ -52,7 +52,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log) (*events.Outbox,
 	return events.NewOutbox(events.OutboxParams{
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: d.Gate,
 		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
-		Release: d.Node.Version,
+		Release: d.Node.Version, Boot: d.Node.Boot,
 	})
 }
 

@@ -116,7 +116,7 @@ const (
 func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
 	log, comparable := l.outbox.store.(ComparedLog)
 	side, inquired := l.publisher.(Inquired)
-	if !comparable || !inquired || !l.outbox.leads() || l.outbox.draining.Load() {
+	if !comparable || !inquired || !l.leads() || l.outbox.draining.Load() {
 		return
 	}
 	l.mu.Lock()

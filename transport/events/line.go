@@ -26,6 +26,8 @@ type line struct {
 	slots, trials chan struct{}
 	// single says that the subscriber's events take long, so that each is handed over by itself.
 	single bool
+	// batch is how many first-comers are handed over in one Publish at most.
+	batch int
 
 	mu sync.Mutex
 	// room is how many more first-comers may be in flight.
@@ -62,17 +64,20 @@ type line struct {
 }
 
 func newLine(o *Outbox, s contract.Subscriber, p message.Publisher, m *Metrics) *line {
-	publishes, room := slots, slots*batchSize
+	publishes, room, batch := slots, slots*batchSize, batchSize
 	n := concurrencyOf(s)
-	if n > 0 {
-		publishes, room = n, n
+	switch {
+	case n > 0:
+		publishes, room, batch = n, n, 1
+	case o.share != nil:
+		room, batch = sharedRoom, sharedBatch
 	}
 	l := &line{
 		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: m.line(s.Name),
 		wake: make(chan struct{}, 1), slots: make(chan struct{}, publishes), trials: make(chan struct{}, publishes), single: n > 0, room: room,
-		lanes: newLanes(lanesLimit), behind: o.share == nil,
+		batch: batch, lanes: newLanes(lanesLimit), behind: o.share == nil,
 	}
-	l.shared.known, l.shared.deep = make(map[deliveryKey]bool), make(map[string]bool)
+	l.shared.known, l.shared.deep = make(map[deliveryKey]vintage), make(map[string]bool)
 	return l
 }
 
@@ -113,8 +118,9 @@ func (l *line) run(ctx context.Context) {
 	defer timer.Stop()
 	l.compare(ctx, &hands)
 	for ctx.Err() == nil {
+		var fillAt time.Time
 		if l.outbox.share != nil {
-			l.fillShared(ctx)
+			fillAt = l.fillShared(ctx)
 		} else {
 			l.fill(ctx)
 		}
@@ -130,6 +136,9 @@ func (l *line) run(ctx context.Context) {
 			l.slots <- struct{}{}
 			hands.Go(func() { l.handFresh(ctx, fresh) })
 			continue
+		}
+		if !fillAt.IsZero() {
+			wait = min(wait, time.Until(fillAt))
 		}
 		timer.Reset(wait)
 		select {
@@ -163,7 +172,7 @@ func (l *line) handFresh(ctx context.Context, batch []*item) {
 // doubt has the line look into the log for what it was not told of.
 func (l *line) doubt() {
 	if l.outbox.share != nil {
-		return // it looks all the time
+		return // it polls
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,26 +187,19 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.endIdle(now)
-	if wait = pollEvery; l.outbox.share != nil {
-		if wait = tailEvery; l.shared.tailAt.After(now) { // what is due could not be read just now
-			wait = min(wait, l.shared.tailAt.Sub(now))
-		}
-	}
+	wait = pollEvery
 	if pause := l.reads.left(now); l.behind && pause > 0 {
 		wait = min(wait, pause)
 	}
 	if pause := max(l.rest.left(now), l.outbox.marks.wait()); pause > 0 {
 		return nil, nil, min(wait, pause)
 	}
-	n, m := min(batchSize, l.room), cap(l.trials)-len(l.trials)
-	if l.single {
-		n = min(n, 1)
-	}
+	n, m := min(l.batch, l.room), cap(l.trials)-len(l.trials)
 	if len(l.slots) == cap(l.slots) {
 		n = 0
 	}
 	if l.rest.on() {
-		fresh, tried = l.probe(now, n, m)
+		fresh, tried = l.probe(now, min(n, batchSize), m)
 	} else {
 		fresh, tried = l.lanes.take(now, n, m)
 	}

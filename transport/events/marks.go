@@ -11,6 +11,9 @@ import (
 type marks struct {
 	outbox *Outbox
 	wake   chan struct{}
+	// every is how long marks gather, and batch how many are written at once.
+	every time.Duration
+	batch int
 
 	mu      sync.Mutex
 	pending []Outcome
@@ -19,7 +22,11 @@ type marks struct {
 }
 
 func newMarks(o *Outbox) *marks {
-	return &marks{outbox: o, wake: make(chan struct{}, 1)}
+	m := &marks{outbox: o, wake: make(chan struct{}, 1), every: markEvery, batch: markBatch}
+	if o.share != nil {
+		m.every, m.batch = sharedMarkEvery, sharedMarkBatch
+	}
+	return m
 }
 
 func (m *marks) add(out Outcome) {
@@ -43,7 +50,7 @@ func (m *marks) wait() time.Duration {
 	if _, err := m.unwritten.last(); err != nil {
 		return markRest
 	}
-	return markEvery
+	return m.every
 }
 
 // run writes until ctx ends. What is added later is left to close.
@@ -55,7 +62,7 @@ func (m *marks) run(ctx context.Context) {
 			return
 		case <-m.wake:
 		}
-		wait := markEvery
+		wait := m.every
 		for wait > 0 {
 			select {
 			case <-ctx.Done():
@@ -80,7 +87,7 @@ func (m *marks) close(ctx context.Context) {
 // storage refused.
 func (m *marks) flush(ctx context.Context) time.Duration {
 	m.mu.Lock()
-	batch := slices.Clone(m.pending[:min(len(m.pending), markBatch)])
+	batch := slices.Clone(m.pending[:min(len(m.pending), m.batch)])
 	m.mu.Unlock()
 	if len(batch) == 0 {
 		return 0
@@ -111,10 +118,10 @@ func (m *marks) flush(ctx context.Context) time.Duration {
 	switch {
 	case len(m.pending) == 0:
 		return 0
-	case len(m.pending) >= markBatch:
+	case len(m.pending) >= m.batch:
 		return time.Nanosecond // they have gathered already
 	default:
-		return markEvery
+		return m.every
 	}
 }
 

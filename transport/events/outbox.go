@@ -85,6 +85,9 @@ type OutboxParams struct {
 	Clock *Clock
 	// Release is the program's version, which messages name; it may be empty.
 	Release string
+	// Boot is the id of this start of the node, without a comma; empty for one of the outbox's own. Shared logs whose nodes give the
+	// same ids choose the same node to deliver to a subscriber.
+	Boot string
 }
 
 // NewOutbox checks the topics against the subscribers and returns an outbox that delivers from Start on. Announcing
@@ -100,7 +103,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	if o.clock == nil {
 		o.clock = NewClock(p.Log)
 	}
-	o.share, o.checkpoints = newShare(p.Store), checkpointsOf(p.Store)
+	o.share, o.checkpoints = newShare(o), checkpointsOf(p.Store)
 	o.disk.last.Store(&look{})
 	o.disk.wanted = make(chan struct{}, 1)
 	o.timers.wake = make(chan struct{}, 1)
@@ -140,6 +143,9 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	}
 	for name, l := range o.lines {
 		l.topics = o.topicsOf(name)
+	}
+	if o.share != nil {
+		o.share.node = nameOf(p.Boot, o.lines)
 	}
 	p.Metrics.watch(o)
 	return o, errors.Join(errs...)
@@ -225,7 +231,7 @@ func (o *Outbox) deliver(deliveries []Delivery) {
 		case l == nil:
 		case o.share == nil:
 			l.offer(d)
-		case o.share.has(ShardOf(d.Key)):
+		default:
 			l.hint()
 		}
 	}

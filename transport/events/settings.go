@@ -41,6 +41,9 @@ const (
 	batchSize = 64
 	// slots is how many Publishes of one subscriber run at once.
 	slots = 8
+	// sharedBatch and sharedRoom take the place of batchSize and of all slots' batches where a server keeps the log. A transaction costs
+	// round trips there, so the subscriber should find a large batch waiting when it has committed one.
+	sharedBatch, sharedRoom = 256, 1024
 	// slowAfter is when a Publish gives its slot back although it is not over. Its deliveries still count as in flight.
 	slowAfter = 250 * time.Millisecond
 	// askAgain is the pause before an event is handed over again whose job is at work.
@@ -53,6 +56,9 @@ const (
 	// transaction. A mark that a crash takes away costs one more hand-over, which the inbox answers.
 	markEvery = 20 * time.Millisecond
 	markBatch = 256
+	// sharedMarkEvery and sharedMarkBatch are the same on a server, where a batch is one statement and keeps no writer waiting.
+	sharedMarkEvery = 50 * time.Millisecond
+	sharedMarkBatch = 2048
 	// markRest is how long to wait after marks could not be written.
 	markRest = time.Second
 	// maxMarks is how many may wait to be written before the relay hands nothing more over.

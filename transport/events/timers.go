@@ -45,7 +45,6 @@ const (
 	fireBatch = 256
 	// lookAtTimers is how often the time is looked at: a clock that is set wakes nobody.
 	lookAtTimers = time.Minute
-	lookAtShared = time.Second
 	// unfired is the pause when timers could not go off.
 	unfired = time.Second
 )
@@ -128,12 +127,8 @@ func (o *Outbox) keepTimers(ctx context.Context, log TimedLog) {
 // fire announces what is due, and returns after which time to look again. A clock that has jumped ahead makes nothing due before it is
 // trusted.
 func (o *Outbox) fire(ctx context.Context, log TimedLog) (wait time.Duration, err error) {
-	again := lookAtTimers
-	if o.share != nil {
-		again = lookAtShared // another node may have set one
-	}
 	if !o.leads() {
-		return again, nil
+		return lookAtTimers, nil
 	}
 	for ctx.Err() == nil {
 		now := o.clock.now()
@@ -143,9 +138,9 @@ func (o *Outbox) fire(ctx context.Context, log TimedLog) (wait time.Duration, er
 		}
 		if len(due) == 0 {
 			if next.IsZero() {
-				return again, nil
+				return lookAtTimers, nil
 			}
-			return min(max(next.Sub(now), 0), again), nil
+			return min(max(next.Sub(now), 0), lookAtTimers), nil
 		}
 		if err := o.inadmissible(); err != nil {
 			return unfired, err

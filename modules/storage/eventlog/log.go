@@ -29,6 +29,9 @@ type Log struct {
 	ids      sequence
 	last     int64 // id of a delivery
 
+	// horizon is that of a shared log, as of the last heartbeat.
+	horizon horizon
+
 	// opened is the last event that the file had when it was opened.
 	opened string
 

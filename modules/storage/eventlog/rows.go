@@ -53,6 +53,9 @@ func scanOne[T any](r row) (t T, err error) {
 
 // list is ids as the JSON that a statement takes a list in.
 func list[T string | int64 | [3]string](ids []T) string {
+	if len(ids) == 0 {
+		return "[]"
+	}
 	text, _ := json.Marshal(ids) // strings and integers always can be
 	return string(text)
 }

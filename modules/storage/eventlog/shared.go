@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
-	"time"
 
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
@@ -14,7 +13,7 @@ import (
 
 // On a server several nodes announce and deliver at once. Ids of deliveries still ascend for each key, because who announces something of
 // a key has changed a row that the one before had changed; but over all keys they are not committed in their order, and a cursor would pass
-// by what is committed late. So nodes divide the keys among themselves by shard, and read from the table what is open.
+// by what is committed late. So nodes read from the table what is open, above a horizon below which nothing can come any more.
 
 const (
 	// appendShared writes an event and its deliveries in one message. $9 are the subscribers between commas, $11 is the shard.
@@ -46,20 +45,13 @@ const (
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			SELECT * FROM deliveries WHERE subscriber = $1 AND key = k.key AND parked = 0 ORDER BY id LIMIT $3
 		) AS d ORDER BY d.id`
-
-	enlist = `INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
-		ON CONFLICT (node) DO UPDATE SET until = excluded.until`
-	selectRelays  = `SELECT node FROM relays WHERE until > now() ORDER BY node`
-	updateChanges = `UPDATE desk_changes SET n = n + 1`
-	selectChanges = `SELECT n FROM desk_changes`
 )
 
 // sharedStatements are those that only a shared log has.
 func sharedStatements(q *statements) map[string]**sql.Stmt {
 	return map[string]**sql.Stmt{
 		appendShared: &q.appendShared, selectNextDelivery: &q.selectNextDelivery, selectMine: &q.selectMine, selectNext: &q.selectNext,
-		enlist:       &q.enlist,
-		selectRelays: &q.selectRelays, updateChanges: &q.updateChanges, selectChanges: &q.selectChanges,
+		enlist: &q.enlist, selectLastID: &q.selectLastID, selectPoll: &q.selectPoll, updateChanges: &q.updateChanges,
 		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
 		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim,
 	}
@@ -128,33 +120,6 @@ func (l *Log) appendShared(ctx context.Context, e *events.Event, subscribers []s
 // Shared reports whether other nodes write to the log too, and deliver from it.
 func (l *Log) Shared() bool { return l.shared }
 
-// Enlist says that a node delivers for some time from now on, and returns those that do, sorted, and how often an operator has changed
-// deliveries. No time takes the node off the list.
-func (l *Log) Enlist(ctx context.Context, node string, during time.Duration) (relays []string, changes int64, err error) {
-	err = l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
-		if _, err := q.enlist.ExecContext(ctx, node, during.Microseconds()); err != nil {
-			return err
-		}
-		if relays, err = all(ctx, q.selectRelays, scanOne[string]); err != nil {
-			return err
-		}
-		return q.selectChanges.QueryRowContext(ctx).Scan(&changes)
-	})
-	if err != nil {
-		return nil, 0, fmt.Errorf("say that this node delivers: %w", err)
-	}
-	return relays, changes, nil
-}
-
-// tellChange has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
-func (l *Log) tellChange(ctx context.Context, q *statements) error {
-	if !l.shared {
-		return nil
-	}
-	_, err := q.updateChanges.ExecContext(ctx)
-	return err
-}
-
 // ofKey is how many open deliveries of one key are read at once.
 const ofKey = 256
 
@@ -204,5 +169,3 @@ func (l *Log) page(ctx context.Context, after int64, limit int, read func(*state
 	}
 	return page, nil
 }
-
-var _ events.SharedLog = (*Log)(nil)

@@ -29,7 +29,7 @@ type statements struct {
 
 	selectAheadEvents, selectAheadReceipts *sql.Stmt
 
-	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectRelays, updateChanges, selectChanges *sql.Stmt
+	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectLastID, selectPoll, updateChanges *sql.Stmt
 
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 

@@ -34,7 +34,9 @@ func (*Log) Gaps(ctx context.Context) (gaps []events.Gap, err error)
 func (*Log) Handled(ctx context.Context, subscriber string, after string, limit int) (ids []string, err error)
 func (*Log) Has(ctx context.Context, r events.Receipt) (has bool, err error)
 func (*Log) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) (keys []string, err error)
+func (*Log) Heartbeat(ctx context.Context, node string, during time.Duration) (h events.Heartbeat, err error)
 func (*Log) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error)
+func (*Log) LastID(ctx context.Context) (id int64, err error)
 func (*Log) Latest(ctx context.Context, subscriber string) (event string, err error)
 func (*Log) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error)
 func (*Log) Listen(ctx context.Context, subscriber string, topic string) (since time.Time, err error)
@@ -46,6 +48,7 @@ func (*Log) Next(ctx context.Context, subscriber string, keys []string) (events.
 func (*Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error)
 func (*Log) OnceEach(ctx context.Context, effects []*events.Effect) error
 func (*Log) Open(ctx context.Context, after int64, limit int) (open []events.Delivery, err error)
+func (*Log) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, revision events.Revision, err error)
 func (*Log) Replay(ctx context.Context, subscriber string, replay string, topics []string, f events.Filter, committed func([]events.Delivery)) (n int, err error)
 func (*Log) Resume(ctx context.Context) error
 func (*Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error)

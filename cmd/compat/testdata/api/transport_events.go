@@ -167,6 +167,14 @@ type Handler struct {
 	_ [0]func() // no ==
 }
 
+type Heartbeat struct {
+	Revision
+	Nodes     []string
+	LastID    int64
+	Horizon   int64
+	NextTimer time.Time
+}
+
 type Inbox interface {
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
@@ -337,6 +345,7 @@ type OutboxParams struct {
 	Metrics     *Metrics
 	Clock       *Clock
 	Release     string
+	Boot        string
 }
 
 type Outcome struct {
@@ -362,6 +371,26 @@ type PartialError struct {
 }
 
 func (*PartialError) Error() string
+
+type Poll struct {
+	Subscriber string
+	Shards     []int64
+	After      int64
+	SkipIDs    []int64
+	SkipKeys   []string
+	Limit      int
+	Events     bool
+}
+
+type PolledLog interface {
+	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
+	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
+	LastID(ctx context.Context) (int64, error)
+	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
+	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
+	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
+	Shared() bool
+}
 
 type Present func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
@@ -398,6 +427,11 @@ type Reply struct {
 }
 
 const Retrying State = "retrying"
+
+type Revision struct {
+	Epoch   string
+	Changes int64
+}
 
 type Settings struct {
 	Retry      []time.Duration
