@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
 	"holon/transport/contract"
 )
@@ -39,13 +40,13 @@ func AfterCommit(ctx context.Context, fn func()) error {
 }
 
 // WithCommit has a statement sent together with the commit of the transaction that ctx belongs to, which saves a message there and back.
-// It must be one that the module has prepared, and the database one that a server keeps.
+// The database must be one that a server keeps.
 func WithCommit(ctx context.Context, last postgres.Last) error {
 	r := joined(ctx)
 	if r == nil || !r.db.Shared() {
 		return fmt.Errorf("write with a commit: %w", errOutside)
 	}
-	r.last = append(r.last, last)
+	r.last = append(r.last, pgdriver.Last(last))
 	return nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/postgres"
+	"holon/modules/storage/internal/pgdriver"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -19,8 +19,8 @@ type request struct {
 	ctx   context.Context // what run gets: marked as a transaction's and without an end
 	run   func(context.Context) error
 	state atomic.Int32
-	// repeats says that run may be called again.
-	repeats bool
+	// repeats says that run may be called again, and guesses that its next run on a server does so (see server.write).
+	repeats, guesses bool
 	// queued is set by the caller, begun and err by the writer before it signals done.
 	queued, begun time.Time
 	err           error
@@ -32,7 +32,7 @@ type request struct {
 	// after is what run wants done once it is committed.
 	after []func()
 	// last are statements that go with the commit, on a server.
-	last []postgres.Last
+	last []pgdriver.Last
 	// slot is the connection that run writes on.
 	slot int
 }

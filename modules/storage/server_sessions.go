@@ -3,36 +3,37 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"sync/atomic"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
 )
 
 const (
-	defaultWriters = 6
-	serverReaders  = 4
-	looseReaders   = 2
+	defaultWriters = 16
+	// serverReaders is how many reads of a module run or wait for a connection at once. Further ones wait in no order.
+	serverReaders = 256
 )
 
-// sessions are a module's ways to its server.
+// sessions are a module's ways to its server. None has a connection of its own: they borrow those of the node's pool.
 type sessions struct {
-	// writing, reading and loose are pools; see postgres.Role for what they differ in.
+	// See postgres.Role for what these differ in.
 	writing, reading, loose *sql.DB
-	// free are the connections that no transaction has now.
-	free  chan *writeSlot
-	slots []*writeSlot
-	// retries is how often work was run again.
-	retries atomic.Int64
 	// upkeep is for this package's own rows. Each statement commits by itself.
 	upkeep *sql.DB
+	// free are the slots that no write function has now.
+	free  chan *writeSlot
+	slots []*writeSlot
+	// groups commits writes together.
+	groups groups
+	// retries is how often work was run again.
+	retries atomic.Int64
 }
 
-// writeSlot is a connection that writes, and the number of the queries that are prepared on it.
+// writeSlot is a session that writes, and the number of the queries that are bound to it.
 type writeSlot struct {
-	n int
-	// conn is nil when the connection was lost.
+	n    int
 	conn *pinned
 }
 
@@ -47,38 +48,53 @@ func (s *sessions) makeSlots(n int) {
 }
 
 func (s *server) open() {
-	name := s.sessionName(s.db.node)
-	s.writing = s.where.Open(postgres.Role{Schema: s.schema(), Name: name}, len(s.slots))
-	s.reading = s.where.Open(postgres.Role{Schema: s.schema(), Name: name, Reads: true}, serverReaders)
-	s.loose = s.where.Open(postgres.Role{Schema: s.schema(), Name: name, Reads: true, Loose: true}, looseReaders)
-	s.upkeep = s.where.Open(postgres.Role{Schema: s.schema(), Name: name, Loose: true}, 1)
+	open := func(r postgres.Role, size int) *sql.DB {
+		r.Schema, r.Name, r.Shared = s.schema(), s.sessionName(s.db.node), true
+		return s.where.Open(r, size)
+	}
+	s.writing = open(postgres.Role{}, len(s.slots))
+	s.reading = open(postgres.Role{Reads: true}, serverReaders)
+	s.loose = open(postgres.Role{Reads: true, Loose: true}, serverReaders)
+	s.upkeep = open(postgres.Role{Loose: true}, len(s.slots))
+	s.groups.open(s, open(postgres.Role{LockTimeout: groupLockTimeout}, groupsAtOnce))
 }
 
 // bind prepares the module's queries.
 func (s *server) bind(ctx context.Context) error {
 	for _, b := range s.db.binds {
 		b.room(len(s.slots))
+	}
+	for _, slot := range s.slots {
+		conn, err := s.writing.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		slot.conn = &pinned{Conn: conn}
+		for _, b := range s.db.binds {
+			if err := b.bindWriter(ctx, slot.n, numbered{slot.conn}); err != nil {
+				return err
+			}
+		}
+		s.free <- slot
+	}
+	for _, b := range s.db.binds {
 		if err := b.bindReaders(ctx, numbered{s.reading}, numbered{s.loose}); err != nil {
 			return err
 		}
 	}
-	for _, slot := range s.slots {
-		if err := s.connect(ctx, slot); err != nil {
-			return err
-		}
-		s.free <- slot
-	}
 	return nil
 }
 
-// closeSessions ends all connections. Nobody uses them any more.
+// closeSessions ends all sessions. Nobody uses them any more.
 func (s *server) closeSessions() error {
 	if s.writing == nil {
 		return nil
 	}
-	var errs []error
+	errs := []error{s.groups.close()}
 	for _, slot := range s.slots {
-		s.drop(slot)
+		if slot.conn != nil {
+			errs, slot.conn = append(errs, slot.conn.Close()), nil
+		}
 	}
 	for len(s.free) > 0 {
 		<-s.free
@@ -94,35 +110,15 @@ func (s *server) stats() *ServerStats {
 	return &ServerStats{At: s.where.Where(), Writers: len(s.slots), Busy: len(s.slots) - len(s.free), Retries: s.retries.Load()}
 }
 
-// connect gives a slot a connection, and prepares all queries on it.
-func (s *server) connect(ctx context.Context, slot *writeSlot) error {
-	if slot.conn != nil {
-		return nil
-	}
-	conn, err := s.writing.Conn(ctx)
+// withSession runs work with a session of a pool, and ends its transaction.
+func withSession(ctx context.Context, pool *sql.DB, work func(*pgdriver.Session) error) error {
+	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return err
 	}
-	slot.conn = &pinned{Conn: conn}
-	if err := s.mayWrite(ctx); err != nil { // a later release may have come while this node had no connection
-		s.drop(slot)
-		return err
-	}
-	for _, b := range s.db.binds {
-		if err := b.bindWriter(ctx, slot.n, numbered{slot.conn}); err != nil {
-			s.drop(slot)
-			return err
-		}
-	}
-	return nil
-}
-
-// drop gives up a slot's connection.
-func (s *server) drop(slot *writeSlot) {
-	if slot.conn == nil {
-		return
-	}
-	_ = slot.conn.Raw(func(any) error { return driver.ErrBadConn }) // has the pool close it and not keep it
-	_ = slot.conn.Close()                                           // it is lost already, or of no more use
-	slot.conn = nil
+	defer func() { _ = conn.Close() }() // which only puts it back
+	return pgdriver.SessionOf(conn, func(session *pgdriver.Session) error {
+		defer session.End()
+		return work(session)
+	})
 }

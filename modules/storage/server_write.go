@@ -7,58 +7,178 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
 )
 
 // patience is how long work that others have come before is run again, when its caller has no less.
 const patience = 10 * time.Second
 
-// write runs a request in a transaction of its own, and again as long as others come first.
+// A write function runs on its caller's goroutine. If it may repeat, its transaction guesses (see package pgdriver). When such a function
+// returns without having needed the server, its statements are committed in a group. After a wrong guess it runs again, without guesses and
+// in a transaction of its own, as all other functions do.
+
+// write runs a request, and again as long as others come first.
 func (s *server) write(ctx context.Context, r *request) error {
-	queued := time.Now()
-	var slot *writeSlot
-	select {
-	case slot = <-s.free:
-	case <-ctx.Done():
-		s.db.metrics.abandoned.Inc()
+	m := s.db.metrics
+	r.guesses, r.queued, r.begun = r.repeats, time.Now(), time.Time{}
+	err := s.again(ctx, func() error { return s.attempt(ctx, r) })
+	if r.begun.IsZero() && ctx.Err() != nil {
+		m.abandoned.Inc()
 		return s.db.left(ctx.Err())
 	}
-	defer func() { s.free <- slot }()
-	m, began := s.db.metrics, time.Now()
-	m.wait.Observe(began.Sub(queued).Seconds())
-	r.slot = slot.n
-	err := s.again(ctx, func(ctx context.Context, seen *postgres.Seen) error { return s.attempt(ctx, seen, slot, r) })
-	m.commit.Observe(time.Since(began).Seconds())
+	if !r.begun.IsZero() {
+		m.wait.Observe(r.begun.Sub(r.queued).Seconds())
+		m.commit.Observe(time.Since(r.begun).Seconds())
+	}
 	if r.err = err; err != nil {
 		m.failed.Inc()
 	} else {
-		m.commits.Inc()
 		m.committed.Inc()
-		m.batch.Observe(1)
 	}
 	r.committed()
 	r.err = nil
 	return err
 }
 
-// attempt runs a request, and once more on a new connection when the old one turned out to be lost and nothing of it was kept.
-func (s *server) attempt(ctx context.Context, seen *postgres.Seen, slot *writeSlot, r *request) error {
-	old := slot.conn != nil
-	err := s.transact(ctx, seen, slot, r)
-	if lost, unknown := errors.AsType[*unknownError](err); unknown {
-		switch s.findOut(ctx, slot, r) {
-		case kept:
-			return nil
-		case undone:
-			old, err = true, lost.cause
-		case untold:
+// attempt runs a request; once more without guesses if they did not hold, and once more if its connection was lost and nothing was kept.
+func (s *server) attempt(ctx context.Context, r *request) error {
+	for reconnected := false; ; {
+		err := s.transact(ctx, r)
+		if lost, unknown := errors.AsType[*unknownError](err); unknown {
+			switch s.findOut(ctx, lost.mark, r.last) {
+			case kept:
+				return nil
+			case undone:
+				err = lost.cause
+			case untold:
+				return err
+			}
+		}
+		switch kind := postgres.KindOf(err); {
+		case kind == postgres.Other && r.guesses && errors.Is(err, pgdriver.ErrGuess):
+			r.guesses = false
+			s.retried()
+		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected:
+			reconnected = true
+		default:
+			return err
 		}
 	}
-	if _, unknown := errors.AsType[*unknownError](err); old && postgres.KindOf(err) == postgres.Away && !unknown {
-		err = s.transact(ctx, seen, slot, r)
+}
+
+// transact runs a request's function once, and commits what it has written.
+func (s *server) transact(ctx context.Context, r *request) error {
+	if err := s.mayWrite(ctx); err != nil {
+		return err
+	}
+	held, err := s.call(ctx, r)
+	if held == nil {
+		return err
+	}
+	return s.groups.commit(ctx, held, r.last)
+}
+
+// call runs a request's function. It returns the function's statements if a group can commit them, and else the outcome.
+func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err error) {
+	var slot *writeSlot
+	select {
+	case slot = <-s.free:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	use := func(work func(*pgdriver.Session)) {
+		_ = pgdriver.SessionOf(slot.conn.Conn, func(session *pgdriver.Session) error { work(session); return nil }) // a slot stays open
+	}
+	defer func() { // also when the function ends this goroutine
+		use((*pgdriver.Session).End)
+		s.free <- slot
+	}()
+	loose := ctx.Value(freeing{}) != nil
+	use(func(session *pgdriver.Session) {
+		if session.Begin(loose, r.guesses); !r.guesses {
+			err = session.Reserve(ctx)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	if r.begun.IsZero() {
+		r.begun = time.Now()
+	}
+	clear(r.after)
+	clear(r.last)
+	ctx = context.WithoutCancel(ctx) // a statement that is cut short would cost the connection; the server bounds its time
+	r.after, r.last, r.slot, r.ctx = r.after[:0], r.last[:0], slot.n, transactionOf(ctx, r)
+	err = r.call()
+	use(func(session *pgdriver.Session) {
+		if err == nil && !loose {
+			held = session.Detach()
+		}
+		if held == nil {
+			err = s.conclude(ctx, session, r.last, err)
+		}
+	})
+	return held, err
+}
+
+// conclude ends the transaction of one function, which has returned own.
+func (s *server) conclude(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, own error) error {
+	err := own
+	if wrong := session.Flush(ctx); own == nil || errors.Is(wrong, pgdriver.ErrGuess) {
+		err = wrong
+	}
+	if err == nil {
+		err = s.commit(ctx, session, last, 1)
+	}
+	if _, unknown := errors.AsType[*unknownError](err); err == nil || unknown {
+		return err
+	}
+	if saw := session.Err(); postgres.KindOf(saw) != postgres.Other { // the function may have hidden it
+		err = saw
+	}
+	if postgres.KindOf(err) != postgres.Other || errors.Is(err, pgdriver.ErrGuess) {
+		_ = session.Rollback(ctx) // else the connection is lost, and the transaction with it
+		return err
+	}
+	// A caller may take "it is there already" for success, so a failover must not be able to change what the function has read.
+	if unconfirmed := session.Confirm(ctx); unconfirmed != nil {
+		return unconfirmed
 	}
 	return err
 }
+
+// commit commits the transaction of a number of writes.
+func (s *server) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
+	// The node may have been frozen since the function began. This must not wait long: it may need a connection, and this write has one.
+	soon, cancel := context.WithTimeout(ctx, awaitEvery)
+	defer cancel()
+	if err := s.mayWrite(soon); err != nil {
+		if soon.Err() != nil {
+			return pgdriver.ErrNoneFree
+		}
+		return err
+	}
+	sent, err := session.Commit(ctx, last, true)
+	switch {
+	case err == nil:
+		s.db.metrics.commits.Inc()
+		s.db.metrics.batch.Observe(float64(writes))
+	case sent && postgres.KindOf(err) == postgres.Away:
+		return &unknownError{err, session.Mark()}
+	}
+	return err
+}
+
+// unknownError is a commit that was not confirmed: the connection was lost, or the wait for the standby was cancelled.
+type unknownError struct {
+	cause error
+	// mark is that of the transaction.
+	mark int64
+}
+
+func (e *unknownError) Error() string { return "the commit was not confirmed: " + e.cause.Error() }
+func (e *unknownError) Unwrap() error { return e.cause }
 
 // fate is what became of a transaction whose commit was not answered.
 type fate int
@@ -69,36 +189,35 @@ const (
 	undone
 )
 
-// findOut asks the server, once it is back, what became of a request. One without a statement that proves it stays unknown, and so
+// findOut asks the server, once it is back, what became of a write. One without a statement that proves it stays unknown, and so
 // does one that the primary has and its synchronous standby does not confirm.
-func (s *server) findOut(ctx context.Context, slot *writeSlot, r *request) fate {
-	at := slices.IndexFunc(r.last, func(l postgres.Last) bool { return l.Proof != "" })
+func (s *server) findOut(ctx context.Context, mark int64, last []pgdriver.Last) fate {
+	at := slices.IndexFunc(last, func(l pgdriver.Last) bool { return l.Proof != "" })
 	if at < 0 {
 		return untold
 	}
 	ctx, cancel := context.WithDeadline(ctx, s.patienceOf(ctx))
 	defer cancel()
 	for {
-		s.drop(slot)
-		if err := s.connect(ctx, slot); err == nil {
-			session := postgres.Session{Conn: slot.conn.Conn}
-			if err = session.Begin(true); err == nil {
-				// While the server still commits, this waits for it.
-				_, err = slot.conn.ExecContext(ctx, r.last[at].Proof, r.last[at].Proven...)
+		found := untold
+		err := withSession(ctx, s.upkeep, func(session *pgdriver.Session) error {
+			session.Begin(true, false)
+			if err := session.Await(ctx, mark); err != nil {
+				return err
 			}
-			if postgres.IsUnique(err) {
-				if session.Confirm(ctx) == nil {
-					return kept
-				}
-				s.drop(slot)
-				return untold
+			switch _, err := session.Exec(ctx, last[at].Proof, last[at].Proven); {
+			case err == nil:
+				found = undone
+				_ = session.Rollback(ctx) // else the connection is lost, and the transaction with it
+			case !postgres.IsUnique(err):
+				return err
+			case session.Confirm(ctx) == nil:
+				found = kept
 			}
-			if session.Rollback(ctx) != nil {
-				s.drop(slot)
-			}
-			if err == nil {
-				return undone
-			}
+			return nil
+		})
+		if err == nil {
+			return found
 		}
 		select {
 		case <-ctx.Done():
@@ -117,102 +236,48 @@ func (s *server) patienceOf(ctx context.Context) time.Time {
 	return over
 }
 
-func (s *server) transact(ctx context.Context, seen *postgres.Seen, slot *writeSlot, r *request) error {
-	clear(r.after)
-	clear(r.last)
-	r.after, r.last = r.after[:0], r.last[:0]
-	postgres.Forget(ctx) // or the loss of an old connection would be taken for the reason of what the function returns now
-	if err := s.connect(ctx, slot); err != nil {
+// look runs reads, and once more if their connection was lost.
+func (s *server) look(ctx context.Context, work func(context.Context) error) error {
+	read := func() error {
+		watched, seen := postgres.Watch(ctx)
+		err := work(watched)
+		if saw := seen.Err(); err != nil && postgres.KindOf(saw) != postgres.Other && !errors.Is(err, saw) { // work may have hidden it
+			return saw
+		}
 		return err
 	}
-	ctx = context.WithoutCancel(ctx) // a statement that is cut short would cost the connection; the server bounds its time
-	r.ctx = transactionOf(ctx, r)
-	session, ended := postgres.Session{Conn: slot.conn.Conn}, false
-	defer func() {
-		if !ended { // the function has ended this goroutine
-			s.drop(slot)
-		}
-	}()
-	err := session.Begin(ctx.Value(freeing{}) != nil)
-	if err == nil {
-		if err = r.call(); err == nil {
-			if err = session.Commit(ctx, r.last); postgres.KindOf(err) == postgres.Away {
-				err = &unknownError{err}
-			}
-		}
-	}
-	ended = true
-	switch kind := postgres.KindOf(err); {
-	case err == nil || kind == postgres.Other && postgres.KindOf(seen.Err()) == postgres.Other:
-		return s.confirm(ctx, slot, err)
-	case kind == postgres.Away || session.Rollback(ctx) != nil:
-		s.drop(slot)
+	err := s.again(ctx, read)
+	if postgres.KindOf(err) == postgres.Away && postgres.WasConnected(err) {
+		err = s.again(ctx, read)
 	}
 	return err
 }
 
-// confirm returns the outcome of a write function once a failover cannot change what the function has read. Its own error counts too:
-// a caller may take "it is there already" for success. This must be the connection that it ran on, as another may be to a new primary.
-func (s *server) confirm(ctx context.Context, slot *writeSlot, outcome error) error {
-	err := postgres.Session{Conn: slot.conn.Conn}.Confirm(ctx)
-	if err == nil {
-		return outcome
-	}
-	if s.drop(slot); outcome == nil {
-		return &unknownError{err}
-	}
-	return err
-}
-
-// look runs reads. After the server was away each connection of the pool finds out for itself.
-func (s *server) look(ctx context.Context, work func(context.Context) error) (err error) {
-	for range serverReaders + 1 {
-		err = s.again(ctx, func(ctx context.Context, _ *postgres.Seen) error { return work(ctx) })
-		if !postgres.Lost(err) || !postgres.WasConnected(err) {
-			break
-		}
-	}
-	return err
-}
-
-// again runs work, and once more when the server says that others have come first. What the work itself returns may hide that.
-func (s *server) again(ctx context.Context, work func(context.Context, *postgres.Seen) error) error {
+// again runs work, and once more when the server says that others have come first.
+func (s *server) again(ctx context.Context, work func() error) error {
 	over := s.patienceOf(ctx)
 	for pause := time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		watched, seen := postgres.Watch(ctx)
-		err := work(watched, seen)
+		err := work()
 		if err == nil {
 			return nil
 		}
-		cause := err
-		if saw := seen.Err(); saw != nil && postgres.KindOf(saw) != postgres.Other {
-			cause = saw
-		}
-		_, unknown := errors.AsType[*unknownError](err)
-		if kind := postgres.KindOf(cause); kind != postgres.Again || unknown {
-			if kind != postgres.Other && !errors.Is(err, cause) {
-				err = cause
-			}
+		wait := pause/2 + rand.N(pause)
+		if _, unknown := errors.AsType[*unknownError](err); unknown || postgres.KindOf(err) != postgres.Again ||
+			time.Now().Add(wait).After(over) || ctx.Err() != nil {
 			return err
 		}
-		wait := pause/2 + rand.N(pause)
-		if time.Now().Add(wait).After(over) || ctx.Err() != nil {
-			return cause
-		}
-		s.db.metrics.retries.Inc()
-		s.retries.Add(1)
+		s.retried()
 		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return cause
+			return err
 		}
 	}
 }
 
-// unknownError is a commit that was not confirmed: the connection was lost, or the wait for the standby was cancelled.
-type unknownError struct{ cause error }
-
-func (e *unknownError) Error() string { return "the commit was not confirmed: " + e.cause.Error() }
-func (e *unknownError) Unwrap() error { return e.cause }
+func (s *server) retried() {
+	s.db.metrics.retries.Inc()
+	s.retries.Add(1)
+}

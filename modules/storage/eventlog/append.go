@@ -3,6 +3,7 @@ package eventlog
 import (
 	"bytes"
 	"context"
+	"database/sql/driver"
 	"fmt"
 	"strings"
 
@@ -28,10 +29,9 @@ func (l *Log) Append(ctx context.Context, e *events.Event, subscribers []string,
 		return err
 	}
 	e.ID = l.nextEvent()
-	kept := *e // the caller may go on to change his
-	kept.Time, kept.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
+	kept := copyOf(e)
 	if l.shared {
-		return l.appendShared(ctx, &kept, subscribers, committed)
+		return l.appendShared(ctx, kept, e.ID, subscribers, committed)
 	}
 	_, err = q.insertEvent.ExecContext(ctx, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
 		strings.Join(subscribers, ","), kept.Data, e.Timer)
@@ -40,12 +40,47 @@ func (l *Log) Append(ctx context.Context, e *events.Event, subscribers []string,
 	}
 	deliveries := make([]events.Delivery, len(subscribers))
 	for i, s := range subscribers {
-		deliveries[i] = events.Delivery{EventID: e.ID, Key: e.Key, Subscriber: s, Event: &kept}
+		deliveries[i] = events.Delivery{EventID: e.ID, Key: e.Key, Subscriber: s, Event: kept}
 		if err := l.addDelivery(ctx, q, &deliveries[i]); err != nil {
 			return err
 		}
 	}
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
+}
+
+// AppendLast is Append for a caller that needs no e.ID. On a server the event gets its id with the commit. Statements that were held back
+// have taken their locks by then, so the ids of a key's events ascend as their commits do.
+func (l *Log) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+	if !l.shared {
+		return l.Append(ctx, e, subscribers, committed)
+	}
+	if _, err := l.queries.Within(ctx); err != nil {
+		return err
+	}
+	kept := copyOf(e)
+	kept.ID = ""
+	return l.appendShared(ctx, kept, lateID{l, kept}, subscribers, committed)
+}
+
+// lateID is the id of an event as the argument of a statement. It is made when the statement is sent.
+type lateID struct {
+	log   *Log
+	event *events.Event
+}
+
+// Value returns the same id each time.
+func (id lateID) Value() (driver.Value, error) {
+	if id.event.ID == "" {
+		id.event.ID = id.log.nextEvent()
+	}
+	return id.event.ID, nil
+}
+
+// copyOf returns an event as the log keeps it. The caller may go on to change his.
+func copyOf(e *events.Event) *events.Event {
+	kept := *e
+	kept.Time, kept.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
+	return &kept
 }
 
 // addDelivery writes a new delivery and gives it its id. The caller is inside a write function.

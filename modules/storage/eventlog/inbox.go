@@ -3,6 +3,7 @@ package eventlog
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -10,6 +11,9 @@ import (
 
 const (
 	insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+	// insertReceipts is for a server, where each statement whose result is needed costs a round trip.
+	insertReceipts = `INSERT INTO inbox (event, subscriber, replay, key, handled_at)
+		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`
 	selectReceipt = `SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`
 	// ofTimer begins the replay id in the receipt of a timer, which tells it from those of events.
 	ofTimer = "timer"
@@ -31,8 +35,9 @@ func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
 // others are those of storage's Write.
 func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
-		ran, err = l.once(ctx, q, r)
-		if !ran || err != nil {
+		e := &events.Effect{Receipt: r}
+		err := l.receive(ctx, q, []*events.Effect{e})
+		if ran = e.Ran; !ran || err != nil {
 			return err
 		}
 		return fn(ctx)
@@ -43,12 +48,12 @@ func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Contex
 // OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
 // first error undoes all of them and is returned as it is.
 func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return l.queries.Write(ctx, func(ctx context.Context, q *statements) (err error) {
+	return l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+		if err := l.receive(ctx, q, effects); err != nil {
+			return err
+		}
 		tx := contract.TransactionOf(ctx)
 		for _, e := range effects {
-			if e.Ran, err = l.once(ctx, q, e.Receipt); err != nil {
-				return err
-			}
 			if !e.Ran {
 				continue
 			}
@@ -60,15 +65,62 @@ func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// once reports whether the receipt is new, and that of its timer too. The caller is inside a write function.
-func (l *Log) once(ctx context.Context, q *statements, r events.Receipt) (bool, error) {
-	result, err := q.insertReceipt.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, l.now().UnixMicro(), r.Key)
-	if err != nil {
-		return false, fmt.Errorf("add to the inbox: %w", err)
+// receive adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
+func (l *Log) receive(ctx context.Context, q *statements, effects []*events.Effect) error {
+	add := l.addReceipts
+	if l.shared {
+		add = l.addSharedReceipts
 	}
-	n, err := result.RowsAffected()
-	if n == 0 || err != nil || r.Timer == "" {
-		return n > 0, err
+	if err := add(ctx, q, effects); err != nil {
+		return fmt.Errorf("add to the inbox: %w", err)
 	}
-	return l.once(ctx, q, events.Receipt{Subscriber: r.Subscriber, Event: r.Timer, Replay: ofTimer + r.Replay})
+	var timed, timers []*events.Effect
+	for _, e := range effects {
+		if e.Ran && e.Timer != "" {
+			timed = append(timed, e)
+			timers = append(timers, &events.Effect{Receipt: events.Receipt{Subscriber: e.Subscriber, Event: e.Timer, Replay: ofTimer + e.Replay}})
+		}
+	}
+	if len(timers) == 0 {
+		return nil
+	}
+	err := l.receive(ctx, q, timers)
+	for i, e := range timed {
+		e.Ran = timers[i].Ran
+	}
+	return err
+}
+
+func (l *Log) addReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+	for _, e := range effects {
+		e.Ran = false
+		result, err := q.insertReceipt.ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.now().UnixMicro(), e.Key)
+		if err != nil {
+			return err
+		}
+		n, err := result.RowsAffected()
+		if e.Ran = n > 0; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Log) addSharedReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+	var ids, subscribers, replays, keys []string
+	first := make(map[events.Receipt]*events.Effect, len(effects)) // an event may come twice in a batch
+	for _, e := range slices.Backward(effects) {
+		e.Ran, first[events.Receipt{Subscriber: e.Subscriber, Event: e.Event, Replay: e.Replay}] = false, e
+	}
+	for _, e := range effects {
+		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
+	}
+	added, err := all(ctx, q.insertReceipts, func(rows row) (r events.Receipt, err error) {
+		err = rows.Scan(&r.Event, &r.Subscriber, &r.Replay)
+		return r, err
+	}, ids, subscribers, replays, keys, l.now().UnixMicro())
+	for _, r := range added {
+		first[r].Ran = true
+	}
+	return err
 }

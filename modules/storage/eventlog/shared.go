@@ -53,7 +53,7 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 		appendShared: &q.appendShared, selectNextDelivery: &q.selectNextDelivery, selectMine: &q.selectMine, selectNext: &q.selectNext,
 		enlist: &q.enlist, selectLastID: &q.selectLastID, selectPoll: &q.selectPoll, updateChanges: &q.updateChanges,
 		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
-		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim,
+		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim, insertReceipts: &q.insertReceipts,
 	}
 }
 
@@ -97,11 +97,11 @@ func onServer(text string) string {
 
 // appendShared writes an event with its deliveries, in one message with the commit. So its ids are given a moment before that, however long
 // the transaction was, and few are committed after others with higher ones. Who delivers finds them in the table.
-func (l *Log) appendShared(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+func (l *Log) appendShared(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(ctx, postgres.Last{
 		SQL: appendShared,
-		Args: []any{e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
+		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
 			d := events.Delivery{EventID: e.ID, Key: e.Key, Event: e}
@@ -109,7 +109,7 @@ func (l *Log) appendShared(ctx context.Context, e *events.Event, subscribers []s
 			deliveries = append(deliveries, d)
 			return err
 		},
-		Proof: proveEvent, Proven: []any{e.ID},
+		Proof: proveEvent, Proven: []any{id},
 	})
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ type statements struct {
 
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 
-	selectReceipt, upsertClaim, deleteClaim *sql.Stmt
+	selectReceipt, insertReceipts, upsertClaim, deleteClaim *sql.Stmt
 
 	upsertTimer, deleteTimer, deleteDueTimer, selectTimers, selectNextDue, selectSetTimers, selectTimer, countTimers, updateTimer *sql.Stmt
 }

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"io"
 	"net"
+	"regexp"
 	"sync"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/modules/storage/internal/pgdriver"
 )
 
 // Kind is what an error of the server means for who asked.
@@ -45,16 +47,23 @@ var kinds = map[string]Kind{
 
 // KindOf finds what an error means.
 func KindOf(err error) Kind {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if k, known := kinds[e.Code]; known {
-			return k
-		}
-		if e.Code[:2] == "08" {
-			return Away
-		}
+	e, said := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case err == nil:
 		return Other
-	}
-	if Lost(err) || errors.Is(err, errUnconfirmed) {
+	case Refusal(err) != "":
+		return Refused
+	case !WasConnected(err) && Lost(err):
+		return Away
+	case errors.Is(err, pgdriver.ErrStale):
+		return Again
+	case errors.Is(err, pgdriver.ErrNoneFree):
+		return Busy
+	case said && e.Code[:2] == "08":
+		return Away
+	case said:
+		return kinds[e.Code]
+	case Lost(err) || errors.Is(err, pgdriver.ErrUnconfirmed):
 		return Away
 	}
 	return Other
@@ -62,10 +71,13 @@ func KindOf(err error) Kind {
 
 // Lost reports whether the connection is gone, or never was.
 func Lost(err error) bool {
+	if _, ok := errors.AsType[*pgdriver.ConnectError](err); ok {
+		return true // also where a host's time was over
+	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
-	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
+	if !WasConnected(err) {
 		return true
 	}
 	if _, ok := errors.AsType[net.Error](err); ok {
@@ -83,11 +95,15 @@ func WasConnected(err error) bool {
 
 // Refusal returns why the server does not let a user or a database in, "" for other errors.
 func Refusal(err error) string {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && kinds[e.Code] == Refused {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if ok && (kinds[e.Code] == Refused || e.Code == "08P01" && poolerRefusal.MatchString(e.Message)) {
 		return e.Message
 	}
 	return ""
 }
+
+// poolerRefusal finds PgBouncer's refusals among its errors, which all have one code.
+var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|^unsupported startup parameter|^SSL required`)
 
 // IsUnique reports whether a unique index had the value already.
 func IsUnique(err error) bool {
@@ -139,22 +155,15 @@ func (s *Seen) Err() error {
 	return s.err
 }
 
-// tracer is how pgx tells of the results of statements.
-type tracer struct{}
-
-func (tracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	return ctx
-}
-
-func (tracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
-	noteResult(conn.PgConn(), data.CommandTag)
+// see notes the error of a statement for whoever watches its context.
+func see(ctx context.Context, err error) {
 	s, watched := ctx.Value(seenKey{}).(*Seen)
-	if data.Err == nil || !watched {
+	if !watched {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err == nil {
-		s.err = data.Err
+		s.err = err
 	}
 }

@@ -1,15 +1,13 @@
 package postgres
 
 import (
-	"context"
+	"cmp"
 	"database/sql"
-	"fmt"
-	"net"
-	"strings"
+	"math"
+	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
+	"holon/modules/storage/internal/pgdriver"
 )
 
 // Limits of a session, which the server keeps: a statement that hangs, or a lock that is not given back, ends as an error.
@@ -22,8 +20,12 @@ const (
 	silence = statementTimeout + 5*time.Second
 )
 
-// shared is the pool of a node.
-type shared struct{ limit int }
+// shared is the pool of a node, which is made when it is first used.
+type shared struct {
+	limit int
+	once  sync.Once
+	pool  *pgdriver.Pool
+}
 
 // WithConnections returns the same database with a pool of its own, of at most n connections; 0 for the default.
 func (c Config) WithConnections(n int) Config {
@@ -33,7 +35,7 @@ func (c Config) WithConnections(n int) Config {
 
 // Role is what a session is for. It decides how its statements stand to those of others.
 type Role struct {
-	// Schema is where tables without a schema are looked for; empty for the server's default.
+	// Schema is where tables without a schema are looked for first; empty for only the server's default.
 	Schema string
 	// Name is shown in pg_stat_activity.
 	Name string
@@ -44,53 +46,40 @@ type Role struct {
 	Patient bool
 	// LockTimeout is how long a statement waits for a lock, also in a patient session; 0 for the default.
 	LockTimeout time.Duration
+	// Shared sessions borrow a connection for each transaction, from the pool that a Config and its copies have in common.
+	Shared bool
 }
 
-// Open returns a pool of sessions, which connects when it is used.
+// Open returns a pool of sessions, which connects when it is used. Unless the role is shared, each of the size sessions has a connection
+// of its own. Behind a pooler, what is set on a session lasts no longer than its transaction.
 func (c Config) Open(r Role, size int) *sql.DB {
-	config := c.pgx.Copy()
-	config.Tracer, config.OnNotice = tracer{}, noteWarning
-	silence := c.silence
-	if r.Patient {
-		silence = 0
-	}
-	config.AfterNetConnect = func(_ context.Context, _ *pgconn.Config, conn net.Conn) (net.Conn, error) {
-		return &eager{Conn: conn, silence: silence}, nil
-	}
-	// Of several servers in the address it is the one that takes writes. What target_session_attrs=read-write asks would refuse sessions
-	// that only read.
-	config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
-	p := config.RuntimeParams
-	if r.Schema != "" {
-		p["search_path"] = `"` + strings.ReplaceAll(r.Schema, `"`, `""`) + `"`
-	}
-	p["application_name"] = r.Name
-	p["default_transaction_isolation"] = "serializable"
-	// A plan that reads all of a small table locks all of it for the one order, and its neighbours have to run again.
-	p["enable_seqscan"] = "off"
-	// The price that keeps it from such a plan would have it compile the statements that have no other, for 100 ms each.
-	p["jit"] = "off"
-	if r.Loose {
-		p["default_transaction_isolation"] = "read committed"
-		delete(p, "enable_seqscan")
-	}
-	if r.Reads {
-		p["default_transaction_read_only"] = "on"
-	} else {
-		p["client_min_messages"] = "warning" // for noteWarning
-		config.AfterConnect = commitSynchronously
-	}
+	settings := pgdriver.Settings{Schema: r.Schema, Name: r.Name, Lock: r.LockTimeout, Scans: r.Patient}
 	if !r.Patient {
-		p["statement_timeout"] = fmt.Sprint(statementTimeout.Milliseconds())
-		p["lock_timeout"] = fmt.Sprint(lockTimeout.Milliseconds())
-		p["idle_in_transaction_session_timeout"] = fmt.Sprint(idleTimeout.Milliseconds())
+		settings.Statement, settings.Lock, settings.IdleInTransaction = statementTimeout, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
 	}
-	if r.LockTimeout > 0 {
-		p["lock_timeout"] = fmt.Sprint(r.LockTimeout.Milliseconds())
-	}
-	db := stdlib.OpenDB(*config, stdlib.OptionBeforeConnect(c.renewPassword))
+	db := c.poolOf(r, size).Open(pgdriver.Role{Settings: settings, Reads: r.Reads, Loose: r.Loose})
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
-	db.SetConnMaxIdleTime(5 * time.Minute)
+	if !r.Shared {
+		db.SetConnMaxIdleTime(5 * time.Minute)
+	}
 	return db
+}
+
+func (c Config) poolOf(r Role, size int) *pgdriver.Pool {
+	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.renewPassword, Failed: see, Silence: c.silence}
+	if r.Shared {
+		c.shared.once.Do(func() {
+			config.Limit = c.shared.limit
+			c.shared.pool = pgdriver.NewPool(config)
+		})
+		return c.shared.pool
+	}
+	if config.Limit, config.Private = size, true; size < 1 { // which is no limit to database/sql
+		config.Limit = math.MaxInt
+	}
+	if r.Patient {
+		config.Silence = 0
+	}
+	return pgdriver.NewPool(config)
 }

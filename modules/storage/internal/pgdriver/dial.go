@@ -1,0 +1,145 @@
+package pgdriver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+)
+
+const (
+	// nextHostAfter is how long a host has to itself before the next one in the address is tried as well.
+	nextHostAfter = 250 * time.Millisecond
+	// cancelGrace is how long a statement may go on after its context has ended. To stop it costs the connection, and most are over by then.
+	cancelGrace = 100 * time.Millisecond
+)
+
+// dial connects to the host that takes writes. It begins with the one that was reached last.
+func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
+	config := p.config.Server.Copy()
+	if err := p.config.BeforeConnect(ctx, config); err != nil {
+		return nil, &ConnectError{Cause: err}
+	}
+	hosts, first := hostsOf(config), int(p.host.Load())
+	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var tries sync.WaitGroup
+	for n := 0; n < len(hosts) && ctx.Err() == nil; n++ {
+		i, over := (first+n)%len(hosts), make(chan struct{})
+		tries.Go(func() {
+			defer close(over)
+			if conns[i], errs[i] = p.connect(ctx, hosts[i], len(hosts) > 1); errs[i] == nil {
+				cancel()
+			}
+		})
+		select {
+		case <-over:
+		case <-ctx.Done():
+		case <-time.After(nextHostAfter):
+		}
+	}
+	tries.Wait()
+	var reached *conn
+	for n := range hosts {
+		switch i := (first + n) % len(hosts); {
+		case conns[i] == nil:
+		case reached == nil:
+			reached = conns[i]
+			p.host.Store(int32(i))
+		default:
+			conns[i].close()
+		}
+	}
+	if reached == nil {
+		return nil, &ConnectError{Cause: errors.Join(append(errs, ctx.Err())...), answers: codeOf(errs[first]) != ""}
+	}
+	return reached, nil
+}
+
+// hostsOf returns the settings for each host of an address. pgx lists a host twice when it may be reached with and without TLS.
+func hostsOf(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
+	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
+	for _, way := range append([]*pgconn.FallbackConfig{first}, config.Fallbacks...) {
+		if n := len(hosts); n > 0 && hosts[n-1].Host == way.Host && hosts[n-1].Port == way.Port {
+			hosts[n-1].Fallbacks = append(hosts[n-1].Fallbacks, way)
+			continue
+		}
+		host := config.Copy()
+		host.Host, host.Port, host.TLSConfig, host.Fallbacks = way.Host, way.Port, way.TLSConfig, nil
+		hosts = append(hosts, host)
+	}
+	return hosts
+}
+
+// connect opens a connection to one host. Of several hosts it takes none that is read-only, unless target_session_attrs says what to take.
+func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool) (*conn, error) {
+	c := &conn{pool: p, prepared: make(map[*statement]bool)}
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // for CopyFrom: no statement with a name
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+		// The warning has no code of its own, and its text is in the server's language.
+		c.cancelled = c.cancelled || n.File == "syncrep.c"
+	}
+	config.BuildContextWatcherHandler = func(pg *pgconn.PgConn) ctxwatch.Handler {
+		return &pgconn.DeadlineContextWatcherHandler{Conn: pg.Conn(), DeadlineDelay: cancelGrace}
+	}
+	asked := config.ValidateConnect
+	config.ValidateConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
+		err := c.inquire(ctx, pg, several && asked == nil)
+		if err == nil && asked != nil {
+			err = asked(ctx, pg)
+		}
+		return err
+	}
+	var err error
+	if c.pgx, err = pgx.ConnectConfig(ctx, config); err != nil {
+		return nil, err
+	}
+	c.pg, c.socket = c.pgx.PgConn(), c.pgx.PgConn().Conn()
+	return c, nil
+}
+
+// inquiry is what a new connection asks. $1 is the process id that it was told at the start, which a pooler makes up. A session that is the
+// connection's own is told to end within a minute if the node vanishes; $2 is how long it may be idle.
+const inquiry = `SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid() <> $1::bigint,
+	extract(epoch FROM pg_postmaster_start_time()), current_setting('search_path'), current_setting('synchronous_commit'),
+	least(current_setting('max_connections')::int,
+		(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user),
+		(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database())),
+	(SELECT count(set_config(name, value, false)) FROM (VALUES ('tcp_keepalives_idle', '20'), ('tcp_keepalives_interval', '5'),
+		('tcp_keepalives_count', '4'), ('tcp_user_timeout', '40s'), ('idle_session_timeout', $2)) AS s (name, value)
+		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL)`
+
+// inquire finds out what is at the other end of a new connection, and refuses a standby.
+func (c *conn) inquire(ctx context.Context, pg *pgconn.PgConn, mustWrite bool) error {
+	idle := "45s" // the pool has closed it long before
+	if c.pool.config.Private {
+		idle = "0"
+	}
+	result := pg.ExecParams(ctx, inquiry, [][]byte{fmt.Append(nil, pg.PID()), []byte(idle)}, nil, nil, nil).Read()
+	if result.Err != nil {
+		return result.Err
+	}
+	row := result.Rows[0]
+	is := func(i int) bool { return string(row[i]) == "t" }
+	switch {
+	case is(0):
+		return errors.New("the server is a standby and takes no writes")
+	case is(1) && mustWrite:
+		return errors.New("the server is read-only")
+	}
+	c.pooled, c.server, c.path, c.synchronous = is(2), string(row[3]), string(row[4]), string(row[5])
+	if c.synchronous == "off" || c.synchronous == "local" {
+		c.synchronous = "on"
+	}
+	var err error
+	c.allowed, err = strconv.Atoi(string(row[6]))
+	return err
+}

@@ -1,0 +1,276 @@
+package pgdriver
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// Config says what a Pool connects to.
+type Config struct {
+	Server *pgx.ConnConfig
+	// BeforeConnect may change the settings of a new connection.
+	BeforeConnect func(context.Context, *pgx.ConnConfig) error
+	// Failed is told the errors of statements.
+	Failed func(context.Context, error)
+	// Limit is how many connections are open at most; 0 for a share of what the server allows.
+	Limit int
+	// Silence is how long the server may say nothing when it is to answer; 0 for no end.
+	Silence time.Duration
+	// Private gives each session one connection for its whole life.
+	Private bool
+}
+
+const (
+	// Without a limit of its own a pool takes one of serverShares of the server's connections, within these bounds.
+	serverShares, leastLimit, mostLimit = 6, 4, 16
+	// takeWait is how long a statement waits for a connection, and downWait how long when the last try has found no server.
+	takeWait, downWait = 5 * time.Second, time.Second
+)
+
+// Pool has connections to one database. It opens them when they are needed, and closes those that are not.
+type Pool struct {
+	config     Config
+	statements statements
+	// clock counts the ticks of watch. Unlike the time, it stands still while the process is frozen. heard is the tick of the last answer.
+	clock, heard atomic.Int64
+	// host is the one in the address that was reached last.
+	host atomic.Int32
+
+	// life is held while the first user comes or the last one leaves.
+	life    sync.Mutex
+	users   int
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	mu sync.Mutex
+	// dials asks watch for another connection. It is nil while the pool is closed.
+	dials   chan struct{}
+	limit   int
+	open    []*conn
+	idle    []*conn
+	waiting []*waiter
+	// writing is how many connections are taken for writes.
+	writing int
+	// failure is that of the last try to connect, nil when it went well.
+	failure *ConnectError
+}
+
+// waiter waits for a connection. It gets nil if the server cannot be reached.
+type waiter struct {
+	writes bool
+	gets   chan *conn
+	err    error
+}
+
+// NewPool returns a pool that is at work as long as one of its Connectors is open.
+func NewPool(c Config) *Pool {
+	p := &Pool{config: c, limit: c.Limit}
+	if p.limit == 0 {
+		p.limit = leastLimit
+	}
+	p.clock.Store(1)
+	return p
+}
+
+func (p *Pool) enter() {
+	p.life.Lock()
+	defer p.life.Unlock()
+	if p.users++; p.users > 1 {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	dials := make(chan struct{}, 1)
+	p.mu.Lock()
+	p.stop, p.dials, p.failure = stop, dials, nil
+	p.mu.Unlock()
+	p.running.Go(func() { p.watch(ctx) })
+	p.running.Go(func() { p.keepDialing(ctx, dials) })
+}
+
+// leave closes all connections, as any may still show the name of who leaves. The last user closes the pool.
+func (p *Pool) leave() {
+	p.life.Lock()
+	defer p.life.Unlock()
+	if p.users--; p.users > 0 {
+		p.retire(everyConn)
+		return
+	}
+	p.stop()
+	p.running.Wait()
+	p.mu.Lock()
+	p.dials = nil
+	p.refuse(errClosed)
+	p.mu.Unlock()
+	p.retire(everyConn)
+	p.statements.clear()
+}
+
+// take returns a connection that the server has answered on lately.
+func (p *Pool) take(ctx context.Context, r *Role) (*conn, error) {
+	for {
+		c, err := p.await(ctx, r)
+		if err != nil || p.clock.Load()-c.rested <= ticks(time.Second) {
+			return c, err
+		}
+		if err := c.run(ctx); err == nil {
+			return c, nil
+		}
+		p.put(c)
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// await returns an idle connection, or the first that is given back or opened.
+func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
+	p.mu.Lock()
+	if p.dials == nil {
+		p.mu.Unlock()
+		return nil, errClosed
+	}
+	if len(p.idle) > 0 && p.admits(!r.Reads) {
+		defer p.mu.Unlock()
+		return p.lend(&r.Settings, !r.Reads), nil
+	}
+	w := &waiter{writes: !r.Reads, gets: make(chan *conn, 1)}
+	p.waiting = append(p.waiting, w)
+	wait := takeWait
+	switch {
+	case len(p.open) > 0:
+	case p.failure == nil:
+		wait += p.config.Server.ConnectTimeout // to tell why there is none
+	case codeOf(p.failure) != tooManyConnections && !p.config.Private:
+		wait = downWait
+	}
+	p.serve()
+	p.mu.Unlock()
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case c := <-w.gets:
+		return c, w.err
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	at := slices.Index(p.waiting, w)
+	if at < 0 {
+		return <-w.gets, w.err
+	}
+	p.waiting = slices.Delete(p.waiting, at, at+1)
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case p.failure != nil:
+		return nil, p.failure
+	}
+	return nil, ErrNoneFree
+}
+
+// admits keeps a connection for reads, so that they go on while writes wait for a lock or for the standby. The caller holds mu.
+func (p *Pool) admits(writes bool) bool {
+	return !writes || p.config.Private || p.writing < max(p.limit-1, 1)
+}
+
+// lend returns the idle connection that was used last, if possible with the same settings. The caller holds mu.
+func (p *Pool) lend(s *Settings, writes bool) *conn {
+	at := len(p.idle) - 1
+	for i, c := range slices.Backward(p.idle) {
+		if c.has(s) {
+			at = i
+			break
+		}
+	}
+	c := p.idle[at]
+	p.idle = slices.Delete(p.idle, at, at+1)
+	if c.writes = writes; writes {
+		p.writing++
+	}
+	return c
+}
+
+// serve gives idle connections to those who wait, in their order, and asks for another if that is not enough. The caller holds mu.
+func (p *Pool) serve() {
+	for i := 0; i < len(p.waiting) && len(p.idle) > 0; {
+		if w := p.waiting[i]; p.admits(w.writes) {
+			w.gets <- p.lend(nil, w.writes)
+			p.waiting = slices.Delete(p.waiting, i, i+1)
+		} else {
+			i++
+		}
+	}
+	if p.lacks() {
+		p.askDial()
+	}
+}
+
+// lacks reports whether somebody would get a connection that is opened now. The caller holds mu.
+func (p *Pool) lacks() bool {
+	return len(p.open) < p.limit && slices.ContainsFunc(p.waiting, func(w *waiter) bool { return p.admits(w.writes) })
+}
+
+// askDial is called with mu held.
+func (p *Pool) askDial() {
+	select {
+	case p.dials <- struct{}{}:
+	default:
+	}
+}
+
+// refuse ends all waiting. The caller holds mu.
+func (p *Pool) refuse(err error) {
+	for _, w := range p.waiting {
+		w.err = err
+		w.gets <- nil
+	}
+	p.waiting = nil
+}
+
+// put takes a connection back. One that is lost or inside a transaction is closed.
+func (p *Pool) put(c *conn) {
+	p.mu.Lock()
+	if c.writes {
+		p.writing--
+	}
+	keep := !c.retired && !c.pg.IsClosed() && !c.pg.IsBusy() && !c.inTransaction()
+	if keep {
+		c.rested = p.clock.Load()
+		p.idle = append(p.idle, c)
+	} else {
+		p.open = slices.DeleteFunc(p.open, func(other *conn) bool { return other == c })
+	}
+	p.serve()
+	p.mu.Unlock()
+	if !keep {
+		c.close()
+	}
+}
+
+func everyConn(*conn) bool { return true }
+
+// retire closes connections: idle ones now, and the others when they are given back. which is called with mu held.
+func (p *Pool) retire(which func(*conn) bool) {
+	var closing []*conn
+	p.mu.Lock()
+	p.open = slices.DeleteFunc(p.open, func(c *conn) bool {
+		c.retired = c.retired || which(c)
+		if !c.retired || !slices.Contains(p.idle, c) {
+			return false
+		}
+		closing = append(closing, c)
+		return true
+	})
+	p.idle = slices.DeleteFunc(p.idle, func(c *conn) bool { return c.retired })
+	p.serve()
+	p.mu.Unlock()
+	for _, c := range closing {
+		c.close()
+	}
+}

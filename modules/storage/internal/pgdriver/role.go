@@ -1,0 +1,67 @@
+package pgdriver
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// Role is what a session is for.
+type Role struct {
+	Settings
+	// Reads refuses writes. Loose is READ COMMITTED in place of SERIALIZABLE.
+	Reads, Loose bool
+}
+
+// Settings are those of the server that differ from role to role.
+type Settings struct {
+	// Schema comes first in the search path, before those that psql would have. Name is shown in pg_stat_activity.
+	Schema, Name string
+	// The time limits; 0 for none.
+	Statement, Lock, IdleInTransaction time.Duration
+	// Scans allows plans that read whole tables. Such a plan locks all of a small table for SERIALIZABLE, and is kept when the table has grown.
+	Scans bool
+}
+
+// setAll applies settings, for the transaction if $1 is true and else for the session. The price that keeps the server from scans would have
+// it compile the statements that have no other plan, for 100 ms each, so jit is off. Warnings tell of a commit that was not confirmed.
+var setAll = builtIn(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
+	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
+	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
+	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
+
+// on returns the step that applies the settings to a connection.
+func (s *Settings) on(c *conn, local bool) *step {
+	path := c.path
+	if s.Schema != "" {
+		path = pgx.Identifier{s.Schema}.Sanitize()
+	}
+	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
+	return &step{statement: setAll, values: [][]byte{
+		strconv.AppendBool(nil, local), []byte(path), []byte(s.Name), ms(s.Statement), ms(s.Lock), ms(s.IdleInTransaction),
+		strconv.AppendBool(nil, s.Scans), []byte(c.synchronous),
+	}}
+}
+
+// No BEGIN says READ WRITE: that would overrule an operator who has made the server read-only.
+var (
+	beginWrite      = builtIn("BEGIN ISOLATION LEVEL SERIALIZABLE")
+	beginRead       = builtIn("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+	beginLooseWrite = builtIn("BEGIN ISOLATION LEVEL READ COMMITTED")
+	beginLooseRead  = builtIn("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
+	commit          = builtIn("COMMIT")
+	rollback        = builtIn("ROLLBACK")
+)
+
+func beginOf(reads, loose bool) *statement {
+	switch {
+	case reads && loose:
+		return beginLooseRead
+	case loose:
+		return beginLooseWrite
+	case reads:
+		return beginRead
+	}
+	return beginWrite
+}

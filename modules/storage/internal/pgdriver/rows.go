@@ -1,0 +1,134 @@
+package pgdriver
+
+import (
+	"bytes"
+	"database/sql/driver"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// readAhead is how many bytes of a result are read before its caller asks for them. A smaller result gives its connection back at once.
+const readAhead = 1 << 20
+
+// binaryTypes are those that database/sql has values of. All others are read as text.
+var binaryTypes = map[uint32]reflect.Type{
+	pgtype.BoolOID: reflect.TypeFor[bool](), pgtype.ByteaOID: reflect.TypeFor[[]byte](),
+	pgtype.Int2OID: reflect.TypeFor[int16](), pgtype.Int4OID: reflect.TypeFor[int32](), pgtype.Int8OID: reflect.TypeFor[int64](),
+	pgtype.Float4OID: reflect.TypeFor[float32](), pgtype.Float8OID: reflect.TypeFor[float64](),
+	pgtype.DateOID: reflect.TypeFor[time.Time](), pgtype.TimestampOID: reflect.TypeFor[time.Time](), pgtype.TimestamptzOID: reflect.TypeFor[time.Time](),
+}
+
+func formatOf(oid uint32) int16 {
+	if binaryTypes[oid] != nil {
+		return pgtype.BinaryFormatCode
+	}
+	return pgtype.TextFormatCode
+}
+
+// rows is the result of a query.
+type rows struct {
+	session *Session
+	fields  []pgconn.FieldDescription
+	// values are those of the n rows that were read and not yet asked for, and size is how many bytes were read since there were none.
+	values  []driver.Value
+	n, size int
+	closed  bool
+	err     error
+}
+
+func (r *rows) begin(fields []pgconn.FieldDescription) { r.fields = slices.Clone(fields) }
+
+// add keeps a row, and reports whether enough has been read ahead.
+func (r *rows) add(row [][]byte) (enough bool) {
+	if r.closed || r.err != nil {
+		return false
+	}
+	for i, raw := range row {
+		value, err := r.decode(&r.fields[i], raw)
+		if err != nil {
+			r.err = fmt.Errorf("read column %s: %w", r.fields[i].Name, err)
+			return false
+		}
+		r.values, r.size = append(r.values, value), r.size+len(raw)+16
+	}
+	r.n++
+	return r.size > readAhead
+}
+
+func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, error) {
+	switch oid := f.DataTypeOID; {
+	case raw == nil:
+		return nil, nil
+	case f.Format == pgtype.TextFormatCode && (oid == pgtype.JSONOID || oid == pgtype.JSONBOID || oid == pgtype.XMLOID):
+		return bytes.Clone(raw), nil
+	case f.Format == pgtype.TextFormatCode:
+		return string(raw), nil
+	case oid == pgtype.Int8OID && len(raw) == 8:
+		return int64(binary.BigEndian.Uint64(raw)), nil
+	}
+	t, known := r.session.types.TypeForOID(f.DataTypeOID)
+	if !known {
+		return nil, fmt.Errorf("its type %d is unknown", f.DataTypeOID)
+	}
+	return t.Codec.DecodeDatabaseSQLValue(r.session.types, f.DataTypeOID, f.Format, raw)
+}
+
+// Next returns the next row, or io.EOF.
+func (r *rows) Next(into []driver.Value) error {
+	if r.n == 0 {
+		r.values, r.size = nil, 0
+		r.session.resume(r, true)
+	}
+	if r.n == 0 {
+		if r.err != nil {
+			return r.err
+		}
+		return io.EOF
+	}
+	r.n, r.values = r.n-1, r.values[copy(into, r.values[:len(r.fields)]):]
+	return nil
+}
+
+// Close drops what is left.
+func (r *rows) Close() error {
+	r.closed = true
+	r.session.resume(r, false)
+	return r.err
+}
+
+// Columns returns their names.
+func (r *rows) Columns() []string {
+	names := make([]string, len(r.fields))
+	for i, f := range r.fields {
+		names[i] = f.Name
+	}
+	return names
+}
+
+// ColumnTypeDatabaseTypeName returns the name of a column's type, or its number.
+func (r *rows) ColumnTypeDatabaseTypeName(i int) string {
+	if t, known := r.session.types.TypeForOID(r.fields[i].DataTypeOID); known {
+		return strings.ToUpper(t.Name)
+	}
+	return strconv.FormatUint(uint64(r.fields[i].DataTypeOID), 10)
+}
+
+// ColumnTypeScanType returns what a column can be scanned into.
+func (r *rows) ColumnTypeScanType(i int) reflect.Type {
+	switch oid := r.fields[i].DataTypeOID; {
+	case binaryTypes[oid] != nil:
+		return binaryTypes[oid]
+	case oid == pgtype.NumericOID:
+		return reflect.TypeFor[float64]()
+	}
+	return reflect.TypeFor[string]()
+}

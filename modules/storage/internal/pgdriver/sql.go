@@ -1,0 +1,175 @@
+package pgdriver
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// Open returns sessions of a role. The pool works until all that it has returned are closed.
+func (p *Pool) Open(r Role) *sql.DB {
+	p.enter()
+	return sql.OpenDB(&connector{p, r})
+}
+
+// SessionOf runs work with the session that a connection of such a sql.DB is.
+func SessionOf(on *sql.Conn, work func(*Session) error) error {
+	return on.Raw(func(c any) error {
+		conn, ok := c.(sqlConn)
+		if !ok {
+			return fmt.Errorf("the driver's connection is a %T", c)
+		}
+		return work(conn.s)
+	})
+}
+
+type connector struct {
+	pool *Pool
+	role Role
+}
+
+func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
+	s := &Session{pool: c.pool, role: &c.role, encoder: encoder{types: pgtype.NewMap()}}
+	if c.pool.config.Private {
+		if err := s.connect(ctx); err != nil {
+			return nil, s.failed(ctx, err)
+		}
+	}
+	return sqlConn{s}, nil
+}
+
+func (c *connector) Driver() driver.Driver { return c }
+
+func (*connector) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
+
+func (c *connector) Close() error {
+	c.pool.leave()
+	return nil
+}
+
+// sqlConn is a Session in the words of database/sql.
+type sqlConn struct{ s *Session }
+
+func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	if len(args) == 0 && isScript(text) {
+		tag, err := c.s.script(ctx, text)
+		return driver.RowsAffected(tag.RowsAffected()), err
+	}
+	return c.s.Exec(ctx, text, valuesOf(args))
+}
+
+func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	st, err := c.s.stepOf(ctx, text, valuesOf(args))
+	if err != nil {
+		return nil, err
+	}
+	st.rows = &rows{session: c.s}
+	if err := c.s.do(ctx, st); err != nil {
+		return nil, err
+	}
+	return st.rows, nil
+}
+
+// PrepareContext has the server check the statement. It is prepared on each connection when it first runs there.
+func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
+	if _, err := c.s.describe(ctx, text); err != nil {
+		return nil, err
+	}
+	return sqlStmt{c, text}, nil
+}
+
+func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	begin := beginOf(c.s.role.Reads || o.ReadOnly, c.s.role.Loose)
+	if level := sql.IsolationLevel(o.Isolation); level != sql.LevelDefault {
+		if level == sql.LevelSnapshot {
+			level = sql.LevelRepeatableRead
+		}
+		text := "BEGIN ISOLATION LEVEL " + strings.ToUpper(level.String())
+		if c.s.role.Reads || o.ReadOnly {
+			text += " READ ONLY"
+		}
+		begin = builtIn(text)
+	}
+	c.s.tx, c.s.confirmed = transaction{begin: begin}, false
+	return sqlTx{c.s, ctx}, nil
+}
+
+// Ping sends a message without a statement.
+func (c sqlConn) Ping(ctx context.Context) error {
+	if err := c.s.connect(ctx); err != nil {
+		return err
+	}
+	return c.s.finish(ctx, nil, false, c.s.conn.run(ctx))
+}
+
+// ResetSession is called before a session is used again. A private one may have lost its connection meanwhile.
+func (c sqlConn) ResetSession(ctx context.Context) error {
+	if c.s.pool.config.Private && c.Ping(ctx) != nil {
+		return driver.ErrBadConn
+	}
+	return nil
+}
+
+// IsValid is asked when a session is put back.
+func (c sqlConn) IsValid() bool {
+	return c.s.lost == nil && c.s.tx.begin == nil && (c.s.conn == nil || !c.s.conn.inTransaction())
+}
+
+func (c sqlConn) Close() error {
+	c.s.End()
+	if conn := c.s.conn; conn != nil {
+		c.s.conn = nil
+		conn.close()
+		c.s.pool.put(conn)
+	}
+	return nil
+}
+
+// CheckNamedValue leaves arguments to pgx, which knows more types than database/sql.
+func (sqlConn) CheckNamedValue(*driver.NamedValue) error { return nil }
+
+// database/sql calls the forms with a context instead of these.
+func (sqlConn) Prepare(string) (driver.Stmt, error)        { return nil, errors.ErrUnsupported }
+func (sqlConn) Begin() (driver.Tx, error)                  { return nil, errors.ErrUnsupported }
+func (sqlStmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
+func (sqlStmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
+
+type sqlStmt struct {
+	conn sqlConn
+	text string
+}
+
+func (st sqlStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return st.conn.s.Exec(ctx, st.text, valuesOf(args))
+}
+
+func (st sqlStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return st.conn.QueryContext(ctx, st.text, args)
+}
+
+func (sqlStmt) NumInput() int { return -1 }
+func (sqlStmt) Close() error  { return nil }
+
+type sqlTx struct {
+	s   *Session
+	ctx context.Context
+}
+
+func (tx sqlTx) Commit() error {
+	_, err := tx.s.Commit(tx.ctx, nil, false)
+	if err != nil {
+		_ = tx.s.Rollback(context.WithoutCancel(tx.ctx)) // else End closes the connection
+	}
+	tx.s.End()
+	return err
+}
+
+func (tx sqlTx) Rollback() error {
+	defer tx.s.End()
+	return tx.s.Rollback(context.WithoutCancel(tx.ctx))
+}
