@@ -7,12 +7,10 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"holon/transport/status"
 )
-
-// applyBatch is how many effects share one turn with the store at most.
-const applyBatch = 128
 
 // errAlone tells an effect that the batch it was in is undone, and that it is to be tried by itself.
 var errAlone = errors.New("undone with its neighbours")
@@ -26,7 +24,9 @@ type applier struct {
 
 	mu      sync.Mutex
 	waiting []*turn
-	busy    bool
+	// writing is how many batches are under way.
+	writing int
+	pace    pace
 }
 
 // turn is an effect that waits for its outcome, or for the word to write what waits.
@@ -35,15 +35,20 @@ type turn struct {
 	// failed is what the handler itself returned, and overran says that it passed its time limit.
 	failed  error
 	overran bool
-	lead    chan struct{}
-	done    chan error
+	// runs is how often the handler has run in its batch, and took how long the last time.
+	runs int
+	took time.Duration
+	lead chan struct{}
+	done chan error
 }
 
 // once runs an effect unless it has happened before, and reports whether it ran.
 func (a *applier) once(ctx context.Context, r Receipt, handle func(context.Context) error) (bool, error) {
 	t := &turn{lead: make(chan struct{}, 1), done: make(chan error, 1)}
 	t.effect = Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
+		began := time.Now()
 		t.overran, t.failed = a.overruns.run(ctx, r, handle)
+		t.runs, t.took = t.runs+1, time.Since(began)
 		return t.failed
 	}}
 	err := errAlone
@@ -65,22 +70,20 @@ func (a *applier) once(ctx context.Context, r Receipt, handle func(context.Conte
 func (a *applier) together(ctx context.Context, t *turn) error {
 	a.mu.Lock()
 	a.waiting = append(a.waiting, t)
-	if !a.busy {
-		a.busy = true
-		t.lead <- struct{}{}
-	}
+	a.pass()
 	a.mu.Unlock()
-	select {
-	case err := <-t.done:
-		return err
-	case <-t.lead:
-		a.write(ctx) // the leader is in the batch it writes
-	case <-ctx.Done():
-		if a.leave(t) {
-			return a.late(ctx)
+	for over := ctx.Done(); ; over = nil {
+		select {
+		case err := <-t.done:
+			return err
+		case <-t.lead:
+			a.write(ctx, t)
+		case <-over:
+			if a.leave(t) {
+				return a.late(ctx)
+			}
 		}
 	}
-	return <-t.done
 }
 
 // alone runs an effect by itself.
@@ -104,14 +107,10 @@ func (a *applier) late(ctx context.Context) error {
 	return status.New(status.Unavailable, "", "the store did not come to the event in time").Because(ctx.Err())
 }
 
-// write writes what waits and hands the lead to the first that has come meanwhile.
-func (a *applier) write(ctx context.Context) {
-	a.gather()
-	a.mu.Lock()
-	n := min(len(a.waiting), applyBatch)
-	batch := a.waiting[:n:n]
-	a.waiting = a.waiting[n:]
-	a.mu.Unlock()
+// write writes the leader's effect with those that wait, and hands the lead to the first that has come meanwhile.
+func (a *applier) write(ctx context.Context, leader *turn) {
+	batch := a.gather(leader)
+	n := len(batch)
 	effects := make([]*Effect, n)
 	for i, t := range batch {
 		effects[i] = &t.effect
@@ -119,6 +118,8 @@ func (a *applier) write(ctx context.Context) {
 	err := errAlone
 	defer func() {
 		a.mu.Lock()
+		a.writing--
+		a.pace.learn(batch, time.Now())
 		a.pass()
 		a.mu.Unlock()
 		for _, t := range batch {
@@ -131,19 +132,21 @@ func (a *applier) write(ctx context.Context) {
 	}
 }
 
-// gather lets those come that are on their way, as long as some do: events are handed over many at a time, and the first of
+// gather returns a batch. It lets those come that are on their way, as long as some do: events are handed over many at a time, and the first of
 // them would have a transaction to itself. It waits for none.
-func (a *applier) gather() {
-	for before := 0; ; {
+func (a *applier) gather(leader *turn) []*turn {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for before := -1; len(a.waiting) != before && len(a.waiting) < a.pace.size-1; {
+		before = len(a.waiting)
+		a.mu.Unlock()
 		runtime.Gosched()
 		a.mu.Lock()
-		now := len(a.waiting)
-		a.mu.Unlock()
-		if now == before || now >= applyBatch {
-			return
-		}
-		before = now
 	}
+	n := min(len(a.waiting), a.pace.size-1)
+	batch := append([]*turn{leader}, a.waiting[:n]...)
+	a.waiting = a.waiting[n:]
+	return batch
 }
 
 // ofTheStore reports whether a batch failed because its store takes nothing just now. Then each by itself would fail as
@@ -168,19 +171,16 @@ func (a *applier) leave(t *turn) bool {
 		return false
 	}
 	a.waiting = slices.Delete(a.waiting, at, at+1)
-	select {
-	case <-t.lead: // it was told to lead and did not hear it
-		a.pass()
-	default:
-	}
 	return true
 }
 
-// pass hands the lead on. The caller holds mu.
+// pass hands the lead on, as often as there is room for batches. The caller holds mu.
 func (a *applier) pass() {
-	if len(a.waiting) > 0 {
+	for ; len(a.waiting) > 0 && a.writing < a.pace.width; a.writing++ {
 		a.waiting[0].lead <- struct{}{}
-		return
+		a.waiting = a.waiting[1:]
 	}
-	a.waiting, a.busy = nil, false
+	if len(a.waiting) == 0 {
+		a.waiting = nil
+	}
 }

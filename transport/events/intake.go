@@ -59,7 +59,7 @@ func NewIntake(p IntakeParams) (*Intake, error) {
 		p.Clock = NewClock(p.Log)
 	}
 	in := &Intake{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
-	in.applier = applier{inbox: p.Inbox, overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
+	in.applier = applier{inbox: p.Inbox, pace: newPace(p.Inbox), overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range p.Subscriptions {

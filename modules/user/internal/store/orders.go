@@ -60,18 +60,53 @@ func (r *rows) Recount(ctx context.Context, userID string, was, is core.Sum) err
 // saveRecounts changes each account once.
 func (r *rows) saveRecounts(ctx context.Context, all recounts) error {
 	// On a server, two transactions that change accounts in another order would wait for each other.
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		text, err := r.q.OrderSums(ctx, id)
-		if errors.Is(found(err), core.ErrNotFound) {
-			err = r.q.RemoveUserOrders(ctx, id)
-		} else if err == nil {
+	ids := slices.Sorted(maps.Keys(all))
+	sums, err := r.orderSums(ctx, ids)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if text, there := sums[id]; there {
 			err = r.saveSums(ctx, id, text, all[id])
+		} else {
+			err = r.q.RemoveUserOrders(ctx, id)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// selectSums is for a server, where each query costs a round trip.
+const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
+
+// orderSums returns the sums of those accounts that are there.
+func (r *rows) orderSums(ctx context.Context, ids []string) (map[string]string, error) {
+	sums := make(map[string]string, len(ids))
+	if r.server == nil {
+		for _, id := range ids {
+			if text, err := r.q.OrderSums(ctx, id); err == nil {
+				sums[id] = text
+			} else if !errors.Is(found(err), core.ErrNotFound) {
+				return nil, err
+			}
+		}
+		return sums, nil
+	}
+	list, err := r.server.QueryContext(ctx, selectSums, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = list.Close() }() // Err has told
+	for list.Next() {
+		var id, text string
+		if err := list.Scan(&id, &text); err != nil {
+			return nil, err
+		}
+		sums[id] = text
+	}
+	return sums, list.Err()
 }
 
 func (r *rows) saveSums(ctx context.Context, userID, before string, changes []recount) error {

@@ -36,7 +36,11 @@ func New(d *storage.DB) core.Store {
 	})
 	queries = storage.Bind(d, func(ctx context.Context, c storage.DBTX) (*rows, error) {
 		q, err := db.Prepare(ctx, c)
-		return &rows{q, accounts, tally}, err
+		r := &rows{q: q, accounts: accounts, recounts: tally}
+		if d.Shared() {
+			r.server = c
+		}
+		return r, err
 	})
 	return storage.As(queries, func(r *rows) core.Rows { return r })
 }
@@ -46,6 +50,8 @@ type rows struct {
 	q        *db.Queries
 	accounts *storage.Known[core.Account]
 	recounts *storage.Tally[recounts]
+	// server runs what only PostgreSQL knows; nil for a file.
+	server storage.DBTX
 }
 
 // found gives the database's "no rows" its name in core.

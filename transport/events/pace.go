@@ -1,0 +1,65 @@
+package events
+
+import "time"
+
+// pace says how an applier divides effects into transactions. A file has one writer, so there it is one batch after the other. So it is on a
+// server as long as handlers only write: their statements travel together. But a handler that reads waits for a round trip each time, and then
+// several small batches run at once. The server keeps them in one order. If it has to undo many for that, it is one batch again for a while.
+type pace struct {
+	// width is how many batches are written at once, and size how many effects each has at most.
+	width, size int
+	shared      bool
+	// undone rises with each batch that ran again, and falls slowly with the others.
+	undone int
+	// narrowUntil is when several batches may be tried again.
+	narrowUntil time.Time
+}
+
+const (
+	// The sizes of batches: in a file, on a server, and on a server when handlers wait, which keeps rows locked.
+	fileBatch, serverBatch, waitingBatch = 128, 512, 64
+	// wideBatches of wideBatch effects run at once. The more effects are under way, the likelier two change the same row.
+	wideBatches, wideBatch = 6, 4
+	// roundTrip is the least time that a handler takes which waits for a server.
+	roundTrip = 150 * time.Microsecond
+	// Batches run one at a time for narrowFor when more than about one in undoneWeight has run again.
+	undoneWeight, undoneLimit = 4, 24
+	narrowFor                 = 30 * time.Second
+)
+
+func newPace(inbox Inbox) pace {
+	if log, ok := inbox.(SharedLog); ok && log.Shared() {
+		return pace{width: 1, size: waitingBatch, shared: true}
+	}
+	return pace{width: 1, size: fileBatch}
+}
+
+// learn sets the pace by a batch that has ended.
+func (p *pace) learn(batch []*turn, now time.Time) {
+	ran, waited, again := 0, 0, false
+	for _, t := range batch {
+		ran, again = ran+min(t.runs, 1), again || t.runs > 1
+		if t.took >= roundTrip {
+			waited++
+		}
+	}
+	if !p.shared || ran == 0 {
+		return
+	}
+	if !again {
+		p.undone = max(p.undone-1, 0)
+	} else if p.width > 1 {
+		p.undone += undoneWeight
+	}
+	if p.undone >= undoneLimit {
+		p.undone, p.narrowUntil = 0, now.Add(narrowFor)
+	}
+	switch {
+	case 2*waited <= ran:
+		p.width, p.size = 1, serverBatch
+	case now.Before(p.narrowUntil):
+		p.width, p.size = 1, waitingBatch
+	default:
+		p.width, p.size = wideBatches, wideBatch
+	}
+}
