@@ -18,7 +18,9 @@ var alone = os.Getenv("HOLON_BENCH_ALONE") != ""
 type starter func(t testing.TB, on *server) *system
 
 func holon(nodes int, via network) starter {
-	return func(t testing.TB, on *server) *system { return startHolon(t, on, setup{nodes: nodes, users: users, via: via}) }
+	return func(t testing.TB, on *server) *system {
+		return startHolon(t, on, setup{nodes: nodes, users: users, via: via})
+	}
 }
 
 func peer(via network) starter {
@@ -28,7 +30,9 @@ func peer(via network) starter {
 func files(t testing.TB, _ *server) *system { return startFiles(t, users) }
 
 // inTurns returns a round that measures one system, and then the others that its rate is compared with.
-func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, rate string, first starter, others map[string]starter) func() figures {
+func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, operation string,
+	first starter, others map[string]starter,
+) func() figures {
 	on := startServer(b)
 	turn := func(start starter) figures {
 		return scoped(b, func(t testing.TB) figures { return measure(t, start(t, on), d) })
@@ -37,7 +41,7 @@ func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figu
 		f := turn(first)
 		if !alone {
 			for name, start := range others {
-				f.beside(name, rate, turn(start))
+				f.beside(name, operation, turn(start))
 			}
 		}
 		return f
@@ -48,8 +52,8 @@ func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figu
 func BenchmarkOrders(b *testing.B) {
 	row := func(name string, via network, others map[string]starter) {
 		b.Run(name, func(b *testing.B) {
-			report(b, 5, inTurns(b, measureOrders, length(b, 5), "orders/s", holon(1, via), others),
-				"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
+			report(b, 5, inTurns(b, measureOrders, length(b, 5), "order", holon(1, via), others),
+				"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-peer-by-cpu", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
 				"round-trips/order", "peer-round-trips/order", "statements/order", "peer-statements/order", "runs/event",
 				"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order")
 		})
@@ -61,15 +65,15 @@ func BenchmarkOrders(b *testing.B) {
 
 // BenchmarkReads reads users from one node and from the peer, with a delay to the server.
 func BenchmarkReads(b *testing.B) {
-	report(b, 5, inTurns(b, measureReads, length(b, 3), "reads/s", holon(1, delayed), map[string]starter{"peer": peer(delayed)}),
-		"reads/s", "peer-reads/s", "x-peer", "delay-ms", "peer-delay-ms")
+	report(b, 5, inTurns(b, measureReads, length(b, 3), "read", holon(1, delayed), map[string]starter{"peer": peer(delayed)}),
+		"reads/s", "peer-reads/s", "x-peer", "x-peer-by-cpu", "delay-ms", "peer-delay-ms")
 }
 
 // BenchmarkSustained keeps clusters at full load for a minute, with a delay to the server.
 func BenchmarkSustained(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			report(b, 1, inTurns(b, measureOrders, length(b, 60), "", holon(nodes, delayed), nil),
+			report(b, 1, inTurns(b, measureOrders, length(b, 60), "order", holon(nodes, delayed), nil),
 				"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order", "runs/event")
 		})
 	}

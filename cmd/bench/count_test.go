@@ -7,10 +7,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestCounting measures briefly, and checks the counts that do not depend on the machine's speed.
 func TestCounting(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const brief = 200 * time.Millisecond
 	on, with := startServer(t), setup{nodes: 1, users: 50, via: delayed}
 
@@ -26,7 +29,7 @@ func TestCounting(t *testing.T) {
 	t.Run("peer's orders", func(t *testing.T) {
 		s := startPeer(t, on, with)
 		f := measureOrders(t, s, brief)
-		require.Equal(t, s.query(t, "SELECT count(*) FROM orders")(), s.effects())
+		require.InDelta(t, s.query(t, "SELECT count(*) FROM orders")(), s.effects(), 0)
 		// BEGIN, key, order, job, COMMIT and the effect; River adds a little for each batch.
 		require.GreaterOrEqual(t, f["statements/order"], 6.0)
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
@@ -34,7 +37,7 @@ func TestCounting(t *testing.T) {
 	t.Run("holon's orders", func(t *testing.T) {
 		s := startHolon(t, on, with)
 		f := measureOrders(t, s, brief)
-		require.Equal(t, s.query(t, `SELECT count(*) FROM "order".orders`)(), s.effects())
+		require.InDelta(t, s.query(t, `SELECT count(*) FROM "order".orders`)(), s.effects(), 0)
 		require.GreaterOrEqual(t, f["runs/event"], 1.0)
 		require.Positive(t, f["round-trips/order"])
 	})
@@ -68,7 +71,7 @@ func checkPeer(t *testing.T, s *system) {
 	s.awaitSettled(t)
 	execute(t, s.db.DB, "INSERT INTO river_job (kind, args, max_attempts) SELECT kind, args, max_attempts FROM river_job")
 	s.awaitSettled(t)
-	require.Equal(t, before+1, s.effects(), "a job that runs twice has one effect")
+	require.InDelta(t, before+1, s.effects(), 0, "a job that runs twice has one effect")
 
 	require.ErrorContains(t, sh.checkSums(s.nodes[0]), "miscounted")
 	sh.placed[0].Add(1)

@@ -12,8 +12,12 @@ import (
 // figures are the results of a measurement, by unit.
 type figures map[string]float64
 
-// beside adds the figures of another system under its name, and the ratio of the rates.
-func (f figures) beside(name, rate string, other figures) {
+// beside adds the figures of another system under its name, and how many times as many operations these figures have: in a second,
+// and in a second of the CPU time of nodes and server. The second ratio leaves out what the client and the delay cost.
+func (f figures) beside(name, operation string, other figures) {
+	rate := operation + "s/s"
+	cpu := func(f figures) float64 { return f["node-cpu-µs/"+operation] + f["server-cpu-µs/"+operation] }
+	f["x-"+name+"-by-cpu"] = cpu(other) / cpu(f)
 	for unit, value := range other {
 		f[name+"-"+unit] = value
 	}
@@ -41,7 +45,7 @@ func report(b *testing.B, usualRounds int, round func() figures, headline ...str
 		b.ReportMetric(median(values), unit)
 	}
 	row := strings.TrimPrefix(b.Name(), "Benchmark")
-	for _, unit := range headline {
+	for _, unit := range append(headline, "other-cores", "peer-other-cores", "files-other-cores") {
 		if values := all[unit]; values != nil {
 			table = append(table, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\n", row, unit, rounded(median(values)), rounded(slices.Min(values)), rounded(slices.Max(values))))
 			row = ""

@@ -18,6 +18,7 @@ type meter struct {
 	t      testing.TB
 	system *system
 	before figures
+	began  time.Time
 	// stopProbe is nil without a link.
 	stopProbe func() (delay, pings float64)
 	// profile is the path of the profiles without their endings, or empty.
@@ -43,7 +44,7 @@ func startMeter(t testing.TB, s *system, d time.Duration) *meter {
 	if s.route.link != nil {
 		m.stopProbe = probeDelay(t, s.route.link, s.db.address)
 	}
-	m.before = m.totals()
+	m.before, m.began = m.totals(), time.Now()
 	return m
 }
 
@@ -60,7 +61,7 @@ func (m *meter) profileCPU(d time.Duration) {
 // totals are counters that only grow.
 func (m *meter) totals() figures {
 	s := m.system
-	f := figures{"client-cpu-µs": cpu(m.t, os.Getpid())}
+	f := figures{"client-cpu-µs": cpu(m.t, os.Getpid()), "machine": cpuOfMachine(m.t)}
 	for _, n := range s.nodes {
 		f["node-cpu-µs"] += cpu(m.t, n.cmd.Process.Pid)
 	}
@@ -75,7 +76,8 @@ func (m *meter) totals() figures {
 	return f
 }
 
-// per ends the measurement, and returns what was used for each of n operations.
+// per ends the measurement, and returns what was used for each of n operations. other-cores is what the rest of the machine used
+// meanwhile, which shows a disturbed run.
 func (m *meter) per(n float64, operation string) figures {
 	f := make(figures)
 	if m.stopProbe != nil {
@@ -83,8 +85,15 @@ func (m *meter) per(n float64, operation string) figures {
 		f["delay-ms"] = delay
 		m.before["round-trips"] += pings
 	}
-	for unit, total := range m.totals() {
-		f[unit+"/"+operation] = (total - m.before[unit]) / n
+	used := m.totals()
+	for unit := range used {
+		used[unit] -= m.before[unit]
+	}
+	others := used["machine"] - used["client-cpu-µs"] - used["node-cpu-µs"] - used["server-cpu-µs"]
+	f["other-cores"] = max(0, others) / float64(time.Since(m.began).Microseconds())
+	delete(used, "machine")
+	for unit, amount := range used {
+		f[unit+"/"+operation] = amount / n
 	}
 	if db := m.system.db; db != nil && m.profile != "" {
 		list := db.server.dearest(m.t, n)
@@ -101,6 +110,16 @@ func cpu(t testing.TB, pid int) float64 {
 	stat, err := p.Stat()
 	require.NoError(t, err)
 	return stat.CPUTime() * 1e6
+}
+
+// cpuOfMachine returns how long all cores together have been busy, or taken by the hypervisor, in microseconds.
+func cpuOfMachine(t testing.TB) float64 {
+	fs, err := procfs.NewDefaultFS()
+	require.NoError(t, err)
+	stat, err := fs.Stat()
+	require.NoError(t, err)
+	c := stat.CPUTotal
+	return (c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal) * 1e6
 }
 
 // cpuWithChildren adds the time of the children of a process, running and ended.
