@@ -101,9 +101,11 @@ func (h *Host) Opening() (module, progress string) {
 
 // OpenStores locks, opens and migrates the modules' databases.
 func (h *Host) OpenStores(ctx context.Context) error {
-	for _, s := range h.stores {
-		if err := s.Open(ctx); err != nil {
-			return errors.Join(err, h.CloseStores(context.WithoutCancel(ctx)))
+	for _, step := range []func(*storage.DB, context.Context) error{(*storage.DB).Vet, (*storage.DB).Open} {
+		for _, s := range h.stores {
+			if err := step(s, ctx); err != nil {
+				return errors.Join(err, h.CloseStores(context.WithoutCancel(ctx)))
+			}
 		}
 	}
 	return nil

@@ -12,16 +12,17 @@ import (
 	"github.com/pressly/goose/v3"
 )
 
-// migrationsTable remembers the text of each migration that has run, as a digest. Early stores lack the table: for them, the first
-// start that makes it takes the files as they are then.
-const migrationsTable = `CREATE TABLE IF NOT EXISTS holon_migrations (
-	part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version))`
+// migrationsColumns are those of holon_migrations, which remembers the text of each migration that has run, as a digest. Early stores lack
+// the table: for them, the first start that makes it takes the files as they are then.
+const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
 // warnEdited warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
 // where it counts on it. The store opens nevertheless, as it may be what an earlier release has left.
 func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
-	if err := persist(ctx, func() error { _, err := db.ExecContext(ctx, migrationsTable); return err }); err != nil {
-		return fmt.Errorf("make the table of migrations: %w", err)
+	if !d.Shared() { // on a server it is one of serverTables
+		if _, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
+			return fmt.Errorf("make the table of migrations: %w", err)
+		}
 	}
 	has, _, err := p.GetVersions(ctx)
 	if err != nil {

@@ -35,3 +35,10 @@ func KnownKeys[V any](k *Known[V]) int {
 	defer k.mu.Unlock()
 	return len(k.found)
 }
+
+// AgeLease has db find that its lease has run out, as after a freeze.
+func AgeLease(db *DB) {
+	then := time.Now().Add(-trustFor)
+	db.server.lease.held.Store(&then)
+	db.server.lease.allowed.Store(&then)
+}

@@ -32,7 +32,7 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 	for _, h := range append(slices.Clone(d.parts), part{d.module, d.migrations}) {
 		var db querier = d.read
 		if d.server != nil {
-			db = d.server.loose
+			db = d.server.upkeep
 		}
 		knows, err := d.knows(h.name)
 		if err != nil {

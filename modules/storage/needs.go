@@ -183,11 +183,16 @@ func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version
 const ofRelease = " of release "
 
 // readNeeds returns what a file demands. It refuses one of a later format, of which nothing else can be read either.
-func readNeeds(ctx context.Context, db querier, path, module string) (needs []need, err error) {
+func readNeeds(ctx context.Context, db querier, path, module string) ([]need, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM holon_needs ORDER BY part`)
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
+	return scanNeeds(rows, path, module)
+}
+
+// scanNeeds reads and closes rows of part, version and release.
+func scanNeeds(rows *sql.Rows, path, module string) (needs []need, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
 		var n need

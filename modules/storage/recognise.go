@@ -45,13 +45,17 @@ func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 // is in its chain; Params.NewStore takes the file as it is.
 type OtherStoreError struct {
 	Module, Path string
-	// StoreID is the store in the file. Known is the one that was there, and Since when it was first.
+	// StoreID is the store in the file or on the server, "" for a server that has none. Known is the one that was there, and Since when it was first.
 	StoreID, Known string
 	Since          time.Time
 }
 
 // Error names both stores and says what to do.
 func (e *OtherStoreError) Error() string {
+	if e.StoreID == "" {
+		return fmt.Sprintf("the database at %s has no data of module %s, and this data dir has used store %s since %s",
+			e.Path, e.Module, e.Known, e.Since.Format(time.RFC3339))
+	}
 	return fmt.Sprintf("%s is store %s of module %s, and this data dir has held store %s since %s: "+
 		"put that one's file back, restore a backup, or have the store that is there taken as it is",
 		e.Path, e.StoreID, e.Module, e.Known, e.Since.Format(time.RFC3339))

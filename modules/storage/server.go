@@ -1,13 +1,13 @@
 package storage
 
 import (
-	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strconv"
 	"sync/atomic"
-	"time"
 
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
 )
@@ -22,6 +22,11 @@ type Server struct {
 	Copy bool
 	// Prefix stands before a module's name in the name of its schema, so that several programs can use one database.
 	Prefix string
+	// Program identifies the program across its releases. A schema of another program is refused, unless the data dir remembers its
+	// store. Empty takes any schema.
+	Program string
+	// Joining has Open accept another program's schema that needs no migration. DB.Admit decides on it, when the node knows its cluster.
+	Joining bool
 }
 
 // maxName is how many bytes of a name the server keeps. It cuts off the rest without an error.
@@ -43,76 +48,42 @@ type server struct {
 	where postgres.Config
 	// copying is Server.Copy.
 	copying bool
-	prefix  string
+	// prefix, program and joining are those of Server.
+	prefix, program string
+	joining         bool
+	// id names this node in its lease and in the lock for migrations.
+	id    string
+	lease lease
+	// undecided is set while Admit has to decide.
+	undecided *OtherProgramError
 	sessions
 	// serving says that start has succeeded: from then on errors go to clients.
 	serving atomic.Bool
 }
 
 func newServer(d *DB, p Server) *server {
-	s := &server{db: d, where: p.Database, copying: p.Copy, prefix: p.Prefix}
+	s := &server{db: d, where: p.Database, copying: p.Copy, prefix: p.Prefix, program: p.Program, joining: p.Joining, id: rand.Text()}
 	s.makeSlots(p.Writers)
 	return s
 }
 
-// awaitEvery is the pause between two tries to reach a server when a node starts.
-const awaitEvery = time.Second
-
-// start connects, and waits for a server that is not there yet: after a power cut the node may be the first to be back.
-func (s *server) start(ctx context.Context) error {
-	s.open()
-	for said := false; ; {
-		err := s.identify(ctx)
-		if postgres.KindOf(err) != postgres.Away {
-			if err != nil {
-				return s.explainStart(err)
-			}
-			break
-		}
-		if !said {
-			s.db.log.Warn("the database server cannot be reached, waiting for it", "at", s.where.Where(), "err", err)
-			said = true
-		}
-		s.db.doing("waiting for the database server at "+s.where.Where(), 0)
-		select {
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		case <-time.After(awaitEvery):
-		}
-	}
-	if err := s.migrate(ctx); err != nil {
-		return err
-	}
-	if err := s.bind(ctx); err != nil {
-		return err
-	}
-	if err := s.db.remember(); err != nil {
-		return err
-	}
-	s.serving.Store(true)
-	return nil
-}
-
 // sessionName is how the server lists the module's sessions of a node.
-func (s *server) sessionName(node string) string { return "holon " + s.schema() + " " + node }
+func (s *server) sessionName(node string) string {
+	return presence.SessionName(s.schema(), presence.Leased+node)
+}
 
 // schema is the name of the module's schema.
 func (s *server) schema() string { return s.prefix + s.db.module }
 
-// close ends the node's use of the schema.
-func (s *server) close() error { return s.closeSessions() }
+// table returns the name of a table in the schema, as SQL takes it.
+func (s *server) table(name string) string { return quoted(s.schema()) + "." + quoted(name) }
 
-// check reports whether the server takes writes.
-func (s *server) check(ctx context.Context) error {
-	var readOnly string
-	err := s.loose.QueryRowContext(ctx, `SELECT CASE WHEN pg_is_in_recovery() THEN 'on' ELSE 'off' END`).Scan(&readOnly)
-	if err == nil && readOnly == "on" {
-		err = errors.New("the database server is a standby and takes no writes")
+// close ends the node's use of the schema.
+func (s *server) close() error {
+	if s.lease.end != nil {
+		s.lease.end()
 	}
-	if err != nil {
-		return err
-	}
-	return s.checkNeeds(ctx, s.loose)
+	return s.closeSessions()
 }
 
 // serverRetryAfter is when to come back to a server that is away, in seconds.
@@ -131,6 +102,7 @@ func (s *server) explain(err error) error {
 			With(status.DetailRetryAfter, strconv.Itoa(after)).Because(err)
 	}
 	if _, unknown := errors.AsType[*unknownError](err); unknown {
+		s.lease.doubted.Store(true)
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
 			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.db.module).Because(err)
 	}
@@ -138,6 +110,7 @@ func (s *server) explain(err error) error {
 	case postgres.Again, postgres.Busy:
 		return unavailable("storage_busy", "is busy with other changes to the same data", 1)
 	case postgres.Away:
+		s.lease.doubted.Store(true)
 		return unavailable("storage_away", "cannot reach its database server or that server's synchronous standby", serverRetryAfter)
 	case postgres.Full:
 		return s.db.full(err)
@@ -151,14 +124,6 @@ func (s *server) explain(err error) error {
 		return unavailable("storage_away", "is refused by its database server", serverRetryAfter)
 	case postgres.IsNotText(err):
 		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").Because(err)
-	}
-	return err
-}
-
-// explainStart adds what to do to an error that keeps a node from starting.
-func (s *server) explainStart(err error) error {
-	if postgres.KindOf(err) == postgres.Refused {
-		return fmt.Errorf("the database at %s does not let this node in: %w", s.where.Where(), err)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func (s *server) sortBytewise(ctx context.Context, pool *sql.DB, p part) error {
 	for _, table := range slices.Sorted(maps.Keys(changes)) {
 		s.db.doing("changing the collation of table "+table, 0)
 		statement := "ALTER TABLE " + quoted(s.schema()) + "." + quoted(table) + " " + strings.Join(changes[table], ", ")
-		if err := persist(ctx, func() error { _, err := pool.ExecContext(ctx, statement); return err }); err != nil {
+		if err := s.yielding(ctx, pool, bytewiseFile, func() error { _, err := pool.ExecContext(ctx, statement); return err }); err != nil {
 			return fmt.Errorf("the database sorts text by a language, so the owner of table %s must run %s: %w", table, statement, err)
 		}
 	}

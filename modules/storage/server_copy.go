@@ -28,29 +28,28 @@ type Standing struct {
 	StoreID string
 }
 
-// StandingOf looks for a module's data on a server. db looks for tables in the schema of the module. It returns a *ForeignError when the
-// schema holds something else.
-func StandingOf(ctx context.Context, db DBTX, where, module string) (s Standing, err error) {
-	var tables int
-	var ours bool
-	err = db.QueryRowContext(ctx, `SELECT current_schema() IS NOT NULL, to_regclass('holon_store') IS NOT NULL,
-		(SELECT count(*) FROM pg_tables WHERE schemaname = current_schema())`).Scan(&s.Schema, &ours, &tables)
-	if err != nil || tables == 0 {
-		return s, err
-	}
-	if !ours {
-		return s, &ForeignError{Path: where, Module: module}
-	}
-	var owner, store string
-	err = db.QueryRowContext(ctx, `SELECT coalesce(max(module), ''), coalesce(max(store_id), '') FROM holon_store`).Scan(&owner, &store)
-	owner, _, _ = strings.Cut(owner, ofRelease)
+// StandingOf looks for a module's data on a server, in the schema of the module's name. It returns a *ForeignError when the schema holds
+// something else.
+func StandingOf(ctx context.Context, db DBTX, where, module string) (Standing, error) {
+	return standingOf(ctx, db, where, module, module)
+}
+
+// StandingOf is the function of that name for the schemas of this server. db is a session in its database.
+func (p Server) StandingOf(ctx context.Context, db DBTX, module string) (Standing, error) {
+	return standingOf(ctx, db, p.Database.Where(), module, p.Prefix+module)
+}
+
+func standingOf(ctx context.Context, db DBTX, where, module, schema string) (Standing, error) {
+	f, err := find(ctx, db, schema)
+	s := Standing{Schema: f.schema}
 	switch {
-	case err != nil || owner == "" || owner == module+unfinished:
+	case err != nil:
 		return s, err
-	case owner != module:
-		return s, &ForeignError{Path: where, Module: module, Owner: owner}
+	case f.owner == module:
+		s.StoreID = f.storeID
+	case f.owner != "" && f.owner != module+unfinished, len(f.tables) > 0 && !f.has("holon_store"):
+		return s, &ForeignError{Path: where, Module: module, Owner: f.owner}
 	}
-	s.StoreID = store
 	return s, nil
 }
 

@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
-	"github.com/pressly/goose/v3/lock"
 )
 
 // serverFolder is where migrations have those for a server, when their SQL is not the same.
@@ -55,22 +53,26 @@ func (d *DB) warnNotOnServer() error {
 	return nil
 }
 
+// serverHistory is a history with the table that says how far it has come.
+type serverHistory struct {
+	history
+	table string
+	// outOfOrder allows what warnNotOnServer asks to add.
+	outOfOrder bool
+}
+
 // migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
-func (s *server) migrate(ctx context.Context) error {
-	pool := s.patient()
-	defer func() { _ = pool.Close() }() // its work is done
-	histories := append([]part{}, s.db.parts...)
-	histories = append(histories, part{s.db.module, s.db.migrations})
-	for i, h := range histories {
-		table := h.name + versionSuffix
-		if i == len(histories)-1 {
+func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
+	for i, p := range append(slices.Clone(s.db.parts), part{s.db.module, s.db.migrations}) {
+		table := p.name + versionSuffix
+		if i == len(s.db.parts) {
 			table = goose.DefaultTablename
 		}
-		if err := s.apply(ctx, pool, h, table); err != nil {
-			return fmt.Errorf("migrate %s: %w", h.name, err)
+		if err := s.apply(ctx, pool, p, table); err != nil {
+			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
-		if err := s.sortBytewise(ctx, pool, h); err != nil {
-			return fmt.Errorf("migrate %s: %w", h.name, err)
+		if err := s.sortBytewise(ctx, pool, p); err != nil {
+			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
 	return nil
@@ -81,13 +83,8 @@ func (s *server) apply(ctx context.Context, pool *sql.DB, p part, table string) 
 	if err != nil {
 		return err
 	}
-	versions, err := database.NewStore(goose.DialectPostgres, table)
-	if err != nil {
-		return err
-	}
-	h := history{name: p.name, migrations: files}
-	h.provider, err = goose.NewProvider(goose.DialectCustom, pool, files, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true),
-		goose.WithAllowOutofOrder(hasServerFolder(p.migrations))) // for what warnNotOnServer asks to add
+	h := serverHistory{history{name: p.name, migrations: files}, s.table(table), hasServerFolder(p.migrations)}
+	h.provider, err = s.provider(pool, h)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil
 	}
@@ -95,36 +92,47 @@ func (s *server) apply(ctx context.Context, pool *sql.DB, p part, table string) 
 		return fmt.Errorf("read migrations: %w", err)
 	}
 	s.db.doing("migrating "+h.name, 0)
-	pending, err := h.provider.HasPending(ctx)
-	if err != nil {
+	switch behind, err := s.behind(ctx, pool, h); {
+	case err != nil:
 		return err
-	}
-	demand, err := s.newDemand(ctx, pool, h)
-	if err == nil && (pending || demand > 0) {
-		err = s.afterOlderNodes(ctx, func() error {
-			return s.alone(ctx, pool, func() error { return s.upgrade(ctx, pool, h) })
+	case behind && s.undecided != nil:
+		return s.undecided
+	case s.undecided != nil:
+		return nil
+	case behind:
+		err := s.afterOlderNodes(ctx, func() error {
+			return s.alone(ctx, pool, func(ctx context.Context) error { return s.upgrade(ctx, pool, h) })
 		})
-	}
-	if err != nil {
-		return err
+		if err != nil {
+			return err
+		}
 	}
 	return s.db.warnEdited(ctx, pool, h.name, files, h.provider)
 }
 
-// A node that finds another one migrating tries again after migrateAgain, and waits no longer than migrateWait.
-const (
-	migrateAgain = 50 * time.Millisecond
-	migrateWait  = 5 * time.Minute
-)
-
-// alone runs work while no other node migrates the schema.
-func (s *server) alone(ctx context.Context, pool *sql.DB, work func() error) error {
-	locker, err := lock.NewPostgresTableLocker(lock.WithTableLogger(s.db.log), lock.WithTableLockTimeout(migrateAgain, uint64(migrateWait/migrateAgain)))
+func (s *server) provider(pool *sql.DB, h serverHistory) (*goose.Provider, error) {
+	store, err := database.NewStore(goose.DialectPostgres, h.table)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := locker.Lock(ctx, pool); err != nil {
-		return fmt.Errorf("wait for other nodes that migrate: %w", err)
+	return goose.NewProvider(goose.DialectCustom, pool, h.migrations, goose.WithStore(versions{store, s}), goose.WithDisableGlobalRegistry(true),
+		goose.WithAllowOutofOrder(h.outOfOrder))
+}
+
+// behind reports whether upgrade has something to do. It writes nothing.
+func (s *server) behind(ctx context.Context, pool *sql.DB, h serverHistory) (bool, error) {
+	if there, err := hasTable(ctx, pool, h.table); err != nil || !there { // goose would make it, without the lock
+		return true, err
 	}
-	return errors.Join(work(), locker.Unlock(context.WithoutCancel(ctx), pool))
+	if pending, err := h.provider.HasPending(ctx); err != nil || pending {
+		return true, err
+	}
+	demand, err := s.newDemand(ctx, pool, h.history)
+	return demand > 0, err
+}
+
+// hasTable takes a name with the schema in it.
+func hasTable(ctx context.Context, db querier, name string) (there bool, err error) {
+	err = db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, name).Scan(&there)
+	return there, err
 }

@@ -42,11 +42,13 @@ func ask(t *testing.T, p storage.Params, statement string) (value string) {
 func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
-	p.Server.Writers = 1
+	url := postgrestest.Database(t)
+	p := onServer(t, url)
 	const colour, owner = "ALTER TABLE notes ADD COLUMN colour text", "SELECT module FROM holon_store"
 	first := serverRelease(t, p, "0.1.0")
-	old := openStore(t, first)
+	link, linked := postgrestest.StartLink(t, url, 0), first
+	linked.Server = serverAt(t, link.Address)
+	old := openStore(t, linked)
 	openAndClose(t, serverRelease(t, p, "0.2.0", colour))
 	require.NoError(t, old.insert(t.Context(), "a", "1"), "what was only added stops no release")
 
@@ -58,10 +60,16 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	require.NoError(t, old.insert(t.Context(), "b", "2"))
 	openAndClose(t, first) // which may still be restarted
 
-	// A node that has lost its connections cannot be seen, and must find out for itself.
-	ask(t, p, `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-		WHERE datname = current_database() AND application_name = 'holon order node-0.1.0'`)
+	// A node that is cut off counts until its lease runs out, and must then find out for itself.
+	link.CutIf(func([]byte) bool { return true })
+	link.Cut()
+	require.Error(t, old.insert(t.Context(), "lost", "0"))
+	require.Empty(t, opened, "it has no connection, and still its lease")
+	storage.AgeLease(old.DB)
+	ask(t, p, `WITH aged AS (UPDATE holon_nodes SET until = now()) SELECT 1`)
 	require.NoError(t, <-opened)
+	link.CutIf(nil)
+	require.Eventually(t, func() bool { return status.From(old.insert(t.Context(), "c", "3")).Reason == "storage_newer" }, 30*time.Second, time.Millisecond)
 	defer func() { require.NoError(t, next.Close(t.Context())) }()
 	err := old.insert(t.Context(), "c", "3")
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)

@@ -5,25 +5,35 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/pressly/goose/v3"
+	"github.com/pressly/goose/v3/lock"
 
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 )
 
-// serverTables are this package's own. Nodes that start at once make them at once, so each statement is one that may be repeated.
-var serverTables = [...]string{
-	`CREATE TABLE IF NOT EXISTS holon_store (
-		id bigint PRIMARY KEY CHECK (id = 1), module text NOT NULL, store_id text NOT NULL, created_at bigint NOT NULL, release text NOT NULL)`,
+// serverTables are this package's own, with their columns. Each is made only if it is missing: IF NOT EXISTS needs the right to create.
+var serverTables = [...][2]string{
+	{"holon_store", `id bigint PRIMARY KEY CHECK (id = 1), module text NOT NULL, store_id text NOT NULL, created_at bigint NOT NULL, release text NOT NULL`},
+	{"holon_needs", `part text PRIMARY KEY, version bigint NOT NULL, release text NOT NULL`},
+	{"holon_migrations", migrationsColumns},
+	{programsTable, `program text PRIMARY KEY`},
+	{presence.Table, `id text PRIMARY KEY, node text NOT NULL, release text NOT NULL, until timestamptz NOT NULL`},
+	{lock.DefaultLockTableName, lockColumns},
 }
 
-// NoSchemaError says that the database was not made ready for a module.
+// NoSchemaError says that the database has no schema for a module, and that the node must not or may not create one.
 type NoSchemaError struct {
 	Module, Where string
 	// Replaced is the schema under the name that it got when its data was moved to files, "" when it never had any.
 	Replaced string
+	// Grant is the SQL that lets the role create the schema; it may be empty.
+	Grant string
 }
 
 // Error says whether there was a schema.
@@ -31,7 +41,7 @@ func (e *NoSchemaError) Error() string {
 	if e.Replaced != "" {
 		return fmt.Sprintf("the data of module %s was moved from the database at %s to files; what was there is in schema %s", e.Module, e.Where, e.Replaced)
 	}
-	return fmt.Sprintf("the database at %s was not made ready for module %s", e.Where, e.Module)
+	return fmt.Sprintf("the database at %s was not made ready for module %s, and this role may not create its schema", e.Where, e.Module)
 }
 
 // InFileError says that a module's data is in a file of the data dir, and that the database which was asked for has none of it.
@@ -44,74 +54,189 @@ func (e *InFileError) Error() string {
 	return fmt.Sprintf("the data of module %s is in the file %s, and not in the database at %s", e.Module, e.Path, e.Where)
 }
 
-// identify checks that the database is fit for the module, gives a new schema its identity and reads that of one that has one.
-func (s *server) identify(ctx context.Context) error {
-	patient := s.patient()
-	defer func() { _ = patient.Close() }() // its work is done
-	var there, syncs bool
-	if err := patient.QueryRowContext(ctx, `SELECT current_schema() IS NOT NULL, current_setting('fsync')::bool`).Scan(&there, &syncs); err != nil {
-		return err
+// found is what a database has of a module.
+type found struct {
+	schema, usable bool
+	tables         []string
+	// replaced is the last schema whose data was moved to files, and grant the SQL that the role needs to create a schema; "" for none.
+	replaced, grant string
+	// owner and storeID are empty before a node has used the schema.
+	owner, storeID string
+	programs       []string
+}
+
+func (f found) has(table string) bool { return slices.Contains(f.tables, table) }
+
+// find reads what a schema holds. It names the schema everywhere: the search path goes on to the schemas of other applications.
+func find(ctx context.Context, db querier, schema string) (f found, err error) {
+	var tables, programs string
+	err = db.QueryRowContext(ctx, `SELECT n.oid IS NOT NULL, coalesce(has_schema_privilege(n.oid, 'USAGE'), false),
+			(SELECT coalesce(string_agg(relname::text, '/'), '') FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p')),
+			(SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $2)),
+			CASE WHEN has_database_privilege(current_database(), 'CREATE') THEN ''
+				ELSE format('GRANT CREATE ON DATABASE %I TO %I', current_database(), current_user) END
+		FROM (VALUES (1)) AS one LEFT JOIN pg_namespace n ON nspname = $1`, schema, ReplacedSchema(schema, ReplacedPrefix)).
+		Scan(&f.schema, &f.usable, &tables, &f.replaced, &f.grant)
+	f.tables = strings.FieldsFunc(tables, func(r rune) bool { return r == '/' })
+	if err == nil && f.has("holon_store") {
+		err = db.QueryRowContext(ctx, `SELECT coalesce(max(module), ''), coalesce(max(store_id), '') FROM `+quoted(schema)+`.holon_store`).
+			Scan(&f.owner, &f.storeID)
+		f.owner, _, _ = strings.Cut(f.owner, ofRelease)
 	}
-	if !syncs {
-		s.db.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
-			"at", s.where.Where(), "hint", "set fsync=on in its postgresql.conf")
+	if err == nil && f.has(programsTable) {
+		err = db.QueryRowContext(ctx, `SELECT coalesce(string_agg(program, chr(10) ORDER BY program), '') FROM `+quoted(schema)+`.`+programsTable).
+			Scan(&programs)
+		f.programs = strings.FieldsFunc(programs, func(r rune) bool { return r == '\n' })
 	}
-	if !there {
-		none := &NoSchemaError{Module: s.db.module, Where: s.where.Where()}
-		err := patient.QueryRowContext(ctx, `SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $1)`,
-			ReplacedSchema(s.schema(), ReplacedPrefix)).Scan(&none.Replaced)
-		return errors.Join(err, none)
-	}
-	id, err := s.identity(ctx, patient)
 	if err != nil {
-		return err
+		return f, fmt.Errorf("look at schema %s: %w", schema, err)
 	}
-	known, err := s.db.recall()
+	return f, nil
+}
+
+// vet returns what the database has of the module, or why this node must not use that. It changes nothing.
+func (s *server) vet(ctx context.Context, db querier, known *note) (found, error) {
+	f, err := find(ctx, db, s.schema())
+	if err == nil {
+		err = s.refusal(ctx, db, f, known)
+	}
+	if err == nil {
+		err = s.checkSessions(ctx, f.schema)
+	}
+	if err == nil && f.has("holon_needs") {
+		err = s.checkNeeds(ctx, db)
+	}
+	return f, err
+}
+
+func (s *server) refusal(ctx context.Context, db querier, f found, known *note) error {
+	module, where := s.db.module, s.where.Where()
+	other := known != nil && known.StoreID != f.storeID
+	switch {
+	case !f.schema && f.replaced != "":
+		return &NoSchemaError{Module: module, Where: where, Replaced: f.replaced}
+	case f.owner == module+unfinished && !s.copying:
+		return &UnfinishedCopyError{Module: module, Where: where}
+	case f.owner != "" && f.owner != s.owner(), f.has(goose.DefaultTablename) && !f.has("holon_store"):
+		return &ForeignError{Path: where, Module: module, Owner: f.owner}
+	case other && sizeOf(s.db.path) > 0:
+		return &InFileError{Module: module, Path: s.db.path, Where: where}
+	case other:
+		return &OtherStoreError{Module: module, Path: where, StoreID: f.storeID, Known: known.StoreID, Since: known.Since}
+	case !f.schema && f.grant != "":
+		return &NoSchemaError{Module: module, Where: where, Grant: f.grant}
+	case f.schema && !f.usable:
+		g, err := s.missingGrants(ctx, db)
+		return errors.Join(err, &GrantError{Module: module, Where: where, Grant: g.use})
+	case s.joining:
+		return nil
+	}
+	return s.stranger(f, known)
+}
+
+// checkSessions refuses a server, or a pooler before it, that does not give the module's transactions what they ask for.
+func (s *server) checkSessions(ctx context.Context, hasSchema bool) error {
+	var schema, isolation string
+	err := s.writing.QueryRowContext(ctx, `SELECT coalesce(current_schema(), ''), current_setting('transaction_isolation')`).Scan(&schema, &isolation)
 	if err != nil {
-		return err
+		return fmt.Errorf("check the sessions: %w", err)
 	}
-	if known != nil && known.StoreID != id.storeID && sizeOf(s.db.path) > 0 {
-		return &InFileError{Module: s.db.module, Path: s.db.path, Where: s.where.Where()}
+	if isolation != "serializable" {
+		return s.ignored("the isolation level", "serializable", isolation)
 	}
-	if known != nil && known.StoreID != id.storeID {
-		return &OtherStoreError{Module: s.db.module, Path: s.where.Where(), StoreID: id.storeID, Known: known.StoreID, Since: known.Since}
+	if hasSchema && schema != s.schema() {
+		return s.ignored("the schema", s.schema(), schema)
 	}
-	s.db.identity.Store(id)
 	return nil
 }
 
-// identity returns that of the schema, which the first node to come writes.
-func (s *server) identity(ctx context.Context, patient *sql.DB) (*identity, error) {
-	for _, table := range serverTables {
-		if err := persist(ctx, func() error { _, err := patient.ExecContext(ctx, table); return err }); err != nil {
-			return nil, fmt.Errorf("make the tables of the store: %w", err)
+func (s *server) ignored(what, asked, got string) error {
+	return fmt.Errorf("the database at %s gives this node %s %q instead of %q: a pooler or proxy on the way drops session settings; "+
+		"use the address of the server itself", s.where.Where(), what, got, asked)
+}
+
+// identify makes the schema and this package's tables where they are missing, and reads the identity of the store.
+func (s *server) identify(ctx context.Context, db *sql.DB, known *note) error {
+	var f found
+	err := persist(ctx, func() (err error) { // nodes that start at once make the same things at once
+		if f, err = s.vet(ctx, db, known); err != nil || s.complete(f) {
+			return err
 		}
-	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return nil, err
-	}
-	owner, mine := "", s.owner()
-	found := &identity{}
-	err = persist(ctx, func() error {
-		_, err := patient.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)
-			ON CONFLICT DO NOTHING`, mine, id.String(), time.Now().UnixMicro(), s.db.version)
-		if err == nil {
-			err = patient.QueryRowContext(ctx, `SELECT module, store_id FROM holon_store`).Scan(&owner, &found.storeID)
+		if err := s.furnish(ctx, db, f); err != nil {
+			return fmt.Errorf("make the tables of the store: %w", err)
 		}
+		f, err = s.vet(ctx, db, known)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the identity of the store: %w", err)
+		return err
 	}
-	switch owner, _, _ = strings.Cut(owner, ofRelease); owner {
-	case mine:
-		return found, s.checkNeeds(ctx, patient)
-	case s.db.module + unfinished:
-		return nil, &UnfinishedCopyError{Module: s.db.module, Where: s.where.Where()}
-	default:
-		return nil, &ForeignError{Path: s.where.Where(), Module: s.db.module, Owner: owner}
+	s.db.identity.Store(&identity{storeID: f.storeID})
+	if s.undecided, _ = errors.AsType[*OtherProgramError](s.stranger(f, known)); s.undecided != nil {
+		return nil
 	}
+	return s.recordBeside(ctx, db, f.programs)
+}
+
+// complete reports whether furnish has nothing to do.
+func (s *server) complete(f found) bool {
+	return f.storeID != "" && (s.program == "" || len(f.programs) > 0) &&
+		!slices.ContainsFunc(serverTables[:], func(t [2]string) bool { return !f.has(t[0]) })
+}
+
+// furnish makes what is missing, all of it or nothing.
+func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return err
+	}
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	if !f.schema {
+		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoted(s.schema())); err != nil {
+			return err
+		}
+	}
+	var current string
+	if err := tx.QueryRowContext(ctx, `SELECT coalesce(current_schema(), '')`).Scan(&current); err != nil {
+		return err
+	}
+	if current != s.schema() {
+		return s.ignored("the schema", s.schema(), current)
+	}
+	for _, t := range serverTables {
+		if f.has(t[0]) {
+			continue
+		}
+		if _, err := tx.ExecContext(ctx, `CREATE TABLE `+s.table(t[0])+` (`+t[1]+`)`); err != nil {
+			return err
+		}
+	}
+	if f.storeID == "" {
+		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
+			s.owner(), id.String(), time.Now().UnixMicro(), s.db.version)
+	}
+	if err == nil && s.program != "" && len(f.programs) == 0 {
+		err = s.recordFirst(ctx, tx)
+	}
+	if err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// warnOfFsync names a setting of the server that no session can make up for.
+func (s *server) warnOfFsync(ctx context.Context, db querier) error {
+	var syncs bool
+	err := db.QueryRowContext(ctx, `SELECT current_setting('fsync')::bool`).Scan(&syncs)
+	if err == nil && !syncs {
+		s.db.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
+			"at", s.where.Where(), "hint", "set fsync=on in its postgresql.conf")
+	}
+	return err
 }
 
 // owner is whom the schema must belong to.
@@ -122,21 +247,19 @@ func (s *server) owner() string {
 	return s.db.module
 }
 
-// persist repeats a statement that another node has come before.
+// persist repeats work that another node has come before.
 func persist(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
-		if tries == 20 || ctx.Err() != nil || postgres.KindOf(err) != postgres.Again && !postgres.IsThere(err) {
+		again := postgres.KindOf(err) == postgres.Again || postgres.IsThere(err) || sqlState(err) == "42P06" // duplicate_schema
+		if tries == 20 || !again || sleep(ctx, 10*time.Millisecond) != nil {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
 
-// patient returns a pool without time limits, for what changes the schema.
-func (s *server) patient() *sql.DB {
-	return s.where.Open(postgres.Role{Schema: s.schema(), Name: s.sessionName("schema"), Loose: true, Patient: true}, 4)
+// patient returns a connection of its own for what changes the schema. Its only time limit is that for locks, 0 for none.
+func (s *server) patient(lockTimeout time.Duration) *sql.DB {
+	name := presence.SessionName(s.schema(), "schema")
+	return s.where.Open(postgres.Role{Schema: s.schema(), Name: name, Loose: true, Patient: true, LockTimeout: lockTimeout}, 1)
 }

@@ -165,10 +165,6 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 	other.Dir = p.Dir
 	var another *storage.OtherStoreError
 	require.ErrorAs(t, newStore(t, other).Open(t.Context()), &another, "the data dir remembers the first one")
-
-	p.Module = "invoice"
-	var none *storage.NoSchemaError
-	require.ErrorAs(t, newStore(t, p).Open(t.Context()), &none)
 }
 
 // TestFunctionThatEndsItsGoroutineOnAServer leaves no transaction open.

@@ -222,6 +222,10 @@ func (p *copying) refused(err error, s *node.Settings, module string) error {
 	case isDifferent:
 		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
 			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, schema, schema), "%v", err)
+	case isA[*storage.GrantError](err):
+		return exit.Errorf("then type the same again", "%v", err)
+	case isA[*storage.OtherProgramError](err):
+		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+node.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.UnlikeError](err):

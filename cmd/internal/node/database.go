@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"holon/cluster"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
@@ -30,7 +32,10 @@ func databaseOf(s *Settings) (func(module string) *storage.Server, error) {
 				strings.Join(s.Program.Names(), ", "))}
 		}
 	}
-	server := storage.Server{Database: database.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix}
+	server := storage.Server{
+		Database: database.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
+		Program: program.Identity(), Joining: len(s.Config.Join) > 0,
+	}
 	for _, name := range s.Placed {
 		if _, err := server.Schema(name); err != nil {
 			return nil, &exit.Error{Code: exit.Config, Text: "database_prefix: " + err.Error()}
@@ -69,12 +74,23 @@ func warnOfDatabase(s *Settings, log *slog.Logger) {
 	}
 }
 
-// adviseDatabase says what to type when the database was not made ready.
+// adviseDatabase says what to type when the node cannot use the database.
 func adviseDatabase(err error, s *Settings) error {
 	address := text.Quoted(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
 			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
+	}
+	if denied, ok := errors.AsType[*storage.GrantError](err); ok {
+		return &exit.Error{Code: exit.Config, Text: denied.Error()}
+	}
+	if other, ok := errors.AsType[*storage.OtherProgramError](err); ok {
+		return &exit.Error{Code: exit.Config, Text: other.Error(), Next: "the same with --database-prefix NAME_, which gives this program schemas of its own\n" +
+			"    If the data is this program's, as after its Go module was renamed, start it once with --new-store " + other.Module + ", which keeps the data."}
+	}
+	if other, ok := errors.AsType[*storage.OtherStoreError](err); ok && other.Path != filepath.Join(s.Config.Data.Dir, storage.FileOf(other.Module)) {
+		return &exit.Error{Code: exit.Corrupt, Text: other.Error(), Next: "check --database and --database-prefix, or restore the database\n" +
+			"    To continue with what the database has: the same with --new-store " + other.Module}
 	}
 	if reason := postgres.Refusal(err); reason != "" {
 		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: "holon db init " + address}
@@ -84,19 +100,21 @@ func adviseDatabase(err error, s *Settings) error {
 		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "start the node without --database, in the data dir that has the files"}
 	}
 	if ok {
-		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "holon db init " + address}
+		return &exit.Error{Code: exit.Config, Text: missing.Error(), Next: "holon db init " + address + " --admin postgres://postgres@HOST\n" +
+			"    Or have an administrator run: " + missing.Grant}
 	}
 	return err
 }
 
 // agreeOnServer refuses a module's data when other nodes have other data of that module: in a file where this node has a server, on a
-// server where it has a file, or in another database.
+// server where it has a file, or in another database. It refuses another program's data unless a node of the cluster has that too.
 func (n *node) agreeOnServer(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
 		if err := n.in.Network.cluster.Meet(ctx); err != nil {
 			return err
 		}
 	}
+	shared := false
 	for _, at := range n.in.Network.cluster.View().Nodes {
 		m, has := at.Module(d.Module())
 		if !has || at.Name == n.in.Node.Name || m.State == cluster.Starting {
@@ -115,12 +133,16 @@ func (n *node) agreeOnServer(ctx context.Context, d *storage.DB) error {
 			continue // it is going, or others will tell
 		}
 		for _, theirs := range status.Modules {
-			if theirs.Name == d.Module() && theirs.Store != nil && theirs.Store.ID != "" && theirs.Store.ID != d.StoreID() {
+			if theirs.Name != d.Module() || theirs.Store == nil || theirs.Store.ID == "" {
+				continue
+			}
+			if theirs.Store.ID != d.StoreID() {
 				return otherData(d, at, "", "has store "+theirs.Store.ID+" in another database")
 			}
+			shared = true
 		}
 	}
-	return nil
+	return d.Admit(ctx, shared)
 }
 
 // otherData is the error of two nodes with different data of one module.

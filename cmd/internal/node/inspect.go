@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
@@ -73,6 +74,10 @@ func Storing(s *Settings) ([]string, error) {
 
 // Store returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.
 func Store(s *Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
+	if server != nil {
+		server = new(*server)
+		server.Program = program.Identity()
+	}
 	stores, err := stores(s, dataDir, server)
 	if err != nil {
 		return nil, err

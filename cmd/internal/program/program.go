@@ -2,6 +2,7 @@ package program
 
 import (
 	"io"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -31,6 +32,18 @@ func BuiltVersion() string {
 	}
 	return "devel"
 }
+
+// Identity tells this program from others, and stays the same when its file is renamed or a new release is built: it is the path of its Go
+// module without the major version. It is empty where the build does not say.
+func Identity() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok || info.Main.Path == "command-line-arguments" {
+		return ""
+	}
+	return majorVersion.ReplaceAllString(info.Main.Path, "")
+}
+
+var majorVersion = regexp.MustCompile(`[/.]v[0-9]+$`)
 
 // Environment is the program and what it gets from outside, so that a test can be both.
 type Environment struct {

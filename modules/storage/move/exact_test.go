@@ -2,6 +2,7 @@ package move_test
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -147,31 +148,24 @@ func TestErrorTextsThatAreNotText(t *testing.T) {
 	require.Equal(t, "a\uFFFDb\uFFFD", o.do(o.server, "SELECT DISTINCT reason FROM deliveries JOIN schedules ON reason = outcome"))
 }
 
-// TestNodeThatWritesDuringACopy had no connection when the copy looked for nodes. Its write waits, and then fails.
+// TestNodeThatWritesDuringACopy has no lease, and had no connection when the copy looked for nodes. Its write waits, and then fails.
 func TestNodeThatWritesDuringACopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := own{t, schema, t.TempDir(), database(t)}
 	open(t, o.dir, nil).close(t)
 	require.NoError(t, o.copy(toServer))
-	m := open(t, t.TempDir(), o.server)
+	node := o.server.Database.Open(postgres.Role{Schema: "order", Name: "holon order n1", Patient: true}, 1)
 	admin := o.server.Database.Open(postgres.Role{Name: "test", Loose: true}, 1)
-	defer func() { require.NoError(t, admin.Close()) }()
-	const ofNode = " FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'holon order '"
-	_, err := admin.ExecContext(t.Context(), "SELECT pg_terminate_backend(pid, 10000)"+ofNode)
-	require.NoError(t, err)
+	defer func() { require.NoError(t, errors.Join(admin.Close(), node.Close())) }()
+	const ofNode = " FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'holon order n1'"
 
 	var writes sync.WaitGroup
 	defer writes.Wait()
 	var refusal error
-	_, err = toFiles.run(t, o.dir, o.server, func(step string) error {
+	_, err := toFiles.run(t, o.dir, o.server, func(step string) error {
 		if step == "fill orders" { // currencies has been read
-			writes.Go(func() {
-				refusal = m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
-					_, err := db.ExecContext(ctx, "INSERT INTO currencies VALUES ('JPY')")
-					return err
-				})
-			})
+			writes.Go(func() { _, refusal = node.ExecContext(t.Context(), "INSERT INTO currencies VALUES ('JPY')") })
 		}
 		if step == "rename order" {
 			require.Eventually(t, func() (waits bool) {

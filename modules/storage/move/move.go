@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 )
 
@@ -97,6 +98,10 @@ func (m *Mover) Close() error { return errors.Join(m.clear(), m.lock.Release()) 
 
 func (m *Mover) stage() string { return filepath.Join(m.DataDir, stageDir) }
 
+func (m *Mover) server() storage.Server {
+	return storage.Server{Database: m.Server, Prefix: m.Prefix, Writers: 1}
+}
+
 // schema is the name of a module's schema.
 func (m *Mover) schema(module string) string { return m.Prefix + module }
 
@@ -140,7 +145,9 @@ func (m *Mover) prepareServer(ctx context.Context, module string, anew bool) err
 	if err := m.makeStage(); err != nil {
 		return err
 	}
-	_, err := m.prepare(ctx, module, m.stage(), &storage.Server{Database: m.Server, Prefix: m.Prefix, Writers: 1, Copy: anew})
+	server := m.server()
+	server.Copy = anew
+	_, err := m.prepare(ctx, module, m.stage(), &server)
 	return err
 }
 
@@ -163,18 +170,14 @@ func (m *Mover) hasFile(module string) (bool, error) {
 
 // connect returns a connection to the schema of a module.
 func (m *Mover) connect(ctx context.Context, module string) (_ *sql.Conn, end func() error, err error) {
-	schema, err := storage.Server{Prefix: m.Prefix}.Schema(module)
+	schema, err := m.server().Schema(module)
 	if err != nil {
 		return nil, nil, err
 	}
-	pool := m.Server.Open(postgres.Role{Schema: schema, Name: "holon " + schema + " copy", Loose: true, Patient: true}, 1)
+	pool := m.Server.Open(postgres.Role{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
 	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return nil, nil, errors.Join(err, pool.Close())
-	}
-	// With this, a policy that would hide rows from the copy is an error.
-	if _, err = conn.ExecContext(ctx, "SET row_security = off"); err != nil {
-		return nil, nil, errors.Join(err, conn.Close(), pool.Close())
 	}
 	return conn, func() error { return errors.Join(conn.Close(), pool.Close()) }, nil
 }
@@ -186,6 +189,10 @@ func within(ctx context.Context, on *sql.Conn, work func(*sql.Tx) error) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	// With this, a policy that would hide rows from the copy is an error.
+	if _, err := tx.ExecContext(ctx, "SET LOCAL row_security = off"); err != nil {
+		return err
+	}
 	if err := work(tx); err != nil {
 		return err
 	}

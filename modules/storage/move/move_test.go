@@ -393,7 +393,7 @@ func TestRefusals(t *testing.T) {
 	require.ErrorAs(t, err, &exists)
 }
 
-// TestRunningNode has data open on the server, and then only says that it delivers.
+// TestRunningNode is known by its lease or, if it is of a release without leases, by its sessions. A lease that nobody renews is waited for.
 func TestRunningNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -410,10 +410,16 @@ func TestRunningNode(t *testing.T) {
 		require.Equal(t, 1, running.Nodes)
 	}
 	refused()
-	_, _, err = m.Enlist(t.Context(), "n1", time.Hour)
-	require.NoError(t, err)
 	m.close(t)
+
+	earlier := server.Database.Open(postgres.Role{Schema: "order", Name: "holon order n1", Loose: true}, 1)
+	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('of a dump', 'n2', '', now() + interval '1 hour')`)
+	require.NoError(t, err)
 	refused()
+	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('killed', 'n3', '', now() + interval '1 second')`)
+	require.NoError(t, errors.Join(err, earlier.Close()))
+	_, err = toFiles.run(t, dir, server, nil)
+	require.NoError(t, err)
 }
 
 // TestUsedAfterACrash has both sides with the same store, and one of them goes on.

@@ -26,7 +26,7 @@ func sequencesOf(ctx context.Context, server storage.DBTX) (found []sequence, er
 			JOIN pg_sequence s ON s.seqrelid = uses.sequence AND s.seqincrement > 0 JOIN pg_class c ON c.oid = uses.relation
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = uses.attribute AND a.atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
 			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()
-		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass('delivery_ids')`)
+		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`)
 	if err != nil {
 		return nil, fmt.Errorf("look for sequences: %w", err)
 	}

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/presence"
 )
 
 // ToFiles copies a module's data from the server to a file in the data dir, and gives the schema a name that no node looks for. A module
@@ -25,7 +27,7 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	there, err := storage.StandingOf(ctx, conn, m.Server.Where(), module)
+	there, err := m.server().StandingOf(ctx, conn, module)
 	if err != nil {
 		return r, err
 	}
@@ -70,6 +72,9 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 		return r, err
 	}
 	err = within(ctx, conn, func(tx *sql.Tx) error {
+		if err := m.keepNodesOut(ctx, tx, module); err != nil {
+			return err
+		}
 		tables, err := lockTables(ctx, tx, module)
 		if err != nil {
 			return err
@@ -95,21 +100,33 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 	return r, err
 }
 
-// gone is how long a node that was killed may seem to be there, and lookEvery the pause between two looks.
+// gone is how long the sessions of a node that was killed may still be there, and lookEvery the pause between two looks.
 const (
 	gone      = 4 * time.Second
 	lookEvery = 100 * time.Millisecond
 )
 
-// checkStopped refuses a module that nodes have open.
+// checkStopped refuses a module that nodes have open. It waits for leases that nobody renews: those of nodes that were killed, and those
+// that came with a dump.
 func (m *Mover) checkStopped(ctx context.Context, db storage.DBTX, module string) error {
-	for over := time.Now().Add(gone); ; {
-		nodes, err := m.nodes(ctx, db, module)
-		if err != nil || nodes == 0 {
+	var first []presence.Node
+	for began, told := time.Now(), false; ; {
+		nodes, err := presence.Nodes(ctx, db, m.schema(module))
+		if err != nil || len(nodes) == 0 {
 			return err
 		}
-		if time.Now().After(over) {
-			return &RunningError{Module: module, Where: m.Server.Where(), Nodes: nodes}
+		if first == nil {
+			first = nodes
+		}
+		late := time.Since(began) > gone
+		if slices.ContainsFunc(nodes, func(n presence.Node) bool {
+			return n.Until.IsZero() && late || !n.Until.IsZero() && !slices.ContainsFunc(first, func(was presence.Node) bool { return was.Until.Equal(n.Until) })
+		}) {
+			return m.running(module, nodes)
+		}
+		if late && !told {
+			m.Tell("waiting for the lease of node " + strings.Join(presence.Names(nodes), ", ") + " to end")
+			told = true
 		}
 		select {
 		case <-ctx.Done():
@@ -119,23 +136,20 @@ func (m *Mover) checkStopped(ctx context.Context, db storage.DBTX, module string
 	}
 }
 
-// nodes counts those that have the module's data open. Who delivers events says so in a table. Others are known by the names of their
-// connections, which a pooler in between may hide.
-func (m *Mover) nodes(ctx context.Context, db storage.DBTX, module string) (n int, err error) {
-	err = db.QueryRowContext(ctx, `SELECT count(DISTINCT application_name) FROM pg_stat_activity
-		WHERE datname = current_database() AND pid <> pg_backend_pid() AND starts_with(application_name, left($1, 63))`, "holon "+m.schema(module)+" ").Scan(&n)
-	if err != nil {
-		return 0, fmt.Errorf("look for nodes: %w", err)
+func (m *Mover) running(module string, nodes []presence.Node) error {
+	return &RunningError{Module: module, Where: m.Server.Where(), Nodes: len(presence.Names(nodes))}
+}
+
+// keepNodesOut keeps nodes from taking a lease until the transaction ends, and refuses if one has come since checkStopped.
+func (m *Mover) keepNodesOut(ctx context.Context, tx storage.DBTX, module string) error {
+	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
+		return fmt.Errorf("keep nodes from starting: %w", err)
 	}
-	var delivering int
-	var has bool
-	if err = db.QueryRowContext(ctx, `SELECT to_regclass('relays') IS NOT NULL`).Scan(&has); err == nil && has {
-		err = db.QueryRowContext(ctx, `SELECT count(*) FROM relays WHERE until > clock_timestamp()`).Scan(&delivering)
+	nodes, err := presence.Nodes(ctx, tx, m.schema(module))
+	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
+		return m.running(module, nodes)
 	}
-	if err != nil {
-		return 0, fmt.Errorf("look for nodes that deliver events: %w", err)
-	}
-	return max(n, delivering), nil
+	return err
 }
 
 // checkMayRename finds out before the copy whether its last step is allowed.
@@ -157,7 +171,7 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 	if err != nil {
 		return nil, err
 	}
-	names := []string{"holon_store"} // which a node writes to when it starts
+	names := []string{"holon_store"} // which a node of a release without leases writes to when it starts
 	for _, t := range tables {
 		names = append(names, quoted(t.name))
 	}

@@ -25,7 +25,7 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	there, err := storage.StandingOf(ctx, conn, m.Server.Where(), module)
+	there, err := m.server().StandingOf(ctx, conn, module)
 	if err != nil {
 		return r, err
 	}
@@ -52,7 +52,10 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 	case r.StoreID:
 		m.Tell("comparing " + module + " with what an earlier copy has left on the server")
 		r.Already = true
-		r.Tables, err = m.compare(ctx, module, conn)
+		err = within(ctx, conn, func(tx *sql.Tx) (err error) {
+			r.Tables, err = m.compare(ctx, module, tx)
+			return err
+		})
 	case "":
 		m.Tell("copying " + module)
 		r.Tables, err = m.fillServer(ctx, conn, module, r.StoreID, there.Schema)
@@ -98,8 +101,10 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 			done, err = m.fillTables(ctx, file, conn, tx, tables)
 			return err
 		})
-		if err == nil {
-			_, err = tx.ExecContext(ctx, "ANALYZE")
+		for _, t := range tables { // by name: the database may have other applications' tables
+			if err == nil {
+				_, err = tx.ExecContext(ctx, "ANALYZE "+quoted(t.name))
+			}
 		}
 		if err == nil {
 			err = storage.CompleteCopy(ctx, tx, module, storeID)

@@ -1,0 +1,185 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pressly/goose/v3"
+
+	"holon/modules/storage/postgres"
+)
+
+// While a statement waits for a lock on a table, all later statements on that table wait behind it. So a migration waits only briefly,
+// and leaves the table to the running nodes between its tries.
+const (
+	migrationLockTimeout = 500 * time.Millisecond
+	longestPause         = 8 * time.Second
+)
+
+var noTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
+
+// runPending runs the migrations of h that have not run, in order.
+func (s *server) runPending(ctx context.Context, pool *sql.DB, h serverHistory) error {
+	if pending, err := h.provider.HasPending(ctx); err != nil || !pending { // it also refuses those that are out of order
+		return err
+	}
+	all, err := h.provider.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range all {
+		if m.State != goose.StatePending {
+			continue
+		}
+		text, err := fs.ReadFile(h.migrations, m.Source.Path)
+		if err != nil {
+			return err
+		}
+		s.db.doing("migrating "+h.name, 0)
+		if noTransaction.Match(text) {
+			err = s.runOnce(ctx, pool, h, m.Source, string(text))
+		} else {
+			err = s.yielding(ctx, pool, m.Source.Path, func() error {
+				_, err := h.provider.ApplyVersion(ctx, m.Source.Version, true)
+				return err
+			})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// yielding runs a migration that is one transaction, again and again until it gets its locks in time.
+func (s *server) yielding(ctx context.Context, pool *sql.DB, file string, run func() error) error {
+	var said string
+	for pause := migrationLockTimeout; ; pause = min(2*pause, longestPause) {
+		before, err := s.holders(ctx, pool, nil)
+		if err != nil {
+			return err
+		}
+		if err := run(); !blocked(err) {
+			return err
+		}
+		still, err := s.holders(ctx, pool, before)
+		if err != nil {
+			return err
+		}
+		said = s.sayBlocked(file, still, said)
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// blocked reports whether a lock was not granted in time, or the server has ended a deadlock.
+func blocked(err error) bool {
+	return sqlState(err) == "55P03" || postgres.KindOf(err) == postgres.Again
+}
+
+// sqlState returns the code of a server's error, "" for other errors.
+func sqlState(err error) string {
+	var e interface{ SQLState() string }
+	if errors.As(err, &e) {
+		return e.SQLState()
+	}
+	return ""
+}
+
+// runOnce runs a migration that has no transaction, and so cannot be undone and tried again. It has no lock timeout, which would also
+// leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it begins when the transactions that use the schema now have ended.
+func (s *server) runOnce(ctx context.Context, pool *sql.DB, h serverHistory, m *goose.Source, text string) error {
+	holders, err := s.holders(ctx, pool, nil)
+	for said, pause := "", lockAgain; err == nil && len(holders) > 0; pause = min(2*pause, awaitEvery) {
+		if pause > migrationLockTimeout {
+			said = s.sayBlocked(m.Path, holders, said)
+		}
+		if err = sleep(ctx, pause); err == nil {
+			holders, err = s.holders(ctx, pool, holders)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	pool.SetMaxIdleConns(0) // one connection is enough at a time
+	defer pool.SetMaxIdleConns(1)
+	patient := s.patient(0)
+	defer func() { _ = patient.Close() }() // its work is done
+	if err := s.dropInvalid(ctx, patient, text); err != nil {
+		return err
+	}
+	provider, err := s.provider(patient, h)
+	if err == nil {
+		_, err = provider.ApplyVersion(ctx, m.Version, true)
+	}
+	return err
+}
+
+// dropInvalid drops the indexes that an interrupted run of a migration has left invalid. With them, the next run would fail, or with
+// IF NOT EXISTS succeed without a usable index.
+func (s *server) dropInvalid(ctx context.Context, db *sql.DB, migration string) error {
+	var names string
+	err := db.QueryRowContext(ctx, `SELECT coalesce(string_agg(relname::text, ' '), '') FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+		WHERE relnamespace = to_regnamespace($1) AND relkind = 'i' AND NOT indisvalid`, quoted(s.schema())).Scan(&names)
+	if err != nil {
+		return fmt.Errorf("look for invalid indexes: %w", err)
+	}
+	for name := range strings.FieldsSeq(names) {
+		if !regexp.MustCompile(`(?i)INDEX\s+CONCURRENTLY\s+(IF\s+NOT\s+EXISTS\s+)?"?` + regexp.QuoteMeta(name) + `"?\s+ON\b`).MatchString(migration) {
+			continue
+		}
+		if _, err := db.ExecContext(ctx, `DROP INDEX CONCURRENTLY IF EXISTS `+s.table(name)); err != nil {
+			return fmt.Errorf("drop the invalid index %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// holders describes the transactions of clients that have locks in the schema, by their ids. Unless among is nil, only those count that
+// are in it.
+func (s *server) holders(ctx context.Context, db querier, among map[string]string) (map[string]string, error) {
+	rows, err := db.QueryContext(ctx, `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
+			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
+		FROM pg_locks JOIN pg_stat_activity USING (pid) JOIN pg_class c ON c.oid = relation
+		WHERE granted AND database = datid AND datname = current_database() AND usename IS NOT NULL AND pid <> pg_backend_pid()
+			AND relnamespace = to_regnamespace($1) AND relkind IN ('r', 'p', 'v', 'm')
+		GROUP BY virtualtransaction, pid, usename, application_name`, quoted(s.schema()))
+	if err != nil {
+		return nil, fmt.Errorf("look for transactions that hold locks: %w", err)
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	found := make(map[string]string)
+	for rows.Next() {
+		var id, who string
+		if err := rows.Scan(&id, &who); err != nil {
+			return nil, err
+		}
+		if _, was := among[id]; was || among == nil {
+			found[id] = who
+		}
+	}
+	return found, rows.Err()
+}
+
+// sayBlocked tells who is in a migration's way, unless it has said the same before. It returns what it has said.
+func (s *server) sayBlocked(file string, holders map[string]string, said string) string {
+	who := strings.Join(slices.Sorted(maps.Values(holders)), "; ")
+	if who == "" {
+		who = "autovacuum, or a transaction that began meanwhile"
+	}
+	s.db.doing("waiting to run migration "+file+", blocked by "+who, 0)
+	if who != said {
+		s.db.log.Warn("a migration is waiting for other transactions to end", "file", file, "blocked_by", who,
+			"hint", "running nodes go on meanwhile; to end a transaction: SELECT pg_terminate_backend(PROCESS)")
+	}
+	return who
+}

@@ -1,0 +1,75 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+)
+
+// GrantError says that the node's role lacks a right in a module's schema.
+type GrantError struct {
+	Module, Where string
+	// Grant is the SQL that gives the role what it lacks.
+	Grant string
+	// Err is the server's error; it may be nil.
+	Err error
+}
+
+// Error names the statement.
+func (e *GrantError) Error() string {
+	why := ""
+	if e.Err != nil {
+		why = " (" + e.Err.Error() + ")"
+	}
+	return fmt.Sprintf("this role lacks rights for module %s in the database at %s%s: have an administrator run %s", e.Module, e.Where, why, e.Grant)
+}
+
+// Unwrap returns the server's error.
+func (e *GrantError) Unwrap() error { return e.Err }
+
+// grants are the statements for the rights that the role lacks in the schema, "" where it lacks none.
+type grants struct {
+	// use is for working with the rows, and change for running migrations.
+	use, change string
+}
+
+func (s *server) missingGrants(ctx context.Context, db querier) (g grants, err error) {
+	err = db.QueryRowContext(ctx, `SELECT concat_ws('; ',
+			CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN format('GRANT USAGE ON SCHEMA %I TO %I', nspname, current_user) END,
+			(SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %I TO %I', nspname, current_user)
+				FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
+				WHERE relnamespace = n.oid AND relkind IN ('r', 'p') AND NOT has_table_privilege(c.oid, privilege) LIMIT 1),
+			(SELECT format('GRANT USAGE ON ALL SEQUENCES IN SCHEMA %I TO %I', nspname, current_user)
+				FROM pg_class c WHERE relnamespace = n.oid AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(c.oid, 'USAGE, UPDATE') END
+					AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i') LIMIT 1)),
+		concat_ws('; ',
+			CASE WHEN NOT has_schema_privilege(n.oid, 'CREATE') THEN format('GRANT CREATE ON SCHEMA %I TO %I', nspname, current_user) END,
+			(SELECT string_agg(DISTINCT format('GRANT %s TO %I', relowner::regrole, current_user), '; ')
+				FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p') AND NOT pg_has_role(relowner, 'USAGE')))
+		FROM pg_namespace n WHERE nspname = $1`, s.schema()).Scan(&g.use, &g.change)
+	return g, err
+}
+
+// explainDenied turns "permission denied" and "must be owner" into a *GrantError, if it finds the right that is missing.
+func (s *server) explainDenied(ctx context.Context, err error) error {
+	if sqlState(err) != "42501" {
+		return err
+	}
+	switch g, unknown := s.missingGrants(ctx, s.upkeep); {
+	case unknown != nil || g == grants{}:
+		return err
+	case g.use != "":
+		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.use, Err: err}
+	default:
+		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.change,
+			Err: fmt.Errorf("%w; the schema must be changed, which one start as the owner of its tables also does", err)}
+	}
+}
+
+// warnOfGrants names the rights that requests may lack. It does not refuse: an administrator may have withheld them on purpose.
+func (s *server) warnOfGrants(ctx context.Context, db querier) error {
+	g, err := s.missingGrants(ctx, db)
+	if g.use != "" {
+		s.db.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.use)
+	}
+	return err
+}

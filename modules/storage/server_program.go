@@ -1,0 +1,92 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A schema records the programs that use it. Two programs that each have a module of one name would otherwise share its data, such as
+// accounts, without anybody's knowledge.
+
+const programsTable = "holon_programs"
+
+// OtherProgramError says that a module's schema belongs to another program. Params.NewStore takes it over.
+type OtherProgramError struct {
+	Module, Where, Schema string
+	// Program is the one that runs, and Others are those that the schema records.
+	Program string
+	Others  []string
+}
+
+// Error names both programs.
+func (e *OtherProgramError) Error() string {
+	return fmt.Sprintf("schema %s in the database at %s has the data of module %s of the program %s, and this program is %s",
+		e.Schema, e.Where, e.Module, strings.Join(e.Others, " and "), e.Program)
+}
+
+// stranger returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data
+// dir remembers, which is this store or nil.
+func (s *server) stranger(f found, known *note) error {
+	if s.program == "" || len(f.programs) == 0 || slices.Contains(f.programs, s.program) || known != nil || s.db.newStore {
+		return nil
+	}
+	return &OtherProgramError{Module: s.db.module, Where: s.where.Where(), Schema: s.schema(), Program: s.program, Others: f.programs}
+}
+
+// recordFirst records this program if the schema has none. Of two programs that start at once, one does.
+func (s *server) recordFirst(ctx context.Context, tx *sql.Tx) error {
+	table := s.table(programsTable)
+	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, `INSERT INTO `+table+` (program) SELECT $1::text WHERE NOT EXISTS (SELECT FROM `+table+`)`, s.program)
+	}
+	return err
+}
+
+// recordBeside records this program in a schema that has others, which Params.NewStore removes.
+func (s *server) recordBeside(ctx context.Context, db *sql.DB, programs []string) error {
+	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
+	switch {
+	case s.program == "" || len(others) == 0:
+		return nil
+	case s.db.newStore:
+		s.db.log.Warn("this program takes the module's schema over", "schema", s.schema(), "from", others)
+	case !s.joining:
+		s.db.log.Warn("another program uses the module's schema too, and sees the same data", "schema", s.schema(), "programs", others,
+			"hint", "give each program its own --database-prefix; if this program was renamed, start it once with --new-store "+s.db.module)
+	}
+	if len(others) < len(programs) && !s.db.newStore {
+		return nil
+	}
+	table := s.table(programsTable)
+	_, err := db.ExecContext(ctx, `WITH gone AS (DELETE FROM `+table+` WHERE $2 AND program <> $1)
+		INSERT INTO `+table+` (program) VALUES ($1) ON CONFLICT DO NOTHING`, s.program, s.db.newStore)
+	if err != nil {
+		return fmt.Errorf("record the program: %w", err)
+	}
+	return nil
+}
+
+// Admit decides on a schema of another program, which Open leaves undecided for Server.Joining. shared says that a node of the same
+// cluster has this store open: then the two programs are parts of one system. Otherwise the error is an *OtherProgramError, and the
+// caller closes the database. For all other stores it does nothing.
+func (d *DB) Admit(ctx context.Context, shared bool) error {
+	s := d.server
+	switch {
+	case s == nil || s.undecided == nil:
+		return nil
+	case !shared:
+		return s.undecided
+	case !d.gate.enter():
+		return d.notOpen()
+	}
+	defer d.gate.leave()
+	if err := s.recordBeside(ctx, s.upkeep, s.undecided.Others); err != nil {
+		return err
+	}
+	s.undecided = nil
+	return d.remember()
+}

@@ -1,0 +1,256 @@
+package storage_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+func serverAt(t *testing.T, address string) *storage.Server {
+	t.Helper()
+	database, err := postgres.Parse(address)
+	require.NoError(t, err)
+	return &storage.Server{Database: database, Writers: 1}
+}
+
+// nodeAt are the parameters of a new node, for a database that nobody has made ready.
+func nodeAt(t *testing.T, address string) storage.Params {
+	t.Helper()
+	p := params(t.TempDir())
+	p.Server = serverAt(t, address)
+	return p
+}
+
+// asAdmin runs statements, of which the last one has a value as its result.
+func asAdmin(t *testing.T, address string, statements ...string) (value string) {
+	t.Helper()
+	db := serverAt(t, address).Database.Open(postgres.Role{Name: "test", Loose: true, Patient: true}, 1)
+	defer func() { require.NoError(t, db.Close()) }()
+	for _, statement := range statements[:len(statements)-1] {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err, statement)
+	}
+	require.NoError(t, db.QueryRowContext(t.Context(), statements[len(statements)-1]).Scan(&value))
+	return value
+}
+
+const allSchemas = `SELECT string_agg(nspname::text, ' ' ORDER BY nspname) FROM pg_namespace WHERE nspname !~ '^(pg_|information)'`
+
+// newRole returns a role without any rights, and the address for it.
+func newRole(t *testing.T, address string) (role, its string) {
+	t.Helper()
+	role = "app_" + strings.ToLower(rand.Text())
+	asAdmin(t, address, "CREATE ROLE "+role+" LOGIN", "SELECT 1")
+	u, err := url.Parse(address)
+	require.NoError(t, err)
+	u.User = url.User(role)
+	return role, u.String()
+}
+
+// sharedLog is a log that a test reads while it is written.
+type sharedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func logOf(p *storage.Params) *sharedLog {
+	l := &sharedLog{}
+	p.Log = slog.New(slog.NewTextHandler(l, nil))
+	return l
+}
+
+func (l *sharedLog) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *sharedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+// opening opens a store in the background, and closes it at the end of the test.
+func opening(t *testing.T, p storage.Params) (store, <-chan error) {
+	t.Helper()
+	s, opened := newStore(t, p), make(chan error, 1)
+	go func() { opened <- s.Open(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) }) // which waits for Open
+	return s, opened
+}
+
+// TestNodesMakeTheirSchema at once, beside another application whose tables in public have the same names.
+func TestNodesMakeTheirSchema(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	var theirs, count []string
+	for _, table := range []string{"goose_db_version", "goose_lock", "notes", "orders", "holon_store", "holon_needs", "holon_nodes", "holon_migrations"} {
+		theirs = append(theirs, "CREATE TABLE "+table+" AS SELECT 99 AS version_id, true AS is_applied, 'user' AS module")
+		count = append(count, "(SELECT count(*) FROM "+table+")")
+	}
+	asAdmin(t, address, append(theirs, "SELECT 1")...)
+	var nodes []store
+	var results []<-chan error
+	for _, prefix := range []string{"", "", "", "shop_"} {
+		p := nodeAt(t, address)
+		p.Server.Prefix = prefix
+		s, opened := opening(t, p)
+		nodes, results = append(nodes, s), append(results, opened)
+	}
+	for _, opened := range results {
+		require.NoError(t, <-opened)
+	}
+	require.NoError(t, nodes[0].insert(t.Context(), "a", "1"))
+	require.Len(t, nodes[2].all(t, t.Context()), 1)
+	require.Empty(t, nodes[3].all(t, t.Context()))
+	require.NoError(t, nodes[3].CheckSchema(t.Context()))
+	require.Equal(t, "order public shop_order", asAdmin(t, address, allSchemas))
+	require.Equal(t, "11111111", asAdmin(t, address, "SELECT concat("+strings.Join(count, ", ")+")"))
+
+	p := nodeAt(t, address)
+	p.Module = "public"
+	require.Error(t, newStore(t, p).Open(t.Context()))
+	p.Module, p.Server.Prefix = strings.Repeat("a", 60), "shop_"
+	_, err := storage.New(p)
+	require.ErrorContains(t, err, "65 bytes")
+}
+
+func TestRefusalLeavesNoSchema(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	inFile := params(t.TempDir())
+	openAndClose(t, inFile)
+	inFile.Server = serverAt(t, address)
+	require.ErrorAs(t, newStore(t, inFile).Open(t.Context()), new(*storage.InFileError))
+
+	p := nodeAt(t, address)
+	require.NoError(t, newStore(t, p).Vet(t.Context()))
+	require.Equal(t, "public", asAdmin(t, address, allSchemas))
+	openAndClose(t, p)
+	p.Server.Prefix = "shop_"
+	require.ErrorAs(t, newStore(t, p).Vet(t.Context()), new(*storage.OtherStoreError))
+	require.ErrorAs(t, newStore(t, p).Open(t.Context()), new(*storage.OtherStoreError))
+
+	asAdmin(t, address, `ALTER SCHEMA "order" RENAME TO order_replaced_1`, `CREATE SCHEMA auth CREATE TABLE goose_db_version (id int)`, "SELECT 1")
+	p = nodeAt(t, address)
+	require.ErrorContains(t, newStore(t, p).Open(t.Context()), "was moved")
+	p.Module = "auth"
+	require.ErrorAs(t, newStore(t, p).Open(t.Context()), new(*storage.ForeignError))
+	require.Equal(t, "auth order_replaced_1 public", asAdmin(t, address, allSchemas))
+}
+
+// TestRoleWithFewRights starts after each GRANT that an error names was run.
+func TestRoleWithFewRights(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	role, limited := newRole(t, address)
+	p := nodeAt(t, limited)
+	var none *storage.NoSchemaError
+	require.ErrorAs(t, newStore(t, p).Open(t.Context()), &none)
+	require.Regexp(t, "^GRANT CREATE ON DATABASE test_.* TO "+role, none.Grant)
+
+	owner, owners := newRole(t, address)
+	asAdmin(t, address, strings.Replace(none.Grant, role, owner, 1), "SELECT 1")
+	openAndClose(t, nodeAt(t, owners))
+	grant := func(p storage.Params) string {
+		t.Helper()
+		var denied *storage.GrantError
+		require.ErrorAs(t, newStore(t, p).Open(t.Context()), &denied)
+		asAdmin(t, address, append(strings.Split(denied.Grant, "; "), "SELECT 1")...)
+		return denied.Grant
+	}
+	require.NotContains(t, grant(p), "CREATE")
+	s := openStore(t, p)
+	require.NoError(t, s.insert(t.Context(), "a", "1"))
+
+	next := serverRelease(t, p, "0.2.0", "ALTER TABLE notes ADD COLUMN colour text")
+	require.Contains(t, grant(next), "GRANT "+owner+" TO "+role)
+	openAndClose(t, next)
+}
+
+func TestSchemaOfAnotherProgram(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	of := func(program string) storage.Params {
+		p := nodeAt(t, address)
+		p.Server.Program = program
+		return p
+	}
+	programs := func() string {
+		return asAdmin(t, address, `SELECT string_agg(program, ' ' ORDER BY program) FROM "order".holon_programs`)
+	}
+	// A release that records nothing has made the schema, for two programs.
+	early := of("")
+	openAndClose(t, early)
+	asAdmin(t, address, `DROP TABLE "order".holon_programs`, "SELECT 1")
+	openAndClose(t, of("shop"))
+	var other *storage.OtherProgramError
+	require.ErrorAs(t, newStore(t, of("blog")).Open(t.Context()), &other)
+	require.Equal(t, []string{"shop"}, other.Others)
+
+	early.Server.Program = "till"
+	log := logOf(&early)
+	openAndClose(t, early)
+	require.Contains(t, log.String(), "another program uses", "its data dir has used the store")
+
+	joins := of("worker")
+	joins.Server.Joining = true
+	for _, shared := range []bool{false, false, true} {
+		s := newStore(t, joins)
+		require.NoError(t, s.Open(t.Context()))
+		require.Equal(t, !shared, errors.As(s.Admit(t.Context(), shared), &other))
+		require.NoError(t, s.Close(t.Context()))
+	}
+	require.Equal(t, "shop till worker", programs())
+	joins.Server.Program = "blog"
+	require.ErrorAs(t, newStore(t, serverRelease(t, joins, "2", "DROP TABLE tags")).Open(t.Context()), &other, "before it migrates")
+
+	renamed := of("store")
+	renamed.NewStore = true
+	openAndClose(t, renamed)
+	require.Equal(t, "store", programs())
+	require.ErrorAs(t, newStore(t, of("shop")).Open(t.Context()), &other)
+}
+
+// TestConnectionLostDuringTheStart cuts the connection of one node early in its start, of the next one later, and so on.
+func TestConnectionLostDuringTheStart(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	whole := postgrestest.StartLink(t, address, 0)
+	var responses atomic.Int64
+	whole.CutIf(func([]byte) bool { responses.Add(1); return false })
+	openStore(t, nodeAt(t, whole.Address))
+	const nodes = 8
+	var results []<-chan error
+	for i := range int64(nodes) {
+		link, left := postgrestest.StartLink(t, address, 0), new(atomic.Int64)
+		left.Store(responses.Load() * (i + 1) / nodes)
+		link.CutIf(func([]byte) bool { return left.Add(-1) == 0 })
+		p := nodeAt(t, link.Address)
+		p.Server.Prefix = string(rune('a'+i)) + "_"
+		_, opened := opening(t, p)
+		results = append(results, opened)
+	}
+	for i, opened := range results {
+		require.NoError(t, <-opened, "node %d", i)
+	}
+}
