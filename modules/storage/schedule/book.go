@@ -55,8 +55,10 @@ const (
 type Book struct {
 	list    []*entry
 	queries *storage.Queries[storage.DBTX]
-	log     *slog.Logger
-	now     func() time.Time
+	// claims are for reads of who keeps a schedule, which need no transaction.
+	claims *storage.Queries[storage.DBTX]
+	log    *slog.Logger
+	now    func() time.Time
 	// node names this book where several nodes have the schedules, and is empty elsewhere.
 	node    string
 	cancel  context.CancelFunc
@@ -94,7 +96,8 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 		return nil, err
 	}
 	db.Attach("schedule", migrations)
-	b.queries = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	plain := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
+	b.queries, b.claims = storage.Bind(db, plain), storage.BindLoose(db, plain)
 	return b, nil
 }
 
