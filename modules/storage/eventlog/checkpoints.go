@@ -53,6 +53,10 @@ func (l *Log) Checkpoint(ctx context.Context, name string) (after string, err er
 // SetCheckpoint moves a checkpoint to an event, unless the epoch is over. With the epoch "" it only sets one that is not there yet.
 func (l *Log) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
 	event = min(event, bound(l.now())) // the clock of the event's node may be ahead of the others'
+	mark := [2]string{event, epoch}
+	if last, _ := l.checkpoints.Load(name); epoch != "" && last == mark {
+		return nil // nothing has happened since
+	}
 	err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
 		_, err := q.upsertCheckpoint.ExecContext(ctx, name, event, epoch)
 		return err
@@ -60,6 +64,7 @@ func (l *Log) SetCheckpoint(ctx context.Context, name, event, epoch string) erro
 	if err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
+	l.checkpoints.Store(name, mark)
 	return nil
 }
 

@@ -29,8 +29,11 @@ type Log struct {
 	ids      sequence
 	last     int64 // id of a delivery
 
-	// horizon is that of a shared log, as of the last heartbeat.
-	horizon horizon
+	// Of a shared log: its horizon as of the last heartbeat, where a count begins, and the checkpoints that this node has set last, by
+	// name, each as its event and epoch.
+	horizon     horizon
+	counted     countFloor
+	checkpoints sync.Map
 
 	// opened is the last event that the file had when it was opened.
 	opened string

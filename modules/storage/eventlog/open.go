@@ -14,12 +14,11 @@ const (
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`
 	selectEvents = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 		FROM events WHERE id IN (SELECT value FROM json_each($1))`
-	selectBacklog = `SELECT b.subscriber, b.open, b.replays, b.parked, e.time FROM (
-			SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
-				count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
-				min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest
-			FROM deliveries GROUP BY subscriber
-		) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`
+	backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
+		count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
+		min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
+	selectBacklog = `SELECT b.subscriber, b.open, b.replays, b.parked, e.time
+		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`
 )
 
 // Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
@@ -75,7 +74,11 @@ func (l *Log) Load(ctx context.Context, deliveries []*events.Delivery) error {
 // Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery.
 func (l *Log) Backlog(ctx context.Context) (backlog []events.Backlog, err error) {
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
-		backlog, err = all(ctx, q.selectBacklog, scanBacklog)
+		if l.shared {
+			backlog, err = l.countShared(ctx, q)
+		} else {
+			backlog, err = all(ctx, q.selectBacklog, scanBacklog)
+		}
 		return err
 	})
 	if err != nil {

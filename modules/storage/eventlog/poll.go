@@ -14,6 +14,9 @@ import (
 // worse plan. Parameters stand in subqueries and filters in a CASE, where the planner can neither estimate them nor use another index.
 
 const (
+	// hasID takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
+	hasID = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
+
 	// selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
 	// event comes along if its payload has at most $7 bytes.
 	selectPoll = `SELECT ` + revisionNow + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),

@@ -14,11 +14,9 @@ const (
 	deleteDone    = `DELETE FROM deliveries WHERE id BETWEEN ? AND ?`
 	updateRefused = `UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`
 
-	// isMarked takes the deliveries with the ids $1, if the epoch $2 is not over. With id = ANY the planner may read all of the index of
-	// keys, which has the id too; poll.go says why it does not do so here.
-	isMarked = `$2 IN ('', (` + selectEpoch + `)) AND ctid = ANY (ARRAY(
-		SELECT (SELECT ctid FROM deliveries WHERE id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1)
-		FROM json_array_elements_text($1::json) AS value))`
+	// isMarked takes the deliveries with the ids $1, if the epoch $2 is not over.
+	isMarked = `$2 IN ('', (` + selectEpoch + `))
+		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + hasID + `) FROM json_array_elements_text($1::json) AS value))`
 	deleteMarked = `DELETE FROM deliveries WHERE ` + isMarked
 	updateMarked = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + isMarked
 )

@@ -29,6 +29,9 @@ const (
 		VALUES ($1, $2, $3, $4, $5, $6, 0, 0, 0, '')`
 	selectNextDelivery = `SELECT nextval('delivery_ids')`
 
+	// openOfKey are the open deliveries of the key k.key. Only the index of keys has this order: see poll.go.
+	openOfKey = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
+
 	// selectMine finds open deliveries of some shards, and in the same snapshot the first ones that are open of the same keys: whoever sees
 	// a delivery sees those before it. $4 are the shards.
 	selectMine = `WITH found AS (
@@ -37,13 +40,13 @@ const (
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
 		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
-			SELECT * FROM deliveries WHERE subscriber = $1 AND key = k.key AND parked = 0 ORDER BY id LIMIT $5
+			` + openOfKey + ` LIMIT $5
 		) AS d ORDER BY d.id`
 
 	// selectNext finds the first open deliveries of keys.
 	selectNext = `SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
-			SELECT * FROM deliveries WHERE subscriber = $1 AND key = k.key AND parked = 0 ORDER BY id LIMIT $3
+			` + openOfKey + ` LIMIT $3
 		) AS d ORDER BY d.id`
 )
 
@@ -54,6 +57,7 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 		enlist: &q.enlist, selectLastID: &q.selectLastID, selectPoll: &q.selectPoll, updateChanges: &q.updateChanges,
 		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
 		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim, insertReceipts: &q.insertReceipts,
+		selectFirstCounted: &q.selectFirstCounted, countShared: &q.countShared,
 	}
 }
 
@@ -79,6 +83,9 @@ var serverTexts = map[string]string{
 		coalesce((SELECT max(id) FROM deliveries), 0)`,
 	insertEvent:    strings.Replace(insertEvent, "x''", "''::bytea", 1),
 	insertDelivery: insertSharedDelivery,
+	// A join could read all events for a few.
+	selectEvents: `SELECT e.* FROM json_each($1), LATERAL (
+		SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events WHERE id = value LIMIT 1) AS e`,
 	// NOT IN reads all deliveries again for each event once they outgrow work_mem.
 	selectDelivered: `SELECT id, key FROM events AS e WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 		AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)

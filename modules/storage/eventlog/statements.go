@@ -31,6 +31,8 @@ type statements struct {
 
 	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectLastID, selectPoll, updateChanges *sql.Stmt
 
+	selectFirstCounted, countShared *sql.Stmt
+
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 
 	selectReceipt, insertReceipts, upsertClaim, deleteClaim *sql.Stmt

@@ -1,0 +1,71 @@
+package eventlog
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"holon/transport/events"
+)
+
+// A server keeps deleted rows for as long as any older transaction is open, and a count from the start would read them all. No delivery
+// can appear below the horizon. So a count reads what lies above a floor, and looks up by id the few that were still there below it.
+
+const (
+	// countedRows are the deliveries with the ids $2, and those above $1. If the epoch $3 is over they are all deliveries.
+	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
+				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + hasID + `
+			) AS d WHERE $3 = (` + selectEpoch + `)
+		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
+			WHERE id > (SELECT CASE WHEN $3 = ` + epochNow + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
+		) AS deliveries`
+	selectFirstCounted = `SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`
+	countShared        = `SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`
+
+	// maxBelow is how many deliveries a count looks up by id. More of them hold the floor back.
+	maxBelow = 1000
+	// recountEvery is how often a count reads from the start all the same, for rows that somebody has loaded with SQL.
+	recountEvery = time.Minute
+)
+
+// countFloor is where a count of a shared log begins.
+type countFloor struct {
+	mu sync.Mutex
+	// Of the deliveries up to id, only those in below can still be there in the epoch. since is when id was 0.
+	epoch string
+	id    int64
+	below []int64
+	since time.Time
+}
+
+// countShared counts the backlog of a shared log.
+func (l *Log) countShared(ctx context.Context, q *statements) ([]events.Backlog, error) {
+	f := &l.counted
+	horizon, epoch := l.horizon.now()
+	f.mu.Lock()
+	if epoch != f.epoch || time.Since(f.since) >= recountEvery {
+		f.epoch, f.id, f.below, f.since = epoch, 0, nil, time.Now()
+	}
+	floor, below := f.id, f.below
+	f.mu.Unlock()
+	if horizon > floor {
+		first, err := all(ctx, q.selectFirstCounted, scanOne[int64], floor, list(below), epoch, maxBelow)
+		if err != nil {
+			return nil, err
+		}
+		if floor = horizon; len(first) == maxBelow {
+			floor = min(floor, first[maxBelow-1])
+		}
+		n, _ := slices.BinarySearch(first, floor+1)
+		below = first[:n]
+		f.mu.Lock()
+		if epoch == f.epoch {
+			f.id, f.below = floor, below
+		}
+		f.mu.Unlock()
+	}
+	return all(ctx, q.countShared, scanBacklog, floor, list(below), epoch, math.MaxInt64)
+}
