@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ func AdviseRestore(err error, dir string, stores []string) error {
 		return err
 	}
 	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database postgres://USER@" + lost.Server + "   (with --database-modules if only some modules have their data there)" + newStore(err)}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-modules if only some modules have their data there)" + newStore(err)}
 	}
 	const kept = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
 	next := RestoreCommand("BACKUP", dir, nil) + "   (BACKUP is the folder of a backup; this data dir knows none)"
@@ -95,4 +96,16 @@ func RestoreCommand(from, dir string, only []string) string {
 		command += " --only " + strings.Join(only, ",")
 	}
 	return command
+}
+
+// serverAt splits what postgres.Config.Where returns.
+var serverAt = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
+
+// urlOf returns the address of a database for a command. Its host may be a socket.
+func urlOf(where string) string {
+	if m := serverAt.FindStringSubmatch(where); m != nil {
+		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
+		where = encode(m[1]) + m[2] + encode(m[3])
+	}
+	return text.Quoted("postgres://USER@" + where)
 }
