@@ -54,7 +54,7 @@ func startSecured(t *testing.T) secured {
 		}
 	}
 	admin := postgrestest.Start(t, "ssl=on", "ssl_cert_file="+dir+"/server.crt", "ssl_key_file="+dir+"/server.key", "hba_file="+dir+"/hba",
-		"unix_socket_directories="+dir+",@"+dir, "listen_addresses=127.0.0.1,::1").Database(t)
+		"ssl_ca_file="+dir+"/server.crt", "unix_socket_directories="+dir+",@"+dir, "listen_addresses=127.0.0.1,::1").Database(t)
 	at, err := url.Parse(admin)
 	require.NoError(t, err)
 	s := secured{dir: dir, port: at.Port()}
@@ -74,7 +74,7 @@ func startSecured(t *testing.T) secured {
 
 // session describes the session that runs it.
 const session = `SELECT concat_ws(' ', current_user, nullif(current_database(), 'postgres'),
-	CASE WHEN inet_client_addr() IS NULL THEN 'socket' ELSE coalesce(version, 'plain') END, nullif(current_setting('work_mem'), '4MB'))
+	CASE WHEN inet_client_addr() IS NULL THEN 'socket' ELSE coalesce(version, 'plain') END, nullif(current_setting('work_mem'), '4MB'), client_dn)
 	FROM pg_stat_ssl WHERE pid = pg_backend_pid()`
 
 func sessionOf(ctx context.Context, c Config) (got string, err error) {
@@ -140,6 +140,7 @@ func TestAddressesAsInPsql(t *testing.T) {
 		{address: "host=127.0.0.1 {ada} sslmode=disable requiressl=1", want: tls},
 		{address: "host=db.test hostaddr=127.0.0.1 {ada} sslmode=verify-full sslrootcert={dir}/server.crt", want: tls},
 		{address: "host=other.test hostaddr=127.0.0.1 {ada} sslmode=verify-ca sslrootcert={dir}/server.crt", want: tls},
+		{address: "host={dir}/none,127.0.0.1 {ada} sslcert={dir}/server.crt sslkey={dir}/server.key", want: tls + " /CN=db.test"},
 		{address: "host={dir} port={port} user=ada dbname=postgres passfile={home}/passwords", want: "ada socket"},
 		{address: "service=own", want: "ada plain", variables: []string{"PGSSLMODE=require"}},
 		{address: "postgres://?service=own&sslmode=require", want: tls},

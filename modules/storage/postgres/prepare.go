@@ -187,7 +187,7 @@ func (c Config) in(database string) Config {
 // ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
 // c the same one. That is the admin's, unless c's address has it.
 func (c Config) ownPassword(admin Config) string {
-	written := slices.ContainsFunc(c.source.address.parameters, func(p parameter) bool { return p.key == "password" })
+	written := slices.ContainsFunc(c.source.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
 	if written || c.pgx.Password != admin.pgx.Password {
 		return c.pgx.Password
 	}
