@@ -28,15 +28,14 @@ var libpq = map[string]string{
 	"hostaddr": "PGHOSTADDR", "load_balance_hosts": "PGLOADBALANCEHOSTS", "connect_timeout": "PGCONNECT_TIMEOUT", "requiressl": "",
 	"keepalives": "", "keepalives_idle": "", "keepalives_interval": "", "keepalives_count": "", "tcp_user_timeout": "",
 	"ssl_min_protocol_version": "PGSSLMINPROTOCOLVERSION", "ssl_max_protocol_version": "PGSSLMAXPROTOCOLVERSION",
-	"client_encoding": "PGCLIENTENCODING",
 
 	// These are refused where they ask for something.
 	"gssencmode": "PGGSSENCMODE", "sslcrl": "PGSSLCRL", "sslcrldir": "PGSSLCRLDIR", "requirepeer": "PGREQUIREPEER", "replication": "",
 	"scram_client_key": "", "scram_server_key": "",
 
-	// These are ignored. A server that asks for Kerberos or OAuth does not let holon in.
+	// These are ignored. holon's text is always UTF-8, and a server that asks for Kerberos or OAuth does not let holon in.
 	"fallback_application_name": "", "sslcompression": "", "sslkeylogfile": "", "krbsrvname": "", "gsslib": "", "gssdelegation": "",
-	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "",
+	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "", "client_encoding": "",
 }
 
 func known(key string) bool {
@@ -169,10 +168,7 @@ func (s settings) number(key string) (int, error) {
 }
 
 // forServer reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
-// of the server, such as timezone. holon's text is UTF-8, so any other client_encoding would garble it.
+// of the server, such as timezone.
 func forServer(key, value string) bool {
-	if key == "client_encoding" {
-		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
-	}
 	return !known(key) || value != "" && (key == "options" || key == "application_name")
 }
