@@ -6,11 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -18,21 +14,6 @@ import (
 
 // readAhead is how many bytes of a result are read before its caller asks for them. A smaller result gives its connection back at once.
 const readAhead = 1 << 20
-
-// binaryTypes are those that database/sql has values of. All others are read as text.
-var binaryTypes = map[uint32]reflect.Type{
-	pgtype.BoolOID: reflect.TypeFor[bool](), pgtype.ByteaOID: reflect.TypeFor[[]byte](),
-	pgtype.Int2OID: reflect.TypeFor[int16](), pgtype.Int4OID: reflect.TypeFor[int32](), pgtype.Int8OID: reflect.TypeFor[int64](),
-	pgtype.Float4OID: reflect.TypeFor[float32](), pgtype.Float8OID: reflect.TypeFor[float64](),
-	pgtype.DateOID: reflect.TypeFor[time.Time](), pgtype.TimestampOID: reflect.TypeFor[time.Time](), pgtype.TimestamptzOID: reflect.TypeFor[time.Time](),
-}
-
-func formatOf(oid uint32) int16 {
-	if binaryTypes[oid] != nil {
-		return pgtype.BinaryFormatCode
-	}
-	return pgtype.TextFormatCode
-}
 
 // rows is the result of a query.
 type rows struct {
@@ -103,32 +84,4 @@ func (r *rows) Close() error {
 	r.closed = true
 	r.session.resume(r, false)
 	return r.err
-}
-
-// Columns returns their names.
-func (r *rows) Columns() []string {
-	names := make([]string, len(r.fields))
-	for i, f := range r.fields {
-		names[i] = f.Name
-	}
-	return names
-}
-
-// ColumnTypeDatabaseTypeName returns the name of a column's type, or its number.
-func (r *rows) ColumnTypeDatabaseTypeName(i int) string {
-	if t, known := r.session.types.TypeForOID(r.fields[i].DataTypeOID); known {
-		return strings.ToUpper(t.Name)
-	}
-	return strconv.FormatUint(uint64(r.fields[i].DataTypeOID), 10)
-}
-
-// ColumnTypeScanType returns what a column can be scanned into.
-func (r *rows) ColumnTypeScanType(i int) reflect.Type {
-	switch oid := r.fields[i].DataTypeOID; {
-	case binaryTypes[oid] != nil:
-		return binaryTypes[oid]
-	case oid == pgtype.NumericOID:
-		return reflect.TypeFor[float64]()
-	}
-	return reflect.TypeFor[string]()
 }

@@ -1,0 +1,45 @@
+package eventlog_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/events"
+)
+
+// TestIDsAscendAsCommits although the write that announces first is committed last: its statements were held back.
+func TestIDsAscendAsCommits(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		var ids []string
+		announce := func(ctx context.Context) error {
+			return m.AppendLast(ctx, order(created, 1), []string{mailer}, func(ds []events.Delivery) { ids = append(ids, ds[0].EventID) })
+		}
+		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
+			if err := announce(ctx); err != nil || !m.Shared() {
+				return err
+			}
+			return m.write(t.Context(), announce)
+		}))
+		require.NoError(t, m.write(t.Context(), announce))
+		require.IsIncreasing(t, ids)
+		for i, d := range m.open(t, t.Context()) {
+			require.Equal(t, ids[i], d.EventID)
+		}
+	})
+}
+
+// TestEventTwiceInABatch has one effect, and so have two events of one timer.
+func TestEventTwiceInABatch(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		var effects []*events.Effect
+		var ran []int
+		for i, r := range []events.Receipt{{Event: "a"}, {Event: "b", Timer: "t"}, {Event: "a"}, {Event: "c", Timer: "t"}, {Event: "a", Replay: "r"}} {
+			r.Subscriber = mailer
+			effects = append(effects, &events.Effect{Receipt: r, Context: t.Context(), Run: func(context.Context) error { ran = append(ran, i); return nil }})
+		}
+		require.NoError(t, m.OnceEach(t.Context(), effects))
+		require.Equal(t, []int{0, 1, 4}, ran)
+	})
+}

@@ -1,0 +1,283 @@
+package pgdriver_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// database is a new one with the schemas a and b. Each has a table t whose one row names the schema.
+type database struct {
+	postgres.Config
+	// plain is pgx's own driver, at the same address.
+	plain *sql.DB
+}
+
+func newDatabase(t *testing.T, address string, connections int) database {
+	t.Helper()
+	config, err := postgres.Parse(address)
+	require.NoError(t, err)
+	plain, err := sql.Open("pgx", address+"?default_query_exec_mode=exec")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, plain.Close()) })
+	exec(t, plain, `CREATE SCHEMA a; CREATE TABLE a.t AS SELECT 'a' AS name; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 'b' AS name`)
+	return database{config.WithConnections(connections), plain}
+}
+
+func (d database) open(t *testing.T, r postgres.Role) *sql.DB {
+	t.Helper()
+	db := d.Open(r, 8)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	return db
+}
+
+// bothWays runs a test on one connection to the server, and behind a pooler that gives all its clients the same one.
+func bothWays(t *testing.T, test func(*testing.T, database)) {
+	t.Helper()
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	t.Run("direct", func(t *testing.T) {
+		t.Parallel()
+		test(t, newDatabase(t, postgrestest.Database(t), 1))
+	})
+	t.Run("pooler", func(t *testing.T) {
+		t.Parallel()
+		test(t, newDatabase(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size = 1"), 1))
+	})
+}
+
+func exec(t *testing.T, db *sql.DB, text string) {
+	t.Helper()
+	_, err := db.ExecContext(t.Context(), text)
+	require.NoError(t, err)
+}
+
+func ask(t *testing.T, db *sql.DB, text string) (answer string) {
+	t.Helper()
+	require.NoError(t, db.QueryRowContext(t.Context(), text).Scan(&answer))
+	return answer
+}
+
+// TestValues are those that pgx's own driver gives.
+func TestValues(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	ours := newDatabase(t, address, 1).open(t, postgres.Role{Shared: true})
+	theirs, err := sql.Open("pgx", address)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, theirs.Close()) }()
+	at := time.Date(2026, 1, 2, 3, 4, 5, 6000, time.UTC)
+	for kind, values := range map[string][]any{
+		"bool": {true}, "bytea": {[]byte{}, []byte{0, 255}, []byte(nil)}, "int2": {-7}, "int4": {"12"}, "int8": {int64(-1) << 62, sql.NullInt64{}},
+		"float4": {1.5}, "float8": {0.1}, "numeric": {"1.10", 3}, "text": {"", "É"}, "varchar(3)": {"abc"}, "date": {at, "infinity"},
+		"timestamp": {at}, "timestamptz": {at, &at}, "interval": {time.Hour}, "json": {json.RawMessage(`{"a": 1}`)}, "jsonb": {`[1]`},
+		"uuid": {"0198c0de-0000-7000-8000-000000000000"}, "text[]": {[]string{"a", "b c"}}, "int8[]": {[]int64{}}, "oid": {7},
+		"numeric(7, 2)": {1}, "timestamp(3)": {at},
+	} {
+		for _, value := range append(values, nil) {
+			var got [2][]any
+			for i, db := range []*sql.DB{theirs, ours} {
+				rows, err := db.QueryContext(t.Context(), "SELECT $1::"+kind, value)
+				require.NoError(t, err, kind)
+				types, err := rows.ColumnTypes()
+				require.NoError(t, err)
+				var read any
+				require.True(t, rows.Next())
+				require.NoError(t, rows.Scan(&read))
+				require.NoError(t, rows.Err())
+				require.NoError(t, rows.Close())
+				got[i] = []any{read, *types[0]}
+			}
+			assert.Equal(t, got[0], got[1], "%s %v", kind, value)
+		}
+	}
+}
+
+// TestRolesShareAConnection gives each statement its own schema and isolation, whatever came before it.
+func TestRolesShareAConnection(t *testing.T) {
+	bothWays(t, func(t *testing.T, d database) {
+		const standing = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
+		roles := map[string]*sql.DB{
+			"a serializable on":    d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true}),
+			"b serializable off":   d.open(t, postgres.Role{Shared: true, Schema: "b"}),
+			"a read committed off": d.open(t, postgres.Role{Shared: true, Schema: "a", Loose: true}),
+		}
+		before := []func(*sql.DB){
+			func(*sql.DB) {},
+			func(db *sql.DB) {
+				require.Error(t, db.QueryRowContext(t.Context(), "SELECT 1 / count(*) FROM t WHERE false").Err())
+			},
+			func(db *sql.DB) {
+				tx, err := db.BeginTx(t.Context(), nil)
+				require.NoError(t, err)
+				_, err = tx.ExecContext(t.Context(), "SELECT FROM t")
+				require.NoError(t, err)
+				require.NoError(t, tx.Rollback())
+			},
+		}
+		for _, do := range before {
+			for _, first := range roles {
+				for want, second := range roles {
+					do(first)
+					require.Equal(t, want, ask(t, second, standing))
+				}
+			}
+		}
+		_, err := roles["a serializable on"].ExecContext(t.Context(), "DELETE FROM t")
+		require.ErrorContains(t, err, "read-only")
+		require.Equal(t, `"$user", public 0`, ask(t, d.plain, `SELECT current_setting('search_path') || ' ' || current_setting('lock_timeout')`))
+	})
+}
+
+// TestStatementOutsideOfATransaction has its schema, and leaves it to no other client of a pooler, also when it fails.
+func TestStatementOutsideOfATransaction(t *testing.T) {
+	bothWays(t, func(t *testing.T, d database) {
+		db := d.open(t, postgres.Role{Schema: "b", Loose: true, Patient: true})
+		exec(t, db, "CREATE INDEX CONCURRENTLY by_name ON t (name)")
+		require.Equal(t, "b", ask(t, d.plain, "SELECT schemaname::text FROM pg_indexes WHERE indexname = 'by_name'"))
+		_, err := db.ExecContext(t.Context(), "CREATE INDEX CONCURRENTLY by_name ON t (name)")
+		require.ErrorContains(t, err, "already exists")
+		require.Equal(t, `"$user", public`, ask(t, d.plain, "SHOW search_path"))
+
+		exec(t, db, "DO $$ BEGIN INSERT INTO t VALUES ('c'); COMMIT; INSERT INTO t VALUES ('d'); END $$")
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		for _, text := range []string{"BEGIN", "DELETE FROM t", "ROLLBACK"} {
+			_, err := conn.ExecContext(t.Context(), text)
+			require.NoError(t, err)
+		}
+		require.NoError(t, conn.Close())
+		require.Equal(t, "bcd", ask(t, db, "SELECT string_agg(name, '' ORDER BY name) FROM t"))
+	})
+}
+
+// TestStatementsOutliveTheirTypes with one error that asks for another try, at most.
+func TestStatementsOutliveTheirTypes(t *testing.T) {
+	bothWays(t, func(t *testing.T, d database) {
+		db := d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true})
+		const id = "0198c0de-0000-7000-8000-000000000000"
+		exec(t, d.plain, "UPDATE a.t SET name = '"+id+"'")
+		read := func() (name string, err error) {
+			err = db.QueryRowContext(t.Context(), "SELECT name FROM t WHERE name = $1", id).Scan(&name)
+			return name, err
+		}
+		for _, kind := range []string{"text", "varchar(40)", "uuid USING name::uuid"} {
+			exec(t, d.plain, "ALTER TABLE a.t ALTER name TYPE "+kind)
+			name, err := read()
+			if postgres.KindOf(err) == postgres.Again {
+				name, err = read()
+			}
+			require.NoError(t, err, kind)
+			require.Equal(t, id, name)
+		}
+		exec(t, d.plain, "DROP TABLE a.t")
+		_, _ = read()
+		_, err := read()
+		require.ErrorContains(t, err, "does not exist")
+		require.Equal(t, postgres.Other, postgres.KindOf(err))
+	})
+}
+
+// TestLargeResult comes in pieces, and is whole although another statement of its transaction comes in between.
+func TestLargeResult(t *testing.T) {
+	bothWays(t, func(t *testing.T, d database) {
+		db := d.open(t, postgres.Role{Shared: true, Schema: "a"})
+		const large = "SELECT 5000 / (5001 - n), repeat('x', 1000) FROM generate_series(1, $1::int) AS n"
+		count := func(rows *sql.Rows, each func(n int)) (n int) {
+			for ; rows.Next(); n++ {
+				each(n)
+			}
+			return n
+		}
+		rows, err := db.QueryContext(t.Context(), large, 5001)
+		require.NoError(t, err, "the error is in a later piece")
+		require.Equal(t, 5000, count(rows, func(int) {}))
+		require.ErrorContains(t, rows.Err(), "division by zero")
+
+		tx, err := db.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		rows, err = tx.QueryContext(t.Context(), large, 5000)
+		require.NoError(t, err)
+		require.Equal(t, 5000, count(rows, func(n int) {
+			if n == 2000 {
+				_, err := tx.ExecContext(t.Context(), "UPDATE t SET name = 'changed'")
+				require.NoError(t, err)
+			}
+		}))
+		require.NoError(t, rows.Err())
+		require.NoError(t, tx.Commit())
+
+		rows, err = db.QueryContext(t.Context(), large, 5000)
+		require.NoError(t, err)
+		require.NoError(t, rows.Close(), "which gives the one connection back")
+		require.Equal(t, "changed", ask(t, db, "SELECT name FROM t"))
+	})
+}
+
+// TestWritesLeaveAConnection to reads, and wait for each other.
+func TestWritesLeaveAConnection(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	d := newDatabase(t, postgrestest.Database(t), 2)
+	writes, reads := d.open(t, postgres.Role{Shared: true, Schema: "a"}), d.open(t, postgres.Role{Shared: true, Schema: "b", Reads: true})
+	tx, err := writes.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "DELETE FROM t")
+	require.NoError(t, err)
+	soon, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	require.ErrorIs(t, writes.PingContext(soon), context.DeadlineExceeded)
+	require.Equal(t, "b", ask(t, reads, "SELECT name FROM t"))
+	require.NoError(t, tx.Commit())
+	require.Equal(t, "0", ask(t, writes, "SELECT count(*) FROM t"))
+}
+
+// TestFullServer has statements wait for the connections that the pool has.
+func TestFullServer(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address, err := url.Parse(postgrestest.Start(t).Database(t))
+	require.NoError(t, err)
+	exec(t, newDatabase(t, address.String(), 1).plain, "CREATE ROLE few LOGIN CONNECTION LIMIT 2")
+	address.User = url.User("few")
+	config, err := postgres.Parse(address.String())
+	require.NoError(t, err)
+	db := database{Config: config.WithConnections(8)}.open(t, postgres.Role{Shared: true, Reads: true})
+	var all sync.WaitGroup
+	for range 8 {
+		all.Go(func() {
+			for range 10 {
+				_, err := db.ExecContext(t.Context(), "SELECT pg_sleep(0.005)")
+				assert.NoError(t, err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// TestManyStatements does not leave them all on the server.
+func TestManyStatements(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.Role{Shared: true, Loose: true})
+	for n := range 2100 {
+		exec(t, db, "SELECT"+strings.Repeat(" ", n))
+	}
+	require.Equal(t, "true", ask(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
+}

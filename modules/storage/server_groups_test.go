@@ -1,0 +1,224 @@
+package storage_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// repeating opens a store whose write functions may repeat, so that their statements are held back.
+func repeating(t *testing.T, address string) store {
+	t.Helper()
+	s := newStore(t, onServer(t, address))
+	s.MayRepeat()
+	require.NoError(t, s.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
+	return s
+}
+
+// changed runs a statement and returns how many rows it has changed.
+func (q *notes) changed(ctx context.Context, text string, args ...any) (int64, error) {
+	result, err := q.db.ExecContext(ctx, text, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+const (
+	insertNew  = `INSERT INTO notes (id, body) VALUES ($1, '0') ON CONFLICT DO NOTHING`
+	deleteNote = `DELETE FROM notes WHERE id = $1`
+)
+
+// TestWritesShareRoundTrips and commits. The one whose guess is wrong runs again, and its neighbours do not.
+func TestWritesShareRoundTrips(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
+	s := repeating(t, link.Address)
+	const writes = 64
+	var runs atomic.Int64
+	var inserted [writes]int64
+	insert := func(i int) error {
+		return s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
+			inserted[i], err = q.changed(ctx, insertNew, fmt.Sprint(i))
+			runs.Add(1)
+			return err
+		})
+	}
+	require.NoError(t, insert(0))
+	runs.Store(0)
+	before, end := link.RoundTrips(), link.Silence()
+	var all sync.WaitGroup
+	for i := range writes {
+		all.Go(func() { assert.NoError(t, insert(i)) })
+	}
+	require.Eventually(t, func() bool { return runs.Load() == writes }, 10*time.Second, time.Millisecond, "no function waits for the server")
+	end()
+	all.Wait()
+	require.Less(t, link.RoundTrips()-before, writes/2)
+	require.EqualValues(t, writes+1, runs.Load())
+	require.Zero(t, inserted[0])
+	require.NotContains(t, inserted[1:], int64(0))
+	require.Len(t, s.all(t, t.Context()), writes)
+}
+
+// TestOutcomesAreTrue when two nodes add and remove the same few notes in all ways: what the callers were told adds up to what is there.
+func TestOutcomesAreTrue(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	direct := postgrestest.Database(t)
+	nodes := []store{repeating(t, direct), repeating(t, postgrestest.Pooler(t, direct, "transaction"))}
+	errTaken := errors.New("taken")
+	// Each way returns by how many notes it has changed the table.
+	ways := []func(ctx context.Context, q *notes, id string) (int64, error){
+		func(ctx context.Context, q *notes, id string) (int64, error) { return q.changed(ctx, insertNew, id) },
+		func(ctx context.Context, q *notes, id string) (int64, error) {
+			n, err := q.changed(ctx, deleteNote, id)
+			return -n, err
+		},
+		func(ctx context.Context, q *notes, id string) (int64, error) {
+			if err := q.Insert(ctx, id, "0"); !storage.IsUnique(err) {
+				return 1, err
+			}
+			return 0, errTaken
+		},
+		func(ctx context.Context, q *notes, id string) (int64, error) { // it refuses what it has done
+			if n, err := q.changed(ctx, deleteNote, id); n == 0 {
+				return 0, err
+			}
+			return 0, errTaken
+		},
+		func(ctx context.Context, q *notes, id string) (int64, error) { // it reads what it has written
+			n, err := q.changed(ctx, insertNew, id)
+			if err == nil {
+				_, err = q.Body(ctx, id)
+			}
+			return n, err
+		},
+	}
+	var mu sync.Mutex
+	want := map[string]int64{}
+	var all sync.WaitGroup
+	for caller := range uint64(16) {
+		all.Go(func() {
+			random := rand.New(rand.NewPCG(caller, 1))
+			for range 40 {
+				// Most notes are new, or the statements would soon not be guessed any more.
+				way, id := ways[0], fmt.Sprint("new", random.Uint64())
+				if random.IntN(3) == 0 {
+					way, id = ways[random.IntN(len(ways))], fmt.Sprint(random.IntN(12))
+				}
+				var by int64
+				err := nodes[caller%2].Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
+					if by, err = way(ctx, q, id); err != nil {
+						return err
+					}
+					return storage.AfterCommit(ctx, func() { mu.Lock(); defer mu.Unlock(); want[id] += by })
+				})
+				if !errors.Is(err, errTaken) {
+					assert.NoError(t, err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	got := nodes[0].all(t, t.Context())
+	for id, n := range want {
+		require.EqualValues(t, len(got[id]), n, id)
+		delete(got, id)
+	}
+	require.Empty(t, got)
+}
+
+// TestWhatIsNotGuessed are the results of a function that has not said that it may repeat, of a statement that is often wrong, and after a
+// savepoint. A loop that waits for no rows ends.
+func TestWhatIsNotGuessed(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	plain, s := openStore(t, onServer(t, address)), repeating(t, address)
+	seen := func(s store) (all []int64) {
+		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+			n, err := q.changed(ctx, deleteNote, "none")
+			all = append(all, n)
+			return err
+		}))
+		return all
+	}
+	require.Equal(t, []int64{0}, seen(plain))
+	require.Equal(t, []int64{1, 0}, seen(s))
+	require.Eventually(t, func() bool { return len(seen(s)) == 1 }, 10*time.Second, time.Millisecond)
+
+	require.NoError(t, s.insert(t.Context(), "a", "1"))
+	runs := 0
+	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+		runs++
+		_, err := q.db.ExecContext(ctx, "SAVEPOINT try")
+		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
+		_, undo := q.db.ExecContext(ctx, "ROLLBACK TO try")
+		return errors.Join(err, undo, q.Insert(ctx, "b", "2"))
+	}))
+	require.Equal(t, 1, runs)
+
+	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
+		for n := int64(1); n > 0 && err == nil; {
+			n, err = q.changed(ctx, "DELETE FROM notes WHERE id = (SELECT min(id) FROM notes)")
+		}
+		return err
+	}))
+	require.Empty(t, s.all(t, t.Context()))
+}
+
+// TestArgumentsAreCopied when a statement is held back.
+func TestArgumentsAreCopied(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := repeating(t, postgrestest.Database(t))
+	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
+		for id := []byte("a"); id[0] < 'c' && err == nil; id[0]++ {
+			_, err = q.changed(ctx, `INSERT INTO notes VALUES (convert_from($1, 'UTF8'), '')`, id)
+		}
+		return err
+	}))
+	require.Equal(t, map[string]string{"a": "", "b": ""}, s.all(t, t.Context()))
+}
+
+// TestWriteThatWaitsForALock leaves its group, which does not wait with it.
+func TestWriteThatWaitsForALock(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	s := repeating(t, address)
+	other := onServer(t, address).Server.Database.Open(postgres.Role{Schema: "order", Loose: true}, 1)
+	defer func() { require.NoError(t, other.Close()) }()
+	tx, err := other.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "INSERT INTO notes VALUES ('0', ''), ('1', ''), ('2', '')")
+	require.NoError(t, err)
+	var locked sync.WaitGroup
+	var ended atomic.Int32
+	for i := range 3 {
+		locked.Go(func() { assert.NoError(t, s.insert(t.Context(), fmt.Sprint(i), "late")); ended.Add(1) })
+	}
+	for i := range 50 {
+		require.NoError(t, s.insert(t.Context(), fmt.Sprint("free", i), ""))
+	}
+	require.Zero(t, ended.Load())
+	require.NoError(t, tx.Rollback())
+	locked.Wait()
+	require.Len(t, s.all(t, t.Context()), 53)
+}

@@ -1,0 +1,34 @@
+package events
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestPace follows what the handlers do: wait for the server or not, and get in each other's way or not.
+func TestPace(t *testing.T) {
+	t.Parallel()
+	p, now := pace{width: 1, size: waitingBatch, shared: true}, time.Now()
+	learn := func(times, runs int, took time.Duration) [2]int {
+		for range times {
+			p.learn([]*turn{{runs: runs, took: took}, {runs: runs, took: took}, {runs: runs, took: time.Second}, {}}, now)
+		}
+		return [2]int{p.width, p.size}
+	}
+	wide := [2]int{wideBatches, wideBatch}
+	require.Equal(t, [2]int{1, serverBatch}, learn(1, 1, time.Microsecond), "one slow handler does not count")
+	require.Equal(t, wide, learn(1, 1, time.Millisecond))
+	for range 100 {
+		learn(1, 2, time.Millisecond)
+		require.Equal(t, wide, learn(9, 1, time.Millisecond), "one batch in ten runs again")
+	}
+	require.Equal(t, [2]int{1, waitingBatch}, learn(6, 2, time.Millisecond))
+	require.Equal(t, [2]int{1, waitingBatch}, learn(100, 1, time.Millisecond))
+	now = now.Add(narrowFor)
+	require.Equal(t, wide, learn(1, 1, time.Millisecond))
+
+	p = newPace(nil)
+	require.Equal(t, [2]int{1, fileBatch}, learn(1, 1, time.Millisecond), "a file has one writer")
+}
