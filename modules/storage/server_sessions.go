@@ -52,7 +52,7 @@ func (s *server) open() {
 		r.Schema, r.Name, r.Shared = s.schema(), s.sessionName(s.db.node), true
 		return s.where.Open(r, size)
 	}
-	s.writing = open(postgres.Role{}, len(s.slots))
+	s.writing = open(postgres.Role{}, 2*len(s.slots)) // half of them for findOut
 	s.reading = open(postgres.Role{Reads: true}, serverReaders)
 	s.loose = open(postgres.Role{Reads: true, Loose: true}, serverReaders)
 	s.upkeep = open(postgres.Role{Loose: true}, len(s.slots))

@@ -150,7 +150,7 @@ func (s *server) conclude(ctx context.Context, session *pgdriver.Session, last [
 
 // commit commits the transaction of a number of writes.
 func (s *server) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
-	// The node may have been frozen since the function began. This must not wait long: it may need a connection, and this write has one.
+	// The node may have been frozen since the function began. This must not wait long, as the write holds its locks.
 	soon, cancel := context.WithTimeout(ctx, awaitEvery)
 	defer cancel()
 	if err := s.mayWrite(soon); err != nil {
@@ -196,11 +196,11 @@ func (s *server) findOut(ctx context.Context, mark int64, last []pgdriver.Last) 
 	if at < 0 {
 		return untold
 	}
-	ctx, cancel := context.WithDeadline(ctx, s.patienceOf(ctx))
+	ctx, cancel := context.WithTimeout(ctx, time.Until(s.patienceOf(ctx))*9/10) // the rest is for telling the caller that it is unknown
 	defer cancel()
 	for {
 		found := untold
-		err := withSession(ctx, s.upkeep, func(session *pgdriver.Session) error {
+		err := withSession(ctx, s.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
 			if err := session.Await(ctx, mark); err != nil {
 				return err

@@ -20,6 +20,8 @@ type conn struct {
 	pgx    *pgx.Conn
 	pg     *pgconn.PgConn
 	socket net.Conn
+	// host is its place among the hosts of the address.
+	host int32
 
 	// pooled says that a pooler is in between: each transaction may get another of the server's sessions, which others use too.
 	pooled bool

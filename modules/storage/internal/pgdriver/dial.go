@@ -52,7 +52,8 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 		case conns[i] == nil:
 		case reached == nil:
 			reached = conns[i]
-			p.host.Store(int32(i))
+			reached.host = int32(i)
+			p.host.Store(reached.host)
 		default:
 			conns[i].close()
 		}

@@ -134,11 +134,11 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 		p.mu.Unlock()
 		return nil, errClosed
 	}
-	if len(p.idle) > 0 && p.admits(!r.Reads) {
+	if len(p.idle) > 0 && p.admits(r.mayWait()) {
 		defer p.mu.Unlock()
-		return p.lend(&r.Settings, !r.Reads), nil
+		return p.lend(&r.Settings, r.mayWait()), nil
 	}
-	w := &waiter{writes: !r.Reads, gets: make(chan *conn, 1)}
+	w := &waiter{writes: r.mayWait(), gets: make(chan *conn, 1)}
 	p.waiting = append(p.waiting, w)
 	wait := takeWait
 	switch {
@@ -174,7 +174,7 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 	return nil, ErrNoneFree
 }
 
-// admits keeps a connection for reads, so that they go on while writes wait for a lock or for the standby. The caller holds mu.
+// admits keeps one connection from writes, so that reads and the node's upkeep go on while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) admits(writes bool) bool {
 	return !writes || p.config.Private || p.writing < max(p.limit-1, 1)
 }
@@ -260,7 +260,7 @@ func (p *Pool) retire(which func(*conn) bool) {
 	var closing []*conn
 	p.mu.Lock()
 	p.open = slices.DeleteFunc(p.open, func(c *conn) bool {
-		c.retired = c.retired || which(c)
+		c.retired = which(c) || c.retired
 		if !c.retired || !slices.Contains(p.idle, c) {
 			return false
 		}

@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +14,9 @@ type Role struct {
 	// Reads refuses writes. Loose is READ COMMITTED in place of SERIALIZABLE.
 	Reads, Loose bool
 }
+
+// mayWait reports whether the role is that of a module's writes, which can wait long for a lock or for the standby.
+func (r *Role) mayWait() bool { return !r.Reads && !r.Loose }
 
 // Settings are those of the server that differ from role to role.
 type Settings struct {
@@ -35,7 +39,7 @@ var setAll = builtIn(`SELECT set_config('search_path', $2, $1), set_config('appl
 func (s *Settings) on(c *conn, local bool) *step {
 	path := c.path
 	if s.Schema != "" {
-		path = pgx.Identifier{s.Schema}.Sanitize()
+		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ")
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
 	return &step{statement: setAll, values: [][]byte{

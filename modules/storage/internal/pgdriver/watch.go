@@ -34,7 +34,11 @@ func (p *Pool) watch(ctx context.Context) {
 		p.retire(func(c *conn) bool { return now-c.rested > ticks(restLimit) && slices.Contains(p.idle, c) })
 		p.mu.Lock()
 		for _, c := range p.open {
-			if limit := p.config.Silence; limit > 0 && c.waits(limit) {
+			limit := p.config.Silence
+			if c.host != p.host.Load() { // its host has lost against another one
+				limit = min(limit, doubtAfter)
+			}
+			if limit > 0 && c.waits(limit) {
 				c.abort(fmt.Errorf("the database server has not answered for %s: %w", limit, io.ErrUnexpectedEOF))
 			}
 		}
@@ -86,7 +90,7 @@ func (p *Pool) add(c *conn) {
 		if old.server != c.server {
 			old.abort(fmt.Errorf("another database server has taken over: %w", io.ErrUnexpectedEOF))
 		}
-		return old.server != c.server
+		return old.server != c.server || old.host != c.host
 	})
 	p.mu.Lock()
 	if p.config.Limit == 0 {
