@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
+	"holon/transport/status"
 )
 
 // A node holds a lease on each schema that it has open, and commits only while the lease is valid. Breaking migrations and db copy
@@ -176,6 +178,9 @@ func (s *server) renew(ctx context.Context) error {
 		case !retried && postgres.Lost(err) && postgres.WasConnected(err): // an idle connection to a server that has restarted
 			retried = true
 			continue
+		case sqlState(err) == "42P01": // undefined_table
+			err = status.New(status.Unavailable, "storage_away", "the schema of module %s is gone from its database", s.db.module).
+				With(status.DetailRetryAfter, strconv.Itoa(serverRetryAfter)).Because(err)
 		}
 		l.doubted.Store(err != nil)
 		if err == nil {

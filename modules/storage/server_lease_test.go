@@ -1,0 +1,98 @@
+package storage_test
+
+import (
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/status"
+)
+
+// TestMigrationsBehindAPooler wait for a node although the server's connections do not name it, and do not wait for a name that they keep.
+func TestMigrationsBehindAPooler(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	p := nodeAt(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size=2"))
+	old := openStore(t, serverRelease(t, p, "0.1.0"))
+	next := withoutTransaction(t, p, breaking+"CREATE INDEX CONCURRENTLY by_body ON notes (body);")
+	s, opened := opening(t, next)
+	soon(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "node-0.1.0") })
+	require.NoError(t, old.insert(t.Context(), "a", "1"))
+	require.Empty(t, opened)
+	require.NoError(t, old.Close(t.Context()))
+	require.Equal(t, "0", ask(t, p, "SELECT count(*) FROM holon_nodes WHERE node = 'node-0.1.0'"))
+	require.NoError(t, <-opened)
+	require.Equal(t, "true", ask(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
+}
+
+// TestBreakingMigrationWaitsForANodeWithoutALease knows it by the name that earlier releases give their sessions.
+func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	p := onServer(t, address)
+	openAndClose(t, p)
+	end := holding(t, address, "SET application_name = 'holon order early'")
+	s, opened := opening(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE IF EXISTS nothing"))
+	soon(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "to stop: early") })
+	require.Empty(t, opened)
+	end()
+	require.NoError(t, <-opened)
+}
+
+// TestNodeWhoseWritesAllWait is healthy and serves reads, although it cannot renew its lease. Afterwards it writes at once.
+func TestNodeWhoseWritesAllWait(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	p := nodeAt(t, address)
+	admin := p
+	p.Server = &storage.Server{Database: p.Server.Database.WithConnections(2)}
+	s := openStore(t, p)
+	end := holding(t, address, "LOCK TABLE notes IN SHARE MODE")
+	var writes sync.WaitGroup
+	writes.Go(func() { _ = s.insert(t.Context(), "waits", "") }) // on a slow machine it runs out of time
+	soon(t, "the write waits", func() bool {
+		return ask(t, admin, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'notes'::regclass") != "0"
+	})
+	storage.AgeLease(s.DB)
+	require.NoError(t, s.Check(t.Context()))
+	require.Empty(t, s.all(t, t.Context()))
+	end()
+	writes.Wait()
+	require.NoError(t, s.insert(t.Context(), "a", "1"))
+}
+
+func TestServerThatIsMadeReadOnly(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Start(t).Database(t)
+	s := openStore(t, nodeAt(t, address))
+	for _, readOnly := range []bool{true, false} {
+		asAdmin(t, address, "ALTER SYSTEM SET default_transaction_read_only = "+strconv.FormatBool(readOnly), "SELECT pg_reload_conf()")
+		soon(t, "the check follows", func() bool {
+			storage.AgeLease(s.DB)
+			return (s.Check(t.Context()) != nil) == readOnly
+		})
+	}
+}
+
+// TestNodeWhoseSchemaIsGone does not write to the table of the same name in public.
+func TestNodeWhoseSchemaIsGone(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	s := openStore(t, nodeAt(t, address))
+	asAdmin(t, address, `CREATE TABLE notes (LIKE "order".notes)`, `ALTER SCHEMA "order" RENAME TO order_before`, "SELECT 1")
+	storage.AgeLease(s.DB)
+	err := s.insert(t.Context(), "a", "1")
+	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
+	require.Error(t, s.Check(t.Context()))
+	require.Equal(t, "0", asAdmin(t, address, "SELECT count(*) FROM notes"))
+}
