@@ -68,9 +68,25 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 	return home, err
 }
 
-// Meet waits until this node knows who has the modules that are shared: with seeds for a peer's answer.
+// Meet waits until this node knows who has the modules that are shared: with seeds for a peer's answer, and for the view that
+// has the nodes of that answer.
 func (c *Cluster) Meet(ctx context.Context) error {
-	return c.awaitPeers(ctx, Claim{Settled: time.Now()})
+	if err := c.awaitPeers(ctx, Claim{Settled: time.Now()}); err != nil {
+		return err
+	}
+	for {
+		changed := c.changed.Next()
+		if len(c.View().Nodes) >= len(c.roster.view().Nodes) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-c.done:
+			return ErrStopped
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // awaitPeers waits for what must be known before a claim: what others remember, and that this node's name is its own. With
