@@ -57,5 +57,5 @@ func TestProgramsShareADatabase(t *testing.T) {
 	require.Contains(t, refused(t.TempDir(), "--database-prefix", "shop_"), "was moved")
 	require.Equal(t, "shop_order_replaced shop_user_replaced user", ask(schemas))
 	require.Contains(t, holon(t, "db", "copy", "--from", dir, "--to", database, "--database-prefix", "new_"), "--database-prefix new_")
-	require.Equal(t, id, ask(`SELECT id FROM new_user.users`))
+	require.Equal(t, id, ask(`SELECT id FROM new_user.accounts`))
 }

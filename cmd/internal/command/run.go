@@ -42,7 +42,7 @@ func newRun(e program.Environment) *cobra.Command {
 	configs.AddFlags(c.Flags())
 	// No setting: it is for the one start after which the data dir remembers the new store.
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
-		"modules that may start although their old data is missing here, with the present data or none (only as a flag)")
+		"modules that may start although their old data is missing here, with the present data or none, or that take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",
 		"token to join a cluster at the first start here (holon token create prints it; "+node.TokenVariable+" hides it from other users)")
 	c.Flags().StringVar(&devConsole, "dev-console", "", "folder with the files of the console, to work on them without building")

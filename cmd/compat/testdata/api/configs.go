@@ -23,27 +23,29 @@ func (Bytes) String() string
 func (*Bytes) UnmarshalText(text []byte) error
 
 type Config struct {
-	Modules         []string
-	Name            string
-	Join            []string
-	Cluster         string
-	Listen          string
-	Bundle          string
-	Advertise       string
-	InsecureNetwork bool
-	Strict          bool
-	CAFile          string
-	LBGrace         time.Duration
-	HTTP            HTTP
-	Gossip          Gossip
-	Node            Node
-	Admin           Admin
-	Health          Health
-	Database        string
-	DatabaseModules []string
-	Data            Data
-	Delivery        Delivery
-	Log             Log
+	Modules             []string
+	Name                string
+	Join                []string
+	Cluster             string
+	Listen              string
+	Bundle              string
+	Advertise           string
+	InsecureNetwork     bool
+	Strict              bool
+	CAFile              string
+	LBGrace             time.Duration
+	HTTP                HTTP
+	Gossip              Gossip
+	Node                Node
+	Admin               Admin
+	Health              Health
+	Database            string
+	DatabaseModules     []string
+	DatabaseConnections int
+	DatabasePrefix      string
+	Data                Data
+	Delivery            Delivery
+	Log                 Log
 }
 
 func (*Config) Validate() error

@@ -62,6 +62,7 @@ type DB struct {
 }
 
 func (*DB) Accepted()
+func (*DB) Admit(ctx context.Context, shared bool) error
 func (*DB) Attach(name string, migrations fs.FS)
 func (*DB) Check(ctx context.Context) error
 func (*DB) CheckSchema(ctx context.Context) error
@@ -81,6 +82,7 @@ func (*DB) Shared() bool
 func (*DB) Stats() Stats
 func (*DB) StoreID() string
 func (*DB) Tenure() Tenure
+func (*DB) Vet(ctx context.Context) error
 
 type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
@@ -116,6 +118,16 @@ const Format = 1
 func Free(dir string) (int64, error)
 
 func Freeing(ctx context.Context) context.Context
+
+type GrantError struct {
+	Module string
+	Where  string
+	Grant  string
+	Err    error
+}
+
+func (*GrantError) Error() string
+func (*GrantError) Unwrap() error
 
 type Heir struct {
 }
@@ -211,11 +223,22 @@ type NoSchemaError struct {
 	Module   string
 	Where    string
 	Replaced string
+	Grant    string
 }
 
 func (*NoSchemaError) Error() string
 
 func NoteOf(module string) string
+
+type OtherProgramError struct {
+	Module  string
+	Where   string
+	Schema  string
+	Program string
+	Others  []string
+}
+
+func (*OtherProgramError) Error() string
 
 type OtherStoreError struct {
 	Module  string
@@ -285,10 +308,17 @@ type Server struct {
 	Database postgres.Config
 	Writers  int
 	Copy     bool
+	Prefix   string
+	Program  string
+	Joining  bool
 }
+
+func (Server) Schema(module string) (string, error)
+func (Server) StandingOf(ctx context.Context, db DBTX, module string) (Standing, error)
 
 type ServerStats struct {
 	At      string
+	Schema  string
 	Writers int
 	Busy    int
 	Retries int64
@@ -311,7 +341,7 @@ type Standing struct {
 	StoreID string
 }
 
-func StandingOf(ctx context.Context, db DBTX, where string, module string) (s Standing, err error)
+func StandingOf(ctx context.Context, db DBTX, where string, module string) (Standing, error)
 
 type Stats struct {
 	File    int64

@@ -35,6 +35,7 @@ func (*Mover) ToServer(ctx context.Context, module string) (r Result, err error)
 type Params struct {
 	DataDir string
 	Server  postgres.Config
+	Prefix  string
 	Store   func(module string, dataDir string, server *storage.Server) (*storage.DB, error)
 	Node    string
 	Tell    func(what string)
