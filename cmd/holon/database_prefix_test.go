@@ -42,7 +42,7 @@ func TestProgramsShareADatabase(t *testing.T) {
 	require.Contains(t, refused(dir), "--database-prefix")
 	require.Equal(t, "user", ask(schemas), "the schema of order, which comes first, was not made")
 	stranger := start(t, t.TempDir(), "-m", "registry", "--name", "elsewhere")
-	require.Contains(t, refused(t.TempDir(), "-m", "user", "--join", stranger.gossip()), "of the program blog")
+	require.Contains(t, refused(t.TempDir(), "-m", "user", "--join", stranger.gossip()), "of the program [blog]")
 	stranger.stop()
 	start(t, t.TempDir(), "-m", "user", "--name", "fellow", "--database", database, "--join", first.gossip()).stop()
 	first.stop()

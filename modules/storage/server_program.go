@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // A schema records the programs that use it. Two programs that each have a module of one name would otherwise share its data, such as
@@ -21,10 +20,10 @@ type OtherProgramError struct {
 	Others  []string
 }
 
-// Error names both programs.
+// Error names both programs. In brackets, the command line does not take "holon" for its own name and replace it.
 func (e *OtherProgramError) Error() string {
-	return fmt.Sprintf("schema %s in the database at %s has the data of module %s of the program %s, and this program is %s",
-		e.Schema, e.Where, e.Module, strings.Join(e.Others, " and "), e.Program)
+	return fmt.Sprintf("schema %s in the database at %s has the data of module %s of the program %v, and this program is [%s]",
+		e.Schema, e.Where, e.Module, e.Others, e.Program)
 }
 
 // stranger returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data
