@@ -38,8 +38,9 @@ func (s *server) missingGrants(ctx context.Context, db querier) (g grants, err e
 			(SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %I TO %I', nspname, current_user)
 				FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
 				WHERE relnamespace = n.oid AND relkind IN ('r', 'p') AND NOT has_table_privilege(c.oid, privilege) LIMIT 1),
-			(SELECT format('GRANT USAGE ON ALL SEQUENCES IN SCHEMA %I TO %I', nspname, current_user)
-				FROM pg_class c WHERE relnamespace = n.oid AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(c.oid, 'USAGE, UPDATE') END
+			(SELECT format('GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA %I TO %I', nspname, current_user)
+				FROM pg_class c, unnest('{USAGE,SELECT}'::text[]) AS privilege
+				WHERE relnamespace = n.oid AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(c.oid, privilege) END
 					AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i') LIMIT 1)),
 		concat_ws('; ',
 			CASE WHEN NOT has_schema_privilege(n.oid, 'CREATE') THEN format('GRANT CREATE ON SCHEMA %I TO %I', nspname, current_user) END,
@@ -61,7 +62,7 @@ func (s *server) explainDenied(ctx context.Context, err error) error {
 		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.use, Err: err}
 	default:
 		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.change,
-			Err: fmt.Errorf("%w; the schema must be changed, which one start as the owner of its tables also does", err)}
+			Err: fmt.Errorf("%w; this release changes the schema, so one start as its owner is enough too", err)}
 	}
 }
 

@@ -82,6 +82,8 @@ func (s *server) prepare(ctx context.Context, known *note) error {
 // await opens the sessions and runs work, and does both again for as long as the server is away, full or busy: after a power cut the
 // node may be the first to be back. The sessions are open when it returns.
 func (s *server) await(ctx context.Context, work func() error) error {
+	waiting := "waiting for the database server at " + s.where.Where()
+	s.db.doing(waiting, 0) // a server that is full or silent gives no error for some seconds
 	for said := false; ; {
 		s.open()
 		err := work()
@@ -98,7 +100,7 @@ func (s *server) await(ctx context.Context, work func() error) error {
 			s.db.log.Warn("the database server cannot be reached, waiting for it", "at", s.where.Where(), "err", err)
 			said = true
 		}
-		s.db.doing("waiting for the database server at "+s.where.Where(), 0)
+		s.db.doing(waiting, 0)
 		if ended := sleep(ctx, awaitEvery); ended != nil {
 			return errors.Join(ended, err)
 		}

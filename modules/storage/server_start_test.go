@@ -177,10 +177,14 @@ func TestRoleWithFewRights(t *testing.T) {
 		return denied.Grant
 	}
 	require.NotContains(t, grant(p), "CREATE")
+	asAdmin(t, address, `CREATE SEQUENCE "order".ids`, `GRANT USAGE ON "order".ids TO `+role, "SELECT 1")
+	log := logOf(&p)
 	s := openStore(t, p)
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
+	require.Contains(t, log.String(), "GRANT USAGE, SELECT ON ALL SEQUENCES", "which only later work needs")
 
 	next := serverRelease(t, p, "0.2.0", "ALTER TABLE notes ADD COLUMN colour text")
+	require.Contains(t, grant(next), "SEQUENCES")
 	require.Contains(t, grant(next), "GRANT "+owner+" TO "+role)
 	openAndClose(t, next)
 }
