@@ -9,7 +9,7 @@ type pace struct {
 	// width is how many batches are written at once, and size how many effects each has at most.
 	width, size int
 	shared      bool
-	// undone rises with each batch that ran again, and falls slowly with the others.
+	// undone rises with each run of a batch that was undone, and falls with each batch that needed only one.
 	undone int
 	// narrowUntil is when several batches may be tried again.
 	narrowUntil time.Time
@@ -19,12 +19,12 @@ const (
 	// The sizes of batches: in a file, on a server, and on a server when handlers wait, which keeps rows locked.
 	fileBatch, serverBatch, waitingBatch = 128, 512, 64
 	// wideBatches of wideBatch effects run at once. The more effects are under way, the likelier two change the same row.
-	wideBatches, wideBatch = 6, 4
+	wideBatches, wideBatch = 4, 3
 	// roundTrip is the least time that a handler takes which waits for a server.
 	roundTrip = 150 * time.Microsecond
-	// Batches run one at a time for narrowFor when more than about one in undoneWeight has run again.
-	undoneWeight, undoneLimit = 4, 24
-	narrowFor                 = 30 * time.Second
+	// Batches run one at a time for narrowFor when undone has reached undoneLimit.
+	undoneLimit = 24
+	narrowFor   = 30 * time.Second
 )
 
 func newPace(inbox Inbox) pace {
@@ -36,9 +36,9 @@ func newPace(inbox Inbox) pace {
 
 // learn sets the pace by a batch that has ended.
 func (p *pace) learn(batch []*turn, now time.Time) {
-	ran, waited, again := 0, 0, false
+	ran, waited, runs := 0, 0, 0
 	for _, t := range batch {
-		ran, again = ran+min(t.runs, 1), again || t.runs > 1
+		ran, runs = ran+min(t.runs, 1), max(runs, t.runs)
 		if t.took >= roundTrip {
 			waited++
 		}
@@ -46,10 +46,10 @@ func (p *pace) learn(batch []*turn, now time.Time) {
 	if !p.shared || ran == 0 {
 		return
 	}
-	if !again {
+	if runs == 1 || p.width == 1 {
 		p.undone = max(p.undone-1, 0)
-	} else if p.width > 1 {
-		p.undone += undoneWeight
+	} else {
+		p.undone += runs - 1
 	}
 	if p.undone >= undoneLimit {
 		p.undone, p.narrowUntil = 0, now.Add(narrowFor)

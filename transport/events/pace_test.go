@@ -22,9 +22,9 @@ func TestPace(t *testing.T) {
 	require.Equal(t, wide, learn(1, 1, time.Millisecond))
 	for range 100 {
 		learn(1, 2, time.Millisecond)
-		require.Equal(t, wide, learn(9, 1, time.Millisecond), "one batch in ten runs again")
+		require.Equal(t, wide, learn(2, 1, time.Millisecond), "one batch in three runs again")
 	}
-	require.Equal(t, [2]int{1, waitingBatch}, learn(6, 2, time.Millisecond))
+	require.Equal(t, [2]int{1, waitingBatch}, learn(undoneLimit/2, 3, time.Millisecond))
 	require.Equal(t, [2]int{1, waitingBatch}, learn(100, 1, time.Millisecond))
 	now = now.Add(narrowFor)
 	require.Equal(t, wide, learn(1, 1, time.Millisecond))
