@@ -108,7 +108,7 @@ func TestAddressesAsInPsql(t *testing.T) {
 	for name, content := range map[string]string{
 		".pg_service.conf": "[own]\nhost=127.0.0.1\nport={port}\nuser=ada\npassword=secret\ndbname=postgres\nsslmode=disable\nkeepalives_idle=7\n",
 		"pg_service.conf":  "[system]\nhostaddr=127.0.0.1\nport={port}\nuser=ada\ndbname=postgres\n",
-		"passwords":        "127.0.0.1:{port}:*:ada:secret\n{dir}:{port}:*:ada:secret\n",
+		"passwords":        "{dir}/none:*:*:ada:other\n127.0.0.1:{port}:*:ada:secret\n{dir}:{port}:*:ada:secret\n",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(home, name), []byte(fill(content)), 0o600))
 	}
@@ -141,6 +141,10 @@ func TestAddressesAsInPsql(t *testing.T) {
 		{address: "host=127.0.0.1 {ada} sslmode=disable requiressl=1", want: tls},
 		{address: "host=db.test hostaddr=127.0.0.1 {ada} sslmode=verify-full sslrootcert={dir}/server.crt", want: tls},
 		{address: "host=other.test hostaddr=127.0.0.1 {ada} sslmode=verify-ca sslrootcert={dir}/server.crt", want: tls},
+		{address: "{url}?sslcert={dir}/server.crt&sslkey={dir}/server.key", want: tls + " /CN=db.test"},
+		{address: "host={dir}/none,127.0.0.1 {ada} sslmode=allow sslcert={dir}/server.crt sslkey={dir}/server.key", want: "ada plain"},
+		{address: "host={dir}/none,127.0.0.1 {ada} sslcert={dir}/server.crt sslkey={dir}/server.key", want: tls + " /CN=db.test"},
+		{address: "host={dir}/none,127.0.0.1 port={port} user=ada dbname=postgres passfile={home}/passwords", want: tls},
 		{address: "host={dir} port={port} user=ada dbname=postgres passfile={home}/passwords", want: "ada socket"},
 		{address: "service=own", want: "ada plain", variables: []string{"PGSSLMODE=require"}},
 		{address: "postgres://?service=own&sslmode=require", want: tls},

@@ -22,11 +22,12 @@ const (
 
 // dial connects to the host that takes writes. It begins with the one that was reached last.
 func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
-	config := p.config.Server.Copy()
-	if err := p.config.BeforeConnect(ctx, config); err != nil {
-		return nil, &ConnectError{Cause: err}
+	hosts, first := hostsOf(p.config.Server), int(p.host.Load())
+	for _, host := range hosts {
+		if err := p.config.BeforeConnect(ctx, host); err != nil {
+			return nil, &ConnectError{Cause: err}
+		}
 	}
-	hosts, first := hostsOf(config), int(p.host.Load())
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -66,14 +67,14 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 
 // hostsOf returns the settings for each host of an address. pgx lists a host twice when it may be reached with and without TLS.
 func hostsOf(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
-	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
-	for _, way := range append([]*pgconn.FallbackConfig{first}, config.Fallbacks...) {
-		if n := len(hosts); n > 0 && hosts[n-1].Host == way.Host && hosts[n-1].Port == way.Port {
-			hosts[n-1].Fallbacks = append(hosts[n-1].Fallbacks, way)
-			continue
-		}
+	for i := 0; i <= len(config.Fallbacks); {
+		// pgx knows the client's certificate only for the TLS settings of the same copy.
 		host := config.Copy()
-		host.Host, host.Port, host.TLSConfig, host.Fallbacks = way.Host, way.Port, way.TLSConfig, nil
+		ways := append([]*pgconn.FallbackConfig{{Host: host.Host, Port: host.Port, TLSConfig: host.TLSConfig}}, host.Fallbacks...)
+		host.Host, host.Port, host.TLSConfig, host.Fallbacks = ways[i].Host, ways[i].Port, ways[i].TLSConfig, nil
+		for i++; i < len(ways) && ways[i].Host == host.Host && ways[i].Port == host.Port; i++ {
+			host.Fallbacks = append(host.Fallbacks, ways[i])
+		}
 		hosts = append(hosts, host)
 	}
 	return hosts
