@@ -25,6 +25,9 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	if !q.ready {
 		return none, q.unbound()
 	}
+	if !q.repeats {
+		r.stopGuessing()
+	}
 	return q.writers[r.slot], nil
 }
 
@@ -45,6 +48,9 @@ func WithCommit(ctx context.Context, last postgres.Last) error {
 	r := joined(ctx)
 	if r == nil || !r.db.Shared() {
 		return fmt.Errorf("write with a commit: %w", errOutside)
+	}
+	if !pgdriver.IsInAnyOrder(ctx) { // in a group, the statements of other writes would come between
+		r.stopGuessing()
 	}
 	r.last = append(r.last, pgdriver.Last(last))
 	return nil

@@ -122,6 +122,9 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 // MayRepeat says that a write function of these queries may run more than once before its outcome counts, as it may on a server: it
 // leaves nothing behind outside of the database, or begins anew with it. Then writes that share a transaction cost less.
 // It must be called before Open.
+//
+// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the function
+// runs again with true results. This also goes for handlers of events, as long as they join only queries that may repeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	q.repeats = true
 	return q

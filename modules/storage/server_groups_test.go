@@ -17,6 +17,7 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/status"
 )
 
 // repeating opens a store whose write functions may repeat, so that their statements are held back.
@@ -221,4 +222,60 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	require.NoError(t, tx.Rollback())
 	locked.Wait()
 	require.Len(t, s.all(t, t.Context()), 53)
+}
+
+// TestQueriesThatMayNotRepeat see true results, also when they join a write that guesses.
+func TestQueriesThatMayNotRepeat(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := newStore(t, onServer(t, postgrestest.Database(t)))
+	outer := storage.Bind(s.DB, prepareNotes).MayRepeat()
+	require.NoError(t, s.Open(t.Context()))
+	defer func() { require.NoError(t, s.Close(t.Context())) }()
+	var seen []int64
+	require.NoError(t, outer.Write(t.Context(), func(ctx context.Context, _ *notes) error {
+		q, err := s.Within(ctx)
+		require.NoError(t, err)
+		n, err := q.changed(ctx, deleteNote, "none")
+		seen = append(seen, n)
+		return err
+	}))
+	require.Equal(t, []int64{0}, seen)
+}
+
+// TestLastStatements follow their own write at once. If one cannot read its row, the write is not made a second time.
+func TestLastStatements(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := repeating(t, postgrestest.Database(t))
+	require.NoError(t, s.insert(t.Context(), "last", ""))
+	want := map[string]string{}
+	var all sync.WaitGroup
+	for i := range 8 {
+		id := fmt.Sprint(i)
+		want[id] = id
+		all.Go(func() {
+			err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
+				_, err := q.changed(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
+				return errors.Join(err, storage.WithCommit(ctx, postgres.Last{
+					SQL: "INSERT INTO notes SELECT $1, body FROM notes WHERE id = 'last' RETURNING id", Args: []any{id},
+					Row: func(func(...any) error) error {
+						if i == 0 {
+							panic("the module's")
+						}
+						return nil
+					},
+				}))
+			})
+			if i == 0 {
+				assert.Equal(t, "outcome_unknown", status.From(err).Reason)
+			} else {
+				assert.NoError(t, err)
+			}
+		})
+	}
+	all.Wait()
+	got := s.all(t, t.Context())
+	delete(got, "last")
+	require.Equal(t, want, got)
 }

@@ -37,6 +37,14 @@ type writeSlot struct {
 	conn *pinned
 }
 
+// use runs work with the slot's session, while database/sql does nothing with it.
+func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
+	return pgdriver.SessionOf(slot.conn.Conn, func(session *pgdriver.Session) error {
+		work(session)
+		return nil
+	})
+}
+
 func (s *sessions) makeSlots(n int) {
 	if n < 1 {
 		n = defaultWriters

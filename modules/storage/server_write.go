@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -44,6 +45,7 @@ func (s *server) write(ctx context.Context, r *request) error {
 // attempt runs a request; once more without guesses if they did not hold, and once more if its connection was lost and nothing was kept.
 func (s *server) attempt(ctx context.Context, r *request) error {
 	for reconnected := false; ; {
+		guessed := r.guesses
 		err := s.transact(ctx, r)
 		if lost, unknown := errors.AsType[*unknownError](err); unknown {
 			switch s.findOut(ctx, lost.mark, r.last) {
@@ -56,11 +58,11 @@ func (s *server) attempt(ctx context.Context, r *request) error {
 			}
 		}
 		switch kind := postgres.KindOf(err); {
-		case kind == postgres.Other && r.guesses && errors.Is(err, pgdriver.ErrGuess):
+		case kind == postgres.Other && guessed && errors.Is(err, pgdriver.ErrGuess):
 			r.guesses = false
 			s.retried()
 		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected:
-			reconnected = true
+			reconnected, r.guesses = true, false // statements that travel together may have been too slow for one answer
 		default:
 			return err
 		}
@@ -87,20 +89,17 @@ func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	use := func(work func(*pgdriver.Session)) {
-		_ = pgdriver.SessionOf(slot.conn.Conn, func(session *pgdriver.Session) error { work(session); return nil }) // a slot stays open
-	}
 	defer func() { // also when the function ends this goroutine
-		use((*pgdriver.Session).End)
+		_ = slot.use((*pgdriver.Session).End) // a session that is closed has ended
 		s.free <- slot
 	}()
 	loose := ctx.Value(freeing{}) != nil
-	use(func(session *pgdriver.Session) {
+	closed := slot.use(func(session *pgdriver.Session) {
 		if session.Begin(loose, r.guesses); !r.guesses {
 			err = session.Reserve(ctx)
 		}
 	})
-	if err != nil {
+	if err := cmp.Or(closed, err); err != nil {
 		return nil, err
 	}
 	if r.begun.IsZero() {
@@ -111,7 +110,7 @@ func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err
 	ctx = context.WithoutCancel(ctx) // a statement that is cut short would cost the connection; the server bounds its time
 	r.after, r.last, r.slot, r.ctx = r.after[:0], r.last[:0], slot.n, transactionOf(ctx, r)
 	err = r.call()
-	use(func(session *pgdriver.Session) {
+	closed = slot.use(func(session *pgdriver.Session) {
 		if err == nil && !loose {
 			held = session.Detach()
 		}
@@ -119,7 +118,15 @@ func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err
 			err = s.conclude(ctx, session, r.last, err)
 		}
 	})
-	return held, err
+	return held, cmp.Or(closed, err)
+}
+
+// stopGuessing has the rest of a write function see only true results.
+func (r *request) stopGuessing() {
+	if r.guesses {
+		r.guesses = false
+		_ = r.db.server.slots[r.slot].use((*pgdriver.Session).StopGuessing) // the next statement tells that it is closed
+	}
 }
 
 // conclude ends the transaction of one function, which has returned own.
@@ -159,13 +166,13 @@ func (s *server) commit(ctx context.Context, session *pgdriver.Session, last []p
 		}
 		return err
 	}
-	sent, err := session.Commit(ctx, last, true)
-	switch {
-	case err == nil:
+	doubt, err := session.Commit(ctx, last, true)
+	if doubt {
+		return &unknownError{err, session.Mark()}
+	}
+	if err == nil {
 		s.db.metrics.commits.Inc()
 		s.db.metrics.batch.Observe(float64(writes))
-	case sent && postgres.KindOf(err) == postgres.Away:
-		return &unknownError{err, session.Mark()}
 	}
 	return err
 }

@@ -19,7 +19,7 @@ const (
 	// The sizes of batches: in a file, on a server, and on a server when handlers wait, which keeps rows locked.
 	fileBatch, serverBatch, waitingBatch = 128, 512, 64
 	// wideBatches of wideBatch effects run at once. The more effects are under way, the likelier two change the same row.
-	wideBatches, wideBatch = 4, 3
+	wideBatches, wideBatch = 8, 2
 	// roundTrip is the least time that a handler takes which waits for a server.
 	roundTrip = 150 * time.Microsecond
 	// Batches run one at a time for narrowFor when undone has reached undoneLimit.

@@ -62,11 +62,16 @@ type step struct {
 
 	prepares, done bool
 	tag            pgconn.CommandTag
+	// rowErr is the error of row. The server knows nothing of it, and goes on.
+	rowErr error
 }
 
 func (c *conn) has(s *Settings) bool { return s != nil && c.settings != nil && *c.settings == *s }
 
-func (c *conn) inTransaction() bool { return c.pg.TxStatus() != 'I' }
+// The states of a connection: without a transaction, and in one that can only be undone.
+const noTransaction, failedTransaction = 'I', 'E'
+
+func (c *conn) inTransaction() bool { return c.pg.TxStatus() != noTransaction }
 
 // waits reports whether the server has not answered for more than some time.
 func (c *conn) waits(longer time.Duration) bool {
@@ -137,7 +142,7 @@ func (c *conn) send(ctx context.Context, steps []*step) *exchange {
 		case st.describes:
 			st.prepares = true
 			p.SendPrepare("", st.text, nil)
-		case c.pooled:
+		case c.pooled || st.name == "":
 			p.SendQueryParams(st.text, st.values, st.params, st.valueFormats, st.formats)
 		default:
 			if !c.prepared[st.statement] {
@@ -209,18 +214,21 @@ func (x *exchange) next(pause bool) (more bool, err error) {
 		if st.rows != nil && st.rows.add(x.reader.Values()) && pause {
 			return true, nil
 		}
-		if st.row != nil && err == nil {
-			err = st.row(func(into ...any) error {
-				return pgx.ScanRow(x.conn.pgx.TypeMap(), x.reader.FieldDescriptions(), x.reader.Values(), into...)
-			})
+		if st.row != nil && st.rowErr == nil {
+			st.rowErr = x.scan(st.row)
 		}
-	}
-	if err != nil {
-		return false, err
 	}
 	st.tag, err = x.reader.Close()
 	if x.reader = nil; err == nil {
 		st.done, x.steps = true, x.steps[1:]
 	}
 	return false, err
+}
+
+// scan gives the row that was read last to a function.
+func (x *exchange) scan(row func(scan func(into ...any) error) error) (err error) {
+	defer survive(&err)
+	return row(func(into ...any) error {
+		return pgx.ScanRow(x.conn.pgx.TypeMap(), x.reader.FieldDescriptions(), x.reader.Values(), into...)
+	})
 }

@@ -83,7 +83,6 @@ func hostsOf(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 // connect opens a connection to one host. Of several hosts it takes none that is read-only, unless target_session_attrs says what to take.
 func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool) (*conn, error) {
 	c := &conn{pool: p, prepared: make(map[*statement]bool)}
-	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // for CopyFrom: no statement with a name
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		// The warning has no code of its own, and its text is in the server's language.

@@ -142,7 +142,7 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 	p.waiting = append(p.waiting, w)
 	wait := takeWait
 	switch {
-	case len(p.open) > 0:
+	case p.usable():
 	case p.failure == nil:
 		wait += p.config.Server.ConnectTimeout // to tell why there is none
 	case codeOf(p.failure) != tooManyConnections && !p.config.Private:
@@ -172,6 +172,11 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 		return nil, p.failure
 	}
 	return nil, ErrNoneFree
+}
+
+// usable reports whether a connection may be given back that is worth waiting for. The caller holds mu.
+func (p *Pool) usable() bool {
+	return slices.ContainsFunc(p.open, func(c *conn) bool { return !c.retired })
 }
 
 // admits keeps one connection from writes, so that reads and the node's upkeep go on while writes wait for a lock or for the standby. The caller holds mu.

@@ -39,13 +39,20 @@ var setAll = builtIn(`SELECT set_config('search_path', $2, $1), set_config('appl
 func (s *Settings) on(c *conn, local bool) *step {
 	path := c.path
 	if s.Schema != "" {
-		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ")
+		// The schema of the user's name may be another module's, and so may temporary tables, which would come first.
+		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
+		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
 	return &step{statement: setAll, values: [][]byte{
 		strconv.AppendBool(nil, local), []byte(path), []byte(s.Name), ms(s.Statement), ms(s.Lock), ms(s.IdleInTransaction),
 		strconv.AppendBool(nil, s.Scans), []byte(c.synchronous),
 	}}
+}
+
+// defaults returns the step that gives a session the role's kind of transactions.
+func (r *Role) defaults() *step {
+	return unprepared("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginOf(r.Reads, r.Loose).text, "BEGIN"))
 }
 
 // No BEGIN says READ WRITE: that would overrule an operator who has made the server read-only.

@@ -3,6 +3,8 @@ package pgdriver
 import (
 	"context"
 	"errors"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -12,31 +14,44 @@ import (
 // isScript reports whether SQL without arguments is sent as it is: it may be several statements, or one that is not worth preparing.
 func isScript(text string) bool {
 	kind := kindOf(text)
-	return isSeveral(text) || kind != selects && kind != changes
+	return kind == other || kind == begins || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
 }
 
-func isSeveral(text string) bool { return strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";") }
+var (
+	// quotes finds strings, bodies of functions and comments, and goesOn a statement behind the end of a transaction.
+	quotes = regexp.MustCompile(`(?s)'[^']*'|\$\w*\$.*?\$\w*\$|--[^\n]*|/\*.*?\*/`)
+	goesOn = regexp.MustCompile(`(?i)(^|;)\s*(COMMIT|ROLLBACK)(\s+(WORK|TRANSACTION))?\s*;\s*\w`)
+
+	errGoesOn = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them by themselves")
+)
 
 // script runs SQL as psql would, and returns the result of its last statement.
 func (s *Session) script(ctx context.Context, text string) (tag pgconn.CommandTag, err error) {
 	if err := s.connect(ctx); err != nil {
 		return tag, s.failed(ctx, err)
 	}
-	s.tx.guesses = false // it may be a SAVEPOINT: what follows needs its errors at once
-	outside := s.tx.begin == nil && !s.conn.inTransaction()
-	if outside && kindOf(text) == begins && !isSeveral(text) {
-		steps := s.opening(builtIn(text))
-		return tag, s.finish(ctx, steps, false, s.conn.run(ctx, steps...))
+	s.StopGuessing() // it may be a SAVEPOINT: what follows needs its errors at once
+	if s.conn.pooled && goesOn.MatchString(quotes.ReplaceAllString(text, " ")) {
+		return tag, s.finish(ctx, nil, false, errGoesOn)
 	}
-	pooled := s.conn.pooled
+	framed := s.tx.begin == nil && !s.conn.inTransaction() && !s.owns()
+	if framed && kindOf(text) == begins { // the role's BEGIN comes first, so that this one only adds to it
+		first, rest, _ := strings.Cut(text, ";")
+		steps := slices.Insert(s.opening(beginOf(s.role.Reads, s.role.Loose)), 1, unprepared(first))
+		if err := s.finish(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
+			return tag, err
+		}
+		text, framed = rest, false
+	}
 	err = s.Native(ctx, func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
 			tag, _ = results.ResultReader().Close() // Close tells the error too
+			s.noteSettings(tag)
 		}
 		return results.Close()
 	})
-	if code := codeOf(err); outside && pooled && (code == insideTransaction || code == endsTransaction) {
+	if code := codeOf(err); framed && (code == insideTransaction || code == endsTransaction) {
 		err = s.unframed(ctx, text)
 	}
 	return tag, err
@@ -59,7 +74,7 @@ func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error 
 	if own && err == nil && c.inTransaction() {
 		err = c.run(ctx, &step{statement: commit})
 	}
-	if !s.pool.config.Private { // work may have changed them
+	if !s.owns() { // work may have ended the transaction that they were set in
 		c.settings, c.trying = nil, nil
 	}
 	return s.finish(ctx, before, own, err)
@@ -76,7 +91,7 @@ func (s *Session) unframed(ctx context.Context, text string) error {
 	c := s.conn
 	x := c.send(ctx, []*step{
 		{statement: beginLooseWrite}, s.role.on(c, false), {statement: commit},
-		{statement: builtIn(text)}, {statement: resetAll}, {statement: commit},
+		unprepared(text), {statement: resetAll}, {statement: commit},
 	})
 	x.pipeline.SendFlushRequest()
 	err := c.use(ctx, func() error {

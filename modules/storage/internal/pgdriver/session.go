@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // Session runs the statements of one role. It has a connection from the first statement of a transaction to its end. It is for one
@@ -42,6 +44,10 @@ func (s *Session) describe(ctx context.Context, text string) (*statement, error)
 
 // stepOf returns a run of a statement.
 func (s *Session) stepOf(ctx context.Context, text string, args []any) (*step, error) {
+	text, args, err := withoutOptions(ctx, text, args)
+	if err != nil {
+		return nil, err
+	}
 	described, err := s.describe(ctx, text)
 	if err != nil {
 		return nil, err
@@ -60,8 +66,18 @@ func (s *Session) connect(ctx context.Context) (err error) {
 			s.tx.over = err
 		}
 	}
-	return err
+	if err != nil || !s.owns() || s.conn.settings != nil || s.conn.pg.TxStatus() == failedTransaction {
+		return err
+	}
+	if err = s.conn.run(ctx, s.role.on(s.conn, false), s.role.defaults()); err != nil {
+		return s.finish(ctx, nil, false, err)
+	}
+	s.conn.settings = &s.role.Settings
+	return nil
 }
+
+// owns reports whether the server's session is this one's alone. Then it has the role's settings as its defaults, and statements go out as they are.
+func (s *Session) owns() bool { return s.pool.config.Private && !s.conn.pooled }
 
 // release gives the connection back, unless the session still needs it.
 func (s *Session) release() {
@@ -78,7 +94,7 @@ func (s *Session) opening(begin *statement) (steps []*step) {
 	if begin != nil {
 		steps = append(steps, &step{statement: begin})
 	}
-	if c := s.conn; !c.has(&s.role.Settings) {
+	if c := s.conn; !s.owns() && !c.has(&s.role.Settings) {
 		steps = append(steps, s.role.on(c, c.pooled))
 		if !c.pooled {
 			c.settings, c.trying = nil, &s.role.Settings
@@ -99,7 +115,7 @@ func (s *Session) frame(onlyReads bool) (before []*step, own bool) {
 		}
 		before, s.tx.held = append(before, s.tx.held...), nil
 		return before, false
-	case s.conn.inTransaction(): // by a BEGIN among the statements
+	case s.owns() || s.conn.inTransaction(): // by a BEGIN among the statements
 		return nil, false
 	case r.Loose && !s.conn.pooled && (onlyReads || !r.Reads):
 		return s.opening(nil), false
@@ -165,8 +181,8 @@ func (s *Session) finish(ctx context.Context, steps []*step, own bool, err error
 			s.tx.changed = s.tx.changed || tag.RowsAffected() > 0
 		case tag.String() == "ROLLBACK":
 			undone = true
-		case !s.pool.config.Private && (tag.String() == "SET" || tag.String() == "RESET"):
-			c.settings, c.trying = nil, nil
+		default:
+			s.noteSettings(tag)
 		}
 	}
 	if own && !c.pg.IsClosed() && c.inTransaction() {
@@ -177,7 +193,7 @@ func (s *Session) finish(ctx context.Context, steps []*step, own bool, err error
 		if s.tx.begin != nil {
 			s.tx.over = err
 		}
-		if s.pool.config.Private && !c.pooled {
+		if s.owns() {
 			s.lost = err
 		}
 	case !c.inTransaction():
@@ -193,6 +209,17 @@ func (s *Session) finish(ctx context.Context, steps []*step, own bool, err error
 	}
 	s.release()
 	return s.failed(ctx, err)
+}
+
+// noteSettings has the settings applied again after a statement that may have taken them back.
+func (s *Session) noteSettings(tag pgconn.CommandTag) {
+	switch done := tag.String(); {
+	case done == "DISCARD ALL" || done == "DEALLOCATE ALL":
+		clear(s.conn.prepared)
+		fallthrough
+	case done == "RESET" || done == "SET" && !s.owns():
+		s.conn.settings, s.conn.trying = nil, nil
+	}
 }
 
 // failed notes the error of a statement.

@@ -93,7 +93,7 @@ func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, er
 		if c.s.role.Reads || o.ReadOnly {
 			text += " READ ONLY"
 		}
-		begin = builtIn(text)
+		begin = unprepared(text).statement
 	}
 	c.s.tx, c.s.confirmed = transaction{begin: begin}, false
 	return sqlTx{c.s, ctx}, nil

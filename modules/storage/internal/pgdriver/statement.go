@@ -1,9 +1,11 @@
 package pgdriver
 
 import (
+	"context"
 	"database/sql/driver"
 	"fmt"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,12 +36,16 @@ type key struct{ schema, text string }
 var (
 	lastName atomic.Int64
 	// verb finds the first word of a statement, behind comments.
-	verb = regexp.MustCompile(`^(?:\s|--.*|/\*(?s:.*?)\*/)*(\w*)`)
+	verb   = regexp.MustCompile(`^(?:\s|--.*|/\*(?s:.*?)\*/)*(\w*)`)
+	writes = regexp.MustCompile(`(?i)\b(INSERT|UPDATE|DELETE|MERGE)\b`)
 )
 
 func newStatement(k key) *statement {
 	return &statement{key: k, name: "holon_" + strconv.FormatInt(lastName.Add(1), 10), kind: kindOf(k.text)}
 }
+
+// unprepared returns a run of SQL that is not kept on the server.
+func unprepared(text string) *step { return &step{statement: &statement{key: key{text: text}}} }
 
 // kind is what the first word of a statement tells.
 type kind int
@@ -47,6 +53,8 @@ type kind int
 const (
 	other kind = iota
 	selects
+	// mayChange is a query with a word in it that changes rows, as in a WITH.
+	mayChange
 	changes
 	begins
 )
@@ -55,7 +63,13 @@ var kinds = map[string]kind{
 	"SELECT": selects, "WITH": selects, "INSERT": changes, "UPDATE": changes, "DELETE": changes, "BEGIN": begins, "START": begins,
 }
 
-func kindOf(text string) kind { return kinds[strings.ToUpper(verb.FindStringSubmatch(text)[1])] }
+func kindOf(text string) kind {
+	k := kinds[strings.ToUpper(verb.FindStringSubmatch(text)[1])]
+	if k == selects && writes.MatchString(text) {
+		return mayChange
+	}
+	return k
+}
 
 func builtIn(text string) *statement { return newStatement(key{text: text}) }
 
@@ -125,7 +139,8 @@ type encoder struct {
 }
 
 // bind returns a run of a statement. It keeps nothing of the arguments, which their owner may change before the step is sent.
-func (e *encoder) bind(s *statement, args []any) (*step, error) {
+func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
+	defer survive(&err)
 	if len(args) != len(s.params) {
 		return nil, fmt.Errorf("the statement has %d parameters and got %d arguments: %s", len(s.params), len(args), s.text)
 	}
@@ -145,6 +160,27 @@ func (e *encoder) bind(s *statement, args []any) (*step, error) {
 		}
 	}
 	return st, nil
+}
+
+// survive turns a panic in a caller's code into an error. database/sql would close the session for good.
+func survive(err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
+	}
+}
+
+// withoutOptions takes pgx's options off the arguments, and has one such as pgx.NamedArgs rewrite the statement.
+func withoutOptions(ctx context.Context, text string, args []any) (string, []any, error) {
+	for ; len(args) > 0; args = args[1:] {
+		switch option := args[0].(type) {
+		case pgx.QueryExecMode, pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
+		case pgx.QueryRewriter:
+			return option.RewriteQuery(ctx, nil, text, args[1:])
+		default:
+			return text, args, nil
+		}
+	}
+	return text, args, nil
 }
 
 func valuesOf(named []driver.NamedValue) []any {

@@ -83,6 +83,9 @@ func (s *Session) Mark() int64 { return s.tx.mark }
 // what is not visible before that proves nothing.
 func (s *Session) Await(ctx context.Context, mark int64) error { return s.do(ctx, markStep(mark)) }
 
+// StopGuessing has the further statements of the transaction sent at once.
+func (s *Session) StopGuessing() { s.tx.guesses = false }
+
 // Reserve takes the transaction's connection now, and not with its first statement.
 func (s *Session) Reserve(ctx context.Context) error { return s.connect(ctx) }
 
@@ -110,7 +113,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 		return &heldResult{s, ctx, st}, nil
 	}
 	if st.kind == other { // as in script
-		s.tx.guesses = false
+		s.StopGuessing()
 	}
 	if err := s.do(ctx, st); err != nil {
 		return nil, err
@@ -181,6 +184,14 @@ type Last struct {
 	Proven []any
 }
 
+type anyOrder struct{}
+
+// InAnyOrder says of a last statement that it reads nothing that other writes change, so that theirs may run before it.
+func InAnyOrder(ctx context.Context) context.Context { return context.WithValue(ctx, anyOrder{}, true) }
+
+// IsInAnyOrder reports whether a context comes from InAnyOrder.
+func IsInAnyOrder(ctx context.Context) bool { return ctx.Value(anyOrder{}) != nil }
+
 // A commit waits for the synchronous standby after the primary has it on disk. If that wait is cancelled, or the primary restarts, every
 // session sees the commit, although a failover would lose it. So a transaction can rely on what it has read only when a later commit of
 // its own was confirmed: the standby gets commits in order. PostgreSQL waits only for transactions that have written something.
@@ -190,13 +201,13 @@ type Last struct {
 var touch = builtIn(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
 
 // Commit checks the guesses, and then runs the last statements and commits in one message. With confirm it waits for the standby even if
-// nothing was changed. sent says that the message may have reached the server: if the connection is lost then, the outcome is unknown.
-func (s *Session) Commit(ctx context.Context, last []Last, confirm bool) (sent bool, err error) {
+// nothing was changed. doubt says that the transaction may have been kept in spite of the error.
+func (s *Session) Commit(ctx context.Context, last []Last, confirm bool) (doubt bool, err error) {
 	t := &s.tx
 	if err := s.Flush(ctx); err != nil {
 		return false, err
 	}
-	if !t.begun && len(last) == 0 {
+	if !t.begun && len(last) == 0 && (s.conn == nil || !s.conn.inTransaction()) {
 		s.confirmed = true // nothing was said
 		return false, nil
 	}
@@ -216,22 +227,27 @@ func (s *Session) Commit(ctx context.Context, last []Last, confirm bool) (sent b
 	if err := s.connect(ctx); err != nil {
 		return false, err
 	}
-	if s.conn.pg.TxStatus() == 'E' {
+	if s.conn.pg.TxStatus() == failedTransaction {
 		return false, ErrUndone
 	}
 	if confirm && !t.changed {
 		steps = append(steps, &step{statement: touch})
 	}
-	c := s.conn
+	c, end := s.conn, &step{statement: commit}
 	c.cancelled = false
-	if err := s.do(ctx, append(steps, &step{statement: commit})...); err != nil {
-		return true, err
+	if err := s.do(ctx, append(steps, end)...); err != nil {
+		return end.done || c.pg.IsClosed(), err
 	}
 	if c.cancelled {
 		return true, ErrUnconfirmed
 	}
+	for _, st := range steps {
+		if st.rowErr != nil {
+			return true, st.rowErr
+		}
+	}
 	s.confirmed = confirm || t.changed
-	return true, nil
+	return false, nil
 }
 
 // Rollback undoes the transaction.

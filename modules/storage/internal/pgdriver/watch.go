@@ -107,10 +107,13 @@ func (p *Pool) fail(err *ConnectError) (waits bool) {
 	p.mu.Lock()
 	p.failure = err
 	gone := !err.answers && p.doubts()
+	for _, c := range p.open {
+		c.retired = c.retired || gone
+	}
 	if err.answers {
 		p.heard.Store(p.clock.Load())
 	}
-	if gone || len(p.open) == 0 && codeOf(err) != tooManyConnections {
+	if !p.usable() && codeOf(err) != tooManyConnections {
 		p.refuse(err)
 	}
 	p.serve()

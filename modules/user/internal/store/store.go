@@ -26,23 +26,38 @@ const remembered = 10_000
 // New returns the store of a database that is not open yet.
 func New(d *storage.DB) core.Store {
 	accounts := storage.NewKnown[core.Account](d, remembered)
-	var queries *storage.Queries[*rows]
+	var joining *storage.Queries[*rows]
 	tally := storage.NewTally(func() recounts { return make(recounts) }, func(ctx context.Context, all recounts) error {
-		r, err := queries.Within(ctx)
+		r, err := joining.Within(ctx)
 		if err != nil {
 			return err
 		}
 		return r.saveRecounts(ctx, all)
 	})
-	queries = storage.Bind(d, func(ctx context.Context, c storage.DBTX) (*rows, error) {
+	prepare := func(ctx context.Context, c storage.DBTX) (*rows, error) {
 		q, err := db.Prepare(ctx, c)
 		r := &rows{q: q, accounts: accounts, recounts: tally}
 		if d.Shared() {
 			r.server = c
 		}
 		return r, err
-	})
-	return storage.As(queries, func(r *rows) core.Rows { return r })
+	}
+	queries := storage.Bind(d, prepare)
+	if joining = queries; d.Shared() {
+		joining = storage.Bind(d, prepare).MayRepeat() // so that the statements of many events travel together
+	}
+	as := func(r *rows) core.Rows { return r }
+	return store{storage.As(queries, as), storage.As(joining, as)}
+}
+
+type store struct {
+	*storage.Rows[*rows, core.Rows]
+	joining *storage.Rows[*rows, core.Rows]
+}
+
+// Join is for handlers of events, which leave nothing behind outside of the database.
+func (s store) Join(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+	return s.joining.Join(ctx, fn)
 }
 
 // rows are core.Rows over the generated queries. Each that writes an account says so to those known.
