@@ -93,7 +93,7 @@ func cpuOfFamily(b *testing.B, pid int) time.Duration {
 }
 
 // freeAddr is where nobody listens.
-func freeAddr(b *testing.B) string {
+func freeAddr(b testing.TB) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
 	require.NoError(b, ln.Close())

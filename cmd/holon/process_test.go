@@ -112,6 +112,11 @@ func cleanEnv() []string {
 // await returns when the node says that it is ready.
 func (p *process) await() {
 	p.t.Helper()
+	p.awaitWithin(20 * time.Second)
+}
+
+func (p *process) awaitWithin(limit time.Duration) {
+	p.t.Helper()
 	var r admin.Record
 	require.Eventually(p.t, func() bool {
 		raw, err := os.ReadFile(filepath.Join(p.dir, admin.NodesDir, p.name, admin.RecordFile))
@@ -125,7 +130,7 @@ func (p *process) await() {
 		}
 		p.Admin, p.URL = r.Admin, "http://"+s.Addresses["http"]
 		return true
-	}, 20*time.Second, 10*time.Millisecond, "not ready: %s", p.output)
+	}, limit, limit/2000, "not ready: %s", p.output)
 }
 
 // settled returns when every event has had its effect. A parked one fails the test.

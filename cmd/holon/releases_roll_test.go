@@ -15,7 +15,6 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage/postgres/postgrestest"
 )
 
 // TestRollingUpgrade replaces the nodes of a cluster one after the other by those of this release, and goes back the same way, while
@@ -35,7 +34,7 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 	t.Run("86a1bbc on PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
 		t.Parallel()
-		database := postgrestest.Database(t)
+		database := directDatabase(t)
 		runBinary(t, last, "db", "init", database)
 		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
 	})
