@@ -44,10 +44,17 @@ func (s *server) runPending(ctx context.Context, pool *sql.DB, h serverHistory) 
 			return err
 		}
 		s.db.doing("migrating "+h.name, 0)
+		role := s.migrating()
+		if role.OnlySchema, err = s.meetsOthers(ctx, pool, m.Source.Path, string(text)); err != nil {
+			return err
+		}
 		if noTransaction.Match(text) {
-			err = s.runOnce(ctx, pool, h, m.Source, string(text))
+			err = s.runOnce(ctx, pool, h, m.Source, string(text), role)
 		} else {
 			err = s.yielding(ctx, pool, m.Source.Path, func() error {
+				if role.OnlySchema {
+					return s.runAs(ctx, pool, h, m.Source, role)
+				}
 				_, err := h.provider.ApplyVersion(ctx, m.Source.Version, true)
 				return err
 			})
@@ -97,7 +104,7 @@ func sqlState(err error) string {
 
 // runOnce runs a migration that has no transaction, and so cannot be undone and tried again. It has no lock timeout, which would also
 // leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it begins when the transactions that use the schema now have ended.
-func (s *server) runOnce(ctx context.Context, pool *sql.DB, h serverHistory, m *goose.Source, text string) error {
+func (s *server) runOnce(ctx context.Context, pool *sql.DB, h serverHistory, m *goose.Source, text string, role postgres.Role) error {
 	holders, err := s.holders(ctx, pool, nil)
 	for said, pause := "", lockAgain; err == nil && len(holders) > 0; pause = min(2*pause, awaitEvery) {
 		if pause > migrationLockTimeout {
@@ -110,14 +117,20 @@ func (s *server) runOnce(ctx context.Context, pool *sql.DB, h serverHistory, m *
 	if err != nil {
 		return err
 	}
-	pool.SetMaxIdleConns(0) // one connection is enough at a time
-	defer pool.SetMaxIdleConns(1)
-	patient := s.patient(0)
-	defer func() { _ = patient.Close() }() // its work is done
-	if err := s.dropInvalid(ctx, patient, text); err != nil {
+	if err := s.yielding(ctx, pool, m.Path, func() error { return s.dropInvalid(ctx, pool, text) }); err != nil {
 		return err
 	}
-	provider, err := s.provider(patient, h)
+	role.LockTimeout = 0
+	return s.runAs(ctx, pool, h, m, role)
+}
+
+// runAs runs a migration in a session of its own.
+func (s *server) runAs(ctx context.Context, pool *sql.DB, h serverHistory, m *goose.Source, role postgres.Role) error {
+	pool.SetMaxIdleConns(0) // one connection is enough at a time
+	defer pool.SetMaxIdleConns(1)
+	own := s.where.Open(role, 1)
+	defer func() { _ = own.Close() }() // its work is done
+	provider, err := s.provider(own, h)
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
 	}

@@ -258,8 +258,8 @@ func persist(ctx context.Context, do func() error) error {
 	}
 }
 
-// patient returns a connection of its own for what changes the schema. Its only time limit is that for locks, 0 for none.
-func (s *server) patient(lockTimeout time.Duration) *sql.DB {
+// migrating is the role of what changes the schema. Only its wait for a lock has a limit.
+func (s *server) migrating() postgres.Role {
 	name := presence.SessionName(s.schema(), "schema")
-	return s.where.Open(postgres.Role{Schema: s.schema(), Name: name, Loose: true, Patient: true, LockTimeout: lockTimeout}, 1)
+	return postgres.Role{Schema: s.schema(), Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }

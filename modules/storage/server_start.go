@@ -71,7 +71,7 @@ func (s *server) start(ctx context.Context) error {
 
 // prepare makes and migrates the schema, on one connection.
 func (s *server) prepare(ctx context.Context, known *note) error {
-	pool := s.patient(migrationLockTimeout)
+	pool := s.where.Open(s.migrating(), 1)
 	defer func() { _ = pool.Close() }() // its work is done
 	if err := s.identify(ctx, pool, known); err != nil {
 		return err

@@ -103,7 +103,7 @@ func Refusal(err error) string {
 }
 
 // poolerRefusal finds PgBouncer's refusals among its errors, which all have one code.
-var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|^unsupported startup parameter|^SSL required`)
+var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)
 
 // IsUnique reports whether a unique index had the value already.
 func IsUnique(err error) bool {

@@ -236,5 +236,8 @@ func TestStartUpParameters(t *testing.T) {
 	c, err := Parse("postgres://db/shop?keepalives_idle=1&hostaddr=&gssencmode=prefer&application_name=&options=-cjit%3Doff&timezone=UTC&connect_timeout=2")
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"options": "-cjit=off", "timezone": "UTC"}, c.pgx.RuntimeParams)
+	encoded, err := Parse("postgres://db/shop?client_encoding=utf-8")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"client_encoding": "utf-8"}, encoded.pgx.RuntimeParams)
 	require.Equal(t, 2*time.Second, c.pgx.ConnectTimeout)
 }

@@ -48,12 +48,14 @@ type Role struct {
 	LockTimeout time.Duration
 	// Shared sessions borrow a connection for each transaction, from the pool that a Config and its copies have in common.
 	Shared bool
+	// OnlySchema has names looked for in Schema alone, which also hides extensions.
+	OnlySchema bool
 }
 
 // Open returns a pool of sessions, which connects when it is used. Unless the role is shared, each of the size sessions has a connection
 // of its own. Behind a pooler, what is set on a session lasts no longer than its transaction.
 func (c Config) Open(r Role, size int) *sql.DB {
-	settings := pgdriver.Settings{Schema: r.Schema, Name: r.Name, Lock: r.LockTimeout, Scans: r.Patient}
+	settings := pgdriver.Settings{Schema: r.Schema, OnlySchema: r.OnlySchema, Name: r.Name, Lock: r.LockTimeout, Scans: r.Patient}
 	if !r.Patient {
 		settings.Statement, settings.Lock, settings.IdleInTransaction = statementTimeout, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
 	}

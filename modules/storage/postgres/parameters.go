@@ -33,7 +33,7 @@ var libpq = map[string]string{
 	"gssencmode": "PGGSSENCMODE", "sslcrl": "PGSSLCRL", "sslcrldir": "PGSSLCRLDIR", "requirepeer": "PGREQUIREPEER", "replication": "",
 	"scram_client_key": "", "scram_server_key": "",
 
-	// These are ignored. holon's text is always UTF-8, and a server that asks for Kerberos or OAuth does not let holon in.
+	// These are ignored, but for client_encoding=UTF8. A server that asks for Kerberos or OAuth does not let holon in.
 	"fallback_application_name": "", "sslcompression": "", "sslkeylogfile": "", "krbsrvname": "", "gsslib": "", "gssdelegation": "",
 	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "", "client_encoding": "",
 }
@@ -170,5 +170,8 @@ func (s settings) number(key string) (int, error) {
 // forServer reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
 // of the server, such as timezone.
 func forServer(key, value string) bool {
+	if key == "client_encoding" { // Go's text is UTF-8, which any other value would have the server garble
+		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
+	}
 	return !known(key) || value != "" && (key == "options" || key == "application_name")
 }

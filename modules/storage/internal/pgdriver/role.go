@@ -22,6 +22,8 @@ func (r *Role) mayWait() bool { return !r.Reads && !r.Loose }
 type Settings struct {
 	// Schema comes first in the search path, before those that psql would have. Name is shown in pg_stat_activity.
 	Schema, Name string
+	// OnlySchema leaves the others out.
+	OnlySchema bool
 	// The time limits; 0 for none.
 	Statement, Lock, IdleInTransaction time.Duration
 	// Scans allows plans that read whole tables. Such a plan locks all of a small table for SERIALIZABLE, and is kept when the table has grown.
@@ -38,6 +40,9 @@ var setAll = builtIn(`SELECT set_config('search_path', $2, $1), set_config('appl
 // on returns the step that applies the settings to a connection.
 func (s *Settings) on(c *conn, local bool) *step {
 	path := c.path
+	if s.OnlySchema {
+		path = ""
+	}
 	if s.Schema != "" {
 		// The schema of the user's name may be another module's, and so may temporary tables, which would come first.
 		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")

@@ -13,8 +13,8 @@ import (
 // TestTransactionsInWords are the role's, and end as their words say.
 func TestTransactionsInWords(t *testing.T) {
 	bothWays(t, func(t *testing.T, d database) {
-		run := func(r postgres.Role, texts ...string) (conn *sql.Conn, err error) {
-			conn, err = d.open(t, r).Conn(t.Context())
+		run := func(r postgres.Role, texts ...string) (*sql.Conn, error) {
+			conn, err := d.open(t, r).Conn(t.Context())
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close() })
 			for _, text := range texts {
