@@ -99,7 +99,7 @@ func BenchmarkHandler(b *testing.B) {
 func BenchmarkIdle(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			on := startServer(b)
+			on := startServer(b, "logging_collector=on", "log_statement=all")
 			report(b, 1, func() figures {
 				return scoped(b, func(t testing.TB) figures {
 					return measureIdle(t, startHolon(t, on, setup{nodes: nodes, users: connections, via: loopback}), length(t, 10))

@@ -138,8 +138,10 @@ func measureReads(t testing.TB, s *system, d time.Duration) figures {
 func measureIdle(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
 	<-time.After(d / 2)
-	m := startMeter(t, s, d)
-	began := time.Now()
+	m, before, began := startMeter(t, s, d), s.db.server.logged(t), time.Now()
 	<-time.After(d)
-	return m.per(time.Since(began).Seconds()*float64(len(s.nodes)), "s/node")
+	nodeSeconds := time.Since(began).Seconds() * float64(len(s.nodes))
+	f := m.per(nodeSeconds, "s/node")
+	f["statements/s/node"] = (s.db.server.logged(t) - before) / nodeSeconds
+	return f
 }

@@ -19,8 +19,9 @@ type server struct {
 	control *sql.DB
 }
 
-func startServer(t testing.TB) *server {
-	s := &server{Server: postgrestest.Start(t, "fsync=on", "shared_buffers=512MB", "max_wal_size=4GB", "shared_preload_libraries=pg_stat_statements")}
+func startServer(t testing.TB, settings ...string) *server {
+	settings = append(settings, "fsync=on", "shared_buffers=512MB", "max_wal_size=4GB", "shared_preload_libraries=pg_stat_statements")
+	s := &server{Server: postgrestest.Start(t, settings...)}
 	s.control = observe(t, s.Database(t))
 	execute(t, s.control, "CREATE EXTENSION pg_stat_statements")
 	s.pid = int(number(t, s.control, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`))
@@ -29,7 +30,7 @@ func startServer(t testing.TB) *server {
 
 // observe opens a database for the benchmark's own statements, which the server does not count.
 func observe(t testing.TB, address string) *sql.DB {
-	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none")
+	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none&log_statement=none")
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
@@ -69,6 +70,11 @@ func (s *server) resetStatements(t testing.TB) {
 // statements returns how many statements that match a LIKE pattern have succeeded since the reset, committed or not.
 func (s *server) statements(t testing.TB, pattern string) float64 {
 	return number(t, s.control, "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE $1", pattern)
+}
+
+// logged returns how many statements are in the log of a server that has one. Unlike pg_stat_statements, it has each BEGIN and COMMIT.
+func (s *server) logged(t testing.TB) float64 {
+	return number(t, s.control, `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`)
 }
 
 // dearest lists the statements that took the most time since the reset, with their costs for each of n operations.

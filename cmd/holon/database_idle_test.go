@@ -24,20 +24,19 @@ func TestIdleStatements(t *testing.T) {
 	if testenv.Proving() {
 		sizes = []int{1, 3, 6}
 	}
-	database := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements").Database(t)
+	database := postgrestest.Start(t, "logging_collector=on", "log_statement=all").Database(t)
 	initDatabase(t, database)
-	conn, err := pgx.Connect(t.Context(), database)
+	conn, err := pgx.Connect(t.Context(), database+"?log_statement=none")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(context.WithoutCancel(t.Context()))) }()
-	_, err = conn.Exec(t.Context(), "CREATE EXTENSION pg_stat_statements")
-	require.NoError(t, err)
+	logged := func() (n float64) { // pg_stat_statements misses a BEGIN or COMMIT that is prepared
+		require.NoError(t, conn.QueryRow(t.Context(), `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`).Scan(&n))
+		return n
+	}
 	rate := func() (perSecond float64) {
-		_, err := conn.Exec(t.Context(), "SELECT pg_stat_statements_reset()")
-		require.NoError(t, err)
+		before, began := logged(), time.Now()
 		<-time.After(period)
-		require.NoError(t, conn.QueryRow(t.Context(), `SELECT sum(calls) / (SELECT extract(epoch FROM now() - stats_reset) FROM pg_stat_statements_info)
-			FROM pg_stat_statements WHERE query NOT LIKE '%pg_stat_statements%'`).Scan(&perSecond))
-		return perSecond
+		return (logged() - before) / time.Since(began).Seconds()
 	}
 
 	dir := t.TempDir()
@@ -54,5 +53,6 @@ func TestIdleStatements(t *testing.T) {
 		}
 		t.Logf("%d nodes: %.1f statements a second each", size, each)
 		require.LessOrEqual(t, each, most)
+		require.Positive(t, each)
 	}
 }
