@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
@@ -65,7 +64,7 @@ func TestWritesShareRoundTrips(t *testing.T) {
 	before, end := link.RoundTrips(), link.Silence()
 	var all sync.WaitGroup
 	for i := range writes {
-		all.Go(func() { assert.NoError(t, insert(i)) })
+		all.Go(func() { require.NoError(t, insert(i)) })
 	}
 	require.Eventually(t, func() bool { return runs.Load() == writes }, 10*time.Second, time.Millisecond, "no function waits for the server")
 	end()
@@ -131,7 +130,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 					return storage.AfterCommit(ctx, func() { mu.Lock(); defer mu.Unlock(); want[id] += by })
 				})
 				if !errors.Is(err, errTaken) {
-					assert.NoError(t, err)
+					require.NoError(t, err)
 				}
 			}
 		})
@@ -213,7 +212,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	var locked sync.WaitGroup
 	var ended atomic.Int32
 	for i := range 3 {
-		locked.Go(func() { assert.NoError(t, s.insert(t.Context(), fmt.Sprint(i), "late")); ended.Add(1) })
+		locked.Go(func() { require.NoError(t, s.insert(t.Context(), fmt.Sprint(i), "late")); ended.Add(1) })
 	}
 	for i := range 50 {
 		require.NoError(t, s.insert(t.Context(), fmt.Sprint("free", i), ""))
@@ -268,9 +267,9 @@ func TestLastStatements(t *testing.T) {
 				}))
 			})
 			if i == 0 {
-				assert.Equal(t, "outcome_unknown", status.From(err).Reason)
+				require.Equal(t, "outcome_unknown", status.From(err).Reason)
 			} else {
-				assert.NoError(t, err)
+				require.NoError(t, err)
 			}
 		})
 	}

@@ -15,6 +15,7 @@ type Log struct {
 
 func (*Log) Again(ctx context.Context, subscriber string, replay string, of []events.Delivery, committed func([]events.Delivery)) error
 func (*Log) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error
+func (*Log) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error
 func (*Log) Backlog(ctx context.Context) (backlog []events.Backlog, err error)
 func (*Log) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error)
 func (*Log) Checkpoint(ctx context.Context, name string) (after string, err error)

@@ -3,6 +3,7 @@ package postgres
 import "context"
 import pgx "github.com/jackc/pgx/v5"
 import "database/sql"
+import "time"
 
 const Again Kind = 1
 
@@ -20,6 +21,7 @@ type Config struct {
 func (Config) Open(r Role, size int) *sql.DB
 func (Config) Unproved() bool
 func (Config) Where() string
+func (Config) WithConnections(n int) Config
 
 func CopyInto(ctx context.Context, on *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error
 
@@ -68,11 +70,14 @@ func Refusal(err error) string
 const Refused Kind = 6
 
 type Role struct {
-	Schema  string
-	Name    string
-	Reads   bool
-	Loose   bool
-	Patient bool
+	Schema      string
+	Name        string
+	Reads       bool
+	Loose       bool
+	Patient     bool
+	LockTimeout time.Duration
+	Shared      bool
+	OnlySchema  bool
 }
 
 type Seen struct {

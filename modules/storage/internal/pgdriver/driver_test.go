@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -104,7 +103,7 @@ func TestValues(t *testing.T) {
 				require.NoError(t, rows.Close())
 				got[i] = []any{read, *types[0]}
 			}
-			assert.Equal(t, got[0], got[1], "%s %v", kind, value)
+			require.Equal(t, got[0], got[1], "%s %v", kind, value)
 		}
 	}
 }
@@ -264,7 +263,7 @@ func TestFullServer(t *testing.T) {
 		all.Go(func() {
 			for range 10 {
 				_, err := db.ExecContext(t.Context(), "SELECT pg_sleep(0.005)")
-				assert.NoError(t, err)
+				require.NoError(t, err)
 			}
 		})
 	}
