@@ -96,6 +96,10 @@ func (s *server) await(ctx context.Context, work func() error) error {
 		switch {
 		case kind != postgres.Away:
 			s.db.log.Info("another session was in the way of the start, trying again", "err", err)
+		case !said && sqlState(err) == "53300":
+			s.db.log.Warn("the database server has no free connection, waiting for it", "at", s.where.Where(), "err", err,
+				"hint", "lower database_connections on the other nodes, or raise the server's limit")
+			said = true
 		case !said:
 			s.db.log.Warn("the database server cannot be reached, waiting for it", "at", s.where.Where(), "err", err)
 			said = true
