@@ -89,7 +89,7 @@ func TestHandedOverDatabase(t *testing.T) {
 	nodes := startAtOnce(t, database)
 	serveAll(t, "ada@example.com", nodes...)
 	for _, n := range nodes {
-		n.stop()
+		n.kill()
 	}
 
 	others := openDatabase(t, database)

@@ -3,6 +3,7 @@ package postgrestest
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"testing"
 	"time"
@@ -40,7 +41,8 @@ func TestPooler(t *testing.T) {
 	for mode, shares := range map[string]bool{"transaction": true, "session": false} {
 		address := Pooler(t, direct(t), mode)
 		const backend = "SELECT pg_backend_pid()"
-		require.Equal(t, shares, value(t, connect(t, address), backend) == value(t, connect(t, address), backend), mode)
+		first, second := connect(t, address), connect(t, address)
+		require.Equal(t, shares, value(t, first, backend) == value(t, second, backend), mode)
 		_, err := pgconn.Connect(t.Context(), address+"?search_path=other")
 		require.ErrorContains(t, err, "unsupported startup parameter")
 	}
@@ -61,7 +63,8 @@ func TestLinkDelaysAndCounts(t *testing.T) {
 	for i := range 200_000 {
 		fmt.Fprint(&want, i)
 	}
-	require.True(t, want.String() == value(t, c, "SELECT string_agg(i::text, '') FROM generate_series(0, 199999) i"), "a long response keeps its order")
+	got := value(t, c, "SELECT string_agg(i::text, '') FROM generate_series(0, 199999) i")
+	require.Equal(t, sha256.Sum256(want.Bytes()), sha256.Sum256([]byte(got)), "a long response keeps its order")
 	require.Equal(t, 2, link.RoundTrips()-before)
 	require.NoError(t, c.Close(t.Context()))
 	require.Eventually(t, func() bool { return link.Connections() == 0 }, 10*time.Second, time.Millisecond)
