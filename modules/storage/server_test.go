@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"runtime"
 	"sync"
 	"testing"
@@ -214,6 +215,9 @@ func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 // TestConnectionThatTakesNoWrites is given up for another one, as after a switch to a standby.
 func TestConnectionThatTakesNoWrites(t *testing.T) {
 	testenv.SkipIfShort(t)
+	if os.Getenv("HOLON_TEST_POOLER") != "" {
+		t.Skip("it changes a session, which a pooler would keep")
+	}
 	t.Parallel()
 	p := onServer(t, postgrestest.Database(t))
 	p.Server.Writers = 1

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -103,6 +104,9 @@ func TestStandbyThatIsAway(t *testing.T) {
 // TestCommitsAreSynchronous whatever the database's default is, and a stronger setting stays.
 func TestCommitsAreSynchronous(t *testing.T) {
 	testenv.SkipIfShort(t)
+	if os.Getenv("HOLON_TEST_POOLER") != "" {
+		t.Skip("a pooler's sessions keep the settings that they began with")
+	}
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := onServer(t, url)
