@@ -110,8 +110,8 @@ type ServerStats struct {
 	At string
 	// Schema has the module's tables.
 	Schema string
-	// Writers is how many transactions run at once at most, Busy how many do now, and Retries how many were run again because another one
-	// had come first.
+	// Writers is how many write functions run at once at most, Busy how many do now, and Retries how many were run again because another
+	// one had come first, or after a wrong guess.
 	Writers, Busy int
 	Retries       int64
 }

@@ -16,7 +16,7 @@ import (
 type Server struct {
 	// Database says how to reach it.
 	Database postgres.Config
-	// Writers is how many transactions of one module run at once on one node; 0 is 6.
+	// Writers is how many write functions of one module run at once on one node; 0 is 16.
 	Writers int
 	// Copy makes a schema for a copy of another store. Nobody else opens it until CompleteCopy.
 	Copy bool
@@ -41,7 +41,7 @@ func (p Server) Schema(module string) (string, error) {
 	return name, nil
 }
 
-// server is a database on a server, as one module of one node has it. A transaction has a connection to itself. All are in one order,
+// server is a database on a server, as one module of one node has it. All transactions are in one order,
 // as if there were one writer; the server refuses what would break it, and then the work is run again.
 type server struct {
 	db    *DB

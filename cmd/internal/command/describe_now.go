@@ -75,7 +75,7 @@ func moduleInWords(m *admin.ModuleStatus) string {
 			if s.Schema != "" && s.Schema != m.Name {
 				at += " in schema " + s.Schema
 			}
-			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d connections write, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
+			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d writers busy, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
 		} else {
 			line += fmt.Sprintf(", %s of data and %s of journal", text.Size(m.Store.File), text.Size(m.Store.Journal))
 		}
