@@ -38,6 +38,14 @@ func (o *Outbox) count(ctx context.Context) error {
 	return nil
 }
 
+// estimate keeps the number of open deliveries up to date between two counts. In a shared log only counts tell: one node announces what
+// another delivers.
+func (o *Outbox) estimate(change int) {
+	if o.share == nil {
+		o.open.Add(int64(change))
+	}
+}
+
 // countEvery is how often the backlog is counted; when it is long, counting takes no more than one part in countShare of
 // the time.
 const (

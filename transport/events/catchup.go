@@ -109,7 +109,7 @@ func (l *line) tryCatchUp(ctx context.Context, log Latecomer, side Asked) error 
 	}
 	n, err := log.CatchUp(ctx, l.name, from)
 	if n > 0 {
-		l.outbox.open.Add(int64(n))
+		l.outbox.estimate(n)
 		l.outbox.log.InfoContext(ctx, "a new subscriber gets earlier events", "subscriber", l.name,
 			"events", n)
 	}

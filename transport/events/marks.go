@@ -111,7 +111,7 @@ func (m *marks) flush(ctx context.Context) time.Duration {
 			out.line.noteLanded(deliveryKey{out.ID, out.event})
 		}
 	}
-	m.outbox.open.Add(int64(-closed))
+	m.outbox.estimate(-closed)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pending = slices.Delete(m.pending, 0, len(batch))

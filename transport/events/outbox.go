@@ -213,7 +213,7 @@ func (o *Outbox) Stop() {
 
 // committed takes what was just written to the log. It is called by the store's writer and must not wait.
 func (o *Outbox) committed(deliveries []Delivery) {
-	o.open.Add(int64(len(deliveries)))
+	o.estimate(len(deliveries))
 	o.deliver(deliveries)
 }
 

@@ -33,10 +33,9 @@ type vintage int
 const (
 	// current was read since the line last began anew.
 	current vintage = iota
-	// earlier was read before that. Its id may be another delivery's by now.
+	// earlier was read before that. Its id may be another delivery's by now, and its mark may not count. If it is found again, its key
+	// waits for the mark and is then read by key.
 	earlier
-	// passedOver is an earlier one that was found again. Its mark may not count, so the line looks for it once more after the mark.
-	passedOver
 )
 
 // reading is what a line of a shared log knows of its own reads. mu of the line guards it.
@@ -52,7 +51,7 @@ type reading struct {
 	landed []deliveryKey
 	// deep are keys that polls leave out. Their deliveries are read by key.
 	deep map[string]bool
-	// polled is when the last poll began, and swept when the last one from the start did. The next is due after pause, or after least if
+	// polled is when the last poll ended, and swept when the last one from the start began. The next is due after pause, or after least if
 	// hinted says that there is something to find.
 	polled, swept time.Time
 	pause, least  time.Duration
@@ -175,9 +174,6 @@ func (l *line) mayRead(ctx context.Context) bool {
 		l.forgetRead()
 	}
 	for _, key := range s.landed { // a read that begins now does not see them any more
-		if s.known[key] == passedOver {
-			s.floor, s.hinted = min(s.floor, key.id-1), true
-		}
 		delete(s.known, key)
 	}
 	s.landed = s.landed[:0]
@@ -211,6 +207,7 @@ func (l *line) poll(ctx context.Context) bool {
 	l.noteRead(ctx, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	s.polled = time.Now() // or polls that take longer than their pause would leave no time to hand anything over
 	switch {
 	case err != nil:
 		s.hinted = true
@@ -222,11 +219,9 @@ func (l *line) poll(ctx context.Context) bool {
 		return true
 	}
 	for _, d := range open {
-		if s.deep[d.Key] || len(l.lanes.byKey[d.Key]) >= deepLane {
+		if s.deep[d.Key] || len(l.lanes.byKey[d.Key]) >= deepLane || !l.admit(d) {
 			s.deep[d.Key] = true
-			continue
 		}
-		l.admit(d)
 	}
 	switch n := len(open); {
 	case n >= p.Limit:
@@ -266,28 +261,28 @@ func (l *line) readDeep(ctx context.Context) {
 	if err != nil || l.changes != changes {
 		return
 	}
+	held := make(map[string]bool)
 	for _, d := range page.Open {
-		l.admit(d)
+		held[d.Key] = held[d.Key] || !l.admit(d)
 	}
 	for _, key := range keys {
-		if !slices.Contains(page.Deep, key) { // all of it was read, so polls can go on with it
+		if !held[key] && !slices.Contains(page.Deep, key) { // all of it was read, so polls can go on with it
 			delete(s.deep, key)
 			s.hinted = true
 		}
 	}
 }
 
-// admit puts a delivery into its lane, unless the line has it already. The caller holds mu.
-func (l *line) admit(d Delivery) {
+// admit puts a delivery into its lane, unless the line has it already. It reports whether its key may go on. The caller holds mu.
+func (l *line) admit(d Delivery) bool {
 	s, key := &l.shared, deliveryKey{d.ID, d.EventID}
-	switch v, known := s.known[key]; {
-	case !known:
+	v, known := s.known[key]
+	if !known {
 		d.Due = l.outbox.dueFromNow(d.Due)
 		s.known[key] = current
 		l.lanes.add(d).epoch = s.revision.Epoch
-	case v == earlier:
-		s.known[key] = passedOver
 	}
+	return v == current
 }
 
 // noteLanded notes that what became of a delivery is written down.

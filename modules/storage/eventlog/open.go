@@ -71,7 +71,7 @@ func (l *Log) Load(ctx context.Context, deliveries []*events.Delivery) error {
 	return nil
 }
 
-// Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery.
+// Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery, or on a server those above a floor.
 func (l *Log) Backlog(ctx context.Context) (backlog []events.Backlog, err error) {
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
 		if l.shared {

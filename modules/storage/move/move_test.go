@@ -396,6 +396,9 @@ func TestRefusals(t *testing.T) {
 // TestRunningNode is known by its lease or, if it is of a release without leases, by its sessions. A lease that nobody renews is waited for.
 func TestRunningNode(t *testing.T) {
 	testenv.SkipIfShort(t)
+	if os.Getenv("HOLON_TEST_POOLER") != "" {
+		t.Skip("skipped: it plays a node of an earlier release, which cannot be behind a pooler")
+	}
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	open(t, dir, nil).close(t)

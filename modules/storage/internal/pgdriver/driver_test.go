@@ -224,6 +224,7 @@ func TestLargeResult(t *testing.T) {
 
 		rows, err = db.QueryContext(t.Context(), large, 5000)
 		require.NoError(t, err)
+		require.NoError(t, rows.Err())
 		require.NoError(t, rows.Close(), "which gives the one connection back")
 		require.Equal(t, "changed", ask(t, db, "SELECT name FROM t"))
 	})
