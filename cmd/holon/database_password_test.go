@@ -52,6 +52,10 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 			require.NotContains(t, printedBy(t, nil, args...), "hunter2", "%v", args)
 		}
 	}
+	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+	require.Equal(t, exit.Config, mistyped.wait())
+	require.Contains(t, mistyped.output.String(), "correct that parameter")
+	require.NotContains(t, mistyped.output.String(), "hunter2")
 
 	runBinary(t, binary, "db", "init", database)
 	dir, address := t.TempDir(), database+"?password=hunter2"

@@ -50,6 +50,20 @@ func (s *server) missingGrants(ctx context.Context, db querier) (g grants, err e
 	return g, err
 }
 
+// grantAsStore gives each role the rights on a new table that it has on holon_store. Otherwise the role that starts a new release first
+// would lock all others out, also the schema's owner.
+func (s *server) grantAsStore(ctx context.Context, tx DBTX, table string) error {
+	var statements string
+	err := tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('GRANT %s ON %s TO %s', privilege_type, $2::text,
+			CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END), '; '), '')
+		FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) WHERE oid = to_regclass($1)`,
+		s.table("holon_store"), s.table(table)).Scan(&statements)
+	if err == nil && statements != "" {
+		_, err = tx.ExecContext(ctx, statements)
+	}
+	return err
+}
+
 // explainDenied turns "permission denied" and "must be owner" into a *GrantError, if it finds the right that is missing.
 func (s *server) explainDenied(ctx context.Context, err error) error {
 	if sqlState(err) != "42501" {

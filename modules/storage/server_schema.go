@@ -214,6 +214,11 @@ func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
 		if _, err := tx.ExecContext(ctx, `CREATE TABLE `+s.table(t[0])+` (`+t[1]+`)`); err != nil {
 			return err
 		}
+		if f.has("holon_store") {
+			if err := s.grantAsStore(ctx, tx, t[0]); err != nil {
+				return err
+			}
+		}
 	}
 	if f.storeID == "" {
 		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,

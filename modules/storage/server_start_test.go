@@ -189,6 +189,21 @@ func TestRoleWithFewRights(t *testing.T) {
 	openAndClose(t, next)
 }
 
+// TestUpgradeByAnotherRole makes tables that the schema's owner can use too.
+func TestUpgradeByAnotherRole(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	owner, owners := newRole(t, address)
+	other, others := newRole(t, address)
+	asAdmin(t, address, `CREATE SCHEMA "order" AUTHORIZATION `+owner, "SELECT 1")
+	openAndClose(t, nodeAt(t, owners))
+	asAdmin(t, address, `DROP TABLE "order".holon_nodes`, `GRANT ALL ON SCHEMA "order" TO `+other,
+		`GRANT ALL ON ALL TABLES IN SCHEMA "order" TO `+other, "SELECT 1")
+	openAndClose(t, nodeAt(t, others))
+	openAndClose(t, nodeAt(t, owners))
+}
+
 func TestSchemaOfAnotherProgram(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

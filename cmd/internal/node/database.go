@@ -86,14 +86,19 @@ func adviseDatabase(err error, s *Settings) error {
 	}
 	if other, ok := errors.AsType[*storage.OtherProgramError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: other.Error(), Next: "the same with --database-prefix NAME_, which gives this program schemas of its own\n" +
-			"    If the data is this program's, as after its Go module was renamed, start it once with --new-store " + other.Module + ", which keeps the data."}
+			"    If the data is this program's, as after its Go module was renamed, add --new-store " + other.Module + " for one start, which keeps the data.\n" +
+			"    Each module needs that, and all in the same start."}
 	}
 	if other, ok := errors.AsType[*storage.OtherStoreError](err); ok && other.Path != filepath.Join(s.Config.Data.Dir, storage.FileOf(other.Module)) {
 		return &exit.Error{Code: exit.Corrupt, Text: other.Error(), Next: "check --database and --database-prefix, or restore the database\n" +
 			"    To continue with what the database has: the same with --new-store " + other.Module}
 	}
 	if reason := postgres.Refusal(err); reason != "" {
-		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: "holon db init " + address}
+		next := "holon db init " + address
+		if strings.Contains(reason, "parameter") {
+			next = "correct that parameter in --database, or leave it out"
+		}
+		return &exit.Error{Code: exit.Config, Text: "the database server refuses this node: " + reason, Next: next}
 	}
 	missing, ok := errors.AsType[*storage.NoSchemaError](err)
 	if ok && missing.Replaced != "" {

@@ -25,7 +25,7 @@ func AdviseRestore(err error, dir string, stores []string) error {
 		return err
 	}
 	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-modules if only some modules have their data there)" + newStore(err)}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStore(err)}
 	}
 	const kept = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
 	next := RestoreCommand("BACKUP", dir, nil) + "   (BACKUP is the folder of a backup; this data dir knows none)"

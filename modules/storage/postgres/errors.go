@@ -96,11 +96,14 @@ func WasConnected(err error) bool {
 // Refusal returns why the server does not let a user or a database in, "" for other errors.
 func Refusal(err error) string {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	if ok && (kinds[e.Code] == Refused || e.Code == "08P01" && poolerRefusal.MatchString(e.Message)) {
+	if ok && (kinds[e.Code] == Refused || !WasConnected(err) && badSetting[e.Code] || e.Code == "08P01" && poolerRefusal.MatchString(e.Message)) {
 		return e.Message
 	}
 	return ""
 }
+
+// badSetting has the codes for a setting in the address that is unknown, has a wrong value, cannot be read, or is not a session's.
+var badSetting = map[string]bool{"42704": true, "22023": true, "42601": true, "55P02": true}
 
 // poolerRefusal finds PgBouncer's refusals among its errors, which all have one code.
 var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)

@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,8 +29,8 @@ type Config struct {
 const (
 	// Without a limit of its own a pool takes one of serverShares of the server's connections, within these bounds.
 	serverShares, leastLimit, mostLimit = 6, 4, 16
-	// takeWait is how long a statement waits for a connection, and downWait how long when the last try has found no server.
-	takeWait, downWait = 5 * time.Second, time.Second
+	// takeWait is how long a statement waits for a connection, and silentWait how long when the last try has got no answer.
+	takeWait, silentWait = 5 * time.Second, time.Second
 )
 
 // Pool has connections to one database. It opens them when they are needed, and closes those that are not.
@@ -63,8 +64,10 @@ type Pool struct {
 // waiter waits for a connection. It gets nil if the server cannot be reached.
 type waiter struct {
 	writes bool
-	gets   chan *conn
-	err    error
+	// tried says that a try to connect has begun since it came. One that began earlier may fail for a reason that is over.
+	tried bool
+	gets  chan *conn
+	err   error
 }
 
 // NewPool returns a pool that is at work as long as one of its Connectors is open.
@@ -104,7 +107,7 @@ func (p *Pool) leave() {
 	p.running.Wait()
 	p.mu.Lock()
 	p.dials = nil
-	p.refuse(errClosed)
+	p.refuse(errClosed, true)
 	p.mu.Unlock()
 	p.retire(everyConn)
 	p.statements.clear()
@@ -145,8 +148,8 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 	case p.usable():
 	case p.failure == nil:
 		wait += p.config.Server.ConnectTimeout // to tell why there is none
-	case codeOf(p.failure) != tooManyConnections && !p.config.Private:
-		wait = downWait
+	case errors.Is(p.failure, context.DeadlineExceeded) && !p.config.Private:
+		wait = silentWait
 	}
 	p.serve()
 	p.mu.Unlock()
@@ -229,13 +232,15 @@ func (p *Pool) askDial() {
 	}
 }
 
-// refuse ends all waiting. The caller holds mu.
-func (p *Pool) refuse(err error) {
-	for _, w := range p.waiting {
-		w.err = err
-		w.gets <- nil
-	}
-	p.waiting = nil
+// refuse ends the waiting of those for whom a connection was tried, or of all. The caller holds mu.
+func (p *Pool) refuse(err error, all bool) {
+	p.waiting = slices.DeleteFunc(p.waiting, func(w *waiter) bool {
+		if all || w.tried {
+			w.err = err
+			w.gets <- nil
+		}
+		return all || w.tried
+	})
 }
 
 // put takes a connection back. One that is lost or inside a transaction is closed.

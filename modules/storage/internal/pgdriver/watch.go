@@ -2,7 +2,6 @@ package pgdriver
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -65,6 +64,9 @@ func (p *Pool) keepDialing(ctx context.Context, dials <-chan struct{}) {
 		}
 		p.mu.Lock()
 		wanted := p.lacks() || p.doubts()
+		for _, w := range p.waiting {
+			w.tried = wanted
+		}
 		p.mu.Unlock()
 		if !wanted {
 			continue
@@ -114,14 +116,14 @@ func (p *Pool) fail(err *ConnectError) (waits bool) {
 		p.heard.Store(p.clock.Load())
 	}
 	if !p.usable() && codeOf(err) != tooManyConnections {
-		p.refuse(err)
+		p.refuse(err, gone)
 	}
 	p.serve()
 	waits = len(p.waiting) > 0
 	p.mu.Unlock()
 	if gone {
 		p.retire(func(c *conn) bool {
-			c.abort(errors.Join(fmt.Errorf("the database server does not answer: %w", io.ErrUnexpectedEOF), errors.New(err.Error())))
+			c.abort(fmt.Errorf("the database server does not answer (%s): %w", err.Error(), io.ErrUnexpectedEOF))
 			return true
 		})
 	}
