@@ -25,6 +25,8 @@ type conn struct {
 
 	// pooled says that a pooler is in between: each transaction may get another of the server's sessions, which others use too.
 	pooled bool
+	// limited says that the session has taken all of lifeLimits.
+	limited bool
 	// server tells one run of a server from all others, and allowed is how many connections it allows.
 	server  string
 	allowed int

@@ -2,8 +2,10 @@ package pgdriver
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -27,6 +29,10 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 		if err := p.config.BeforeConnect(ctx, host); err != nil {
 			return nil, &ConnectError{Cause: err}
 		}
+	}
+	if p.direct.Swap(false) {
+		// The node may vanish before the inquiry. A pooler would refuse these, so they wait until the host is known to be none.
+		maps.Copy(hosts[first].RuntimeParams, p.lifeLimits())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
 	ctx, cancel := context.WithCancel(ctx)
@@ -55,6 +61,7 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 			reached = conns[i]
 			reached.host = int32(i)
 			p.host.Store(reached.host)
+			p.direct.Store(reached.limited)
 		default:
 			conns[i].close()
 		}
@@ -107,24 +114,33 @@ func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool
 	return c, nil
 }
 
+// lifeLimits are settings with which the server ends a session within a minute if the node vanishes.
+func (p *Pool) lifeLimits() map[string]string {
+	limits := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
+	if !p.config.Private {
+		limits["idle_session_timeout"] = "45s" // the pool has closed it long before
+	}
+	return limits
+}
+
 // inquiry is what a new connection asks. $1 is the process id that it was told at the start, which a pooler makes up. A session that is the
-// connection's own is told to end within a minute if the node vanishes; $2 is how long it may be idle.
+// connection's own gets those of the settings $2 that the server knows.
 const inquiry = `SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid() <> $1::bigint,
 	extract(epoch FROM pg_postmaster_start_time()), current_setting('search_path'), current_setting('synchronous_commit'),
 	least(current_setting('max_connections')::int,
 		(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user),
 		(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database())),
-	(SELECT count(set_config(name, value, false)) FROM (VALUES ('tcp_keepalives_idle', '20'), ('tcp_keepalives_interval', '5'),
-		('tcp_keepalives_count', '4'), ('tcp_user_timeout', '40s'), ('idle_session_timeout', $2)) AS s (name, value)
+	(SELECT count(set_config(name, value, false)) FROM json_each_text($2::json) AS s (name, value)
 		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL)`
 
 // inquire finds out what is at the other end of a new connection, and refuses a standby.
 func (c *conn) inquire(ctx context.Context, pg *pgconn.PgConn, mustWrite bool) error {
-	idle := "45s" // the pool has closed it long before
-	if c.pool.config.Private {
-		idle = "0"
+	limits := c.pool.lifeLimits()
+	text, err := json.Marshal(limits)
+	if err != nil {
+		return err
 	}
-	result := pg.ExecParams(ctx, inquiry, [][]byte{fmt.Append(nil, pg.PID()), []byte(idle)}, nil, nil, nil).Read()
+	result := pg.ExecParams(ctx, inquiry, [][]byte{fmt.Append(nil, pg.PID()), text}, nil, nil, nil).Read()
 	if result.Err != nil {
 		return result.Err
 	}
@@ -140,7 +156,7 @@ func (c *conn) inquire(ctx context.Context, pg *pgconn.PgConn, mustWrite bool) e
 	if c.synchronous == "off" || c.synchronous == "local" {
 		c.synchronous = "on"
 	}
-	var err error
+	c.limited = string(row[7]) == strconv.Itoa(len(limits))
 	c.allowed, err = strconv.Atoi(string(row[6]))
 	return err
 }

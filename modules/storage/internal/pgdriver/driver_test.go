@@ -281,3 +281,18 @@ func TestManyStatements(t *testing.T) {
 	}
 	require.Equal(t, "true", ask(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
 }
+
+// TestLimitsFromTheStart are those of each connection but the first: a node may vanish before it has sent a statement.
+func TestLimitsFromTheStart(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	db := newDatabase(t, postgrestest.Start(t).Database(t), 2).open(t, postgres.Role{Shared: true, Loose: true})
+	for _, want := range []string{"45000 0", "45000 45000"} {
+		tx, err := db.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = tx.Rollback() }) // the end of the test may have done so
+		var got string
+		require.NoError(t, tx.QueryRowContext(t.Context(), "SELECT setting || ' ' || reset_val FROM pg_settings WHERE name = 'idle_session_timeout'").Scan(&got))
+		require.Equal(t, want, got)
+	}
+}

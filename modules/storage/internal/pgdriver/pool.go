@@ -39,8 +39,9 @@ type Pool struct {
 	statements statements
 	// clock counts the ticks of watch. Unlike the time, it stands still while the process is frozen. heard is the tick of the last answer.
 	clock, heard atomic.Int64
-	// host is the one in the address that was reached last.
-	host atomic.Int32
+	// host is the one in the address that was reached last, and direct says that it has taken all of lifeLimits then.
+	host   atomic.Int32
+	direct atomic.Bool
 
 	// life is held while the first user comes or the last one leaves.
 	life    sync.Mutex
