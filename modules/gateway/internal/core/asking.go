@@ -55,10 +55,7 @@ func (r *ring) report(ctx context.Context, err error, failures int) int {
 func (r *ring) await(ctx context.Context) error {
 	r.mu.Lock()
 	next := r.next
-	if !r.asked {
-		r.asked = true
-		r.wake <- struct{}{} // has room: it is emptied before asked is taken back
-	}
+	r.putQuestion()
 	r.mu.Unlock()
 	select {
 	case <-next.came:
@@ -67,6 +64,14 @@ func (r *ring) await(ctx context.Context) error {
 		return errStopped
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// putQuestion has the next answer asked for. The caller holds mu.
+func (r *ring) putQuestion() {
+	if !r.asked {
+		r.asked = true
+		r.wake <- struct{}{} // has room: it is emptied before asked is taken back
 	}
 }
 
@@ -83,6 +88,7 @@ func (r *ring) mayAskForUnknown() bool {
 		return false
 	}
 	r.lastUnknown = now
+	r.putQuestion() // at once, or the next caller would find neither a question nor the right to one
 	return true
 }
 
