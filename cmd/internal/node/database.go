@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/exit"
@@ -119,6 +120,24 @@ func (n *node) agreeOnServer(ctx context.Context, d *storage.DB) error {
 			return err
 		}
 	}
+	// A node that has just joined may not reach the others yet, so it asks for a while before it takes itself for a stranger.
+	for over := time.Now().Add(strangerAfter); ; {
+		err := n.compareStores(ctx, d)
+		if _, stranger := errors.AsType[*storage.OtherProgramError](err); !stranger || time.Now().After(over) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(strangerAfter / 30):
+		}
+	}
+}
+
+const strangerAfter = 3 * time.Second
+
+// compareStores asks the other nodes once what they have of a module.
+func (n *node) compareStores(ctx context.Context, d *storage.DB) error {
 	shared := false
 	for _, at := range n.in.Network.cluster.View().Nodes {
 		m, has := at.Module(d.Module())
