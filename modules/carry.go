@@ -28,6 +28,11 @@ type carrier struct {
 	affinity map[string]string
 }
 
+var (
+	_ events.InstanceCarrier = carrier{}
+	_ events.FirstCarrier    = carrier{}
+)
+
 func (c carrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
 	return c.CarryTo(ctx, c.affinity[subscriber], subscriber, batch, take)
 }

@@ -19,7 +19,7 @@ import (
 
 // delivering makes what all outboxes and intakes of a node share.
 func delivering() fx.Option {
-	return fx.Provide(events.NewLocal, events.NewClock, newDirect, newGate, func(r prometheus.Registerer) (*events.Metrics, error) {
+	return fx.Provide(events.NewLocal, events.NewClock, newDirect, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
@@ -36,7 +36,7 @@ type delivery struct {
 	Node    Node
 	Place   Placement
 	Local   *events.Local
-	Gate    *gate
+	Direct  *events.Direct
 	Clock   *events.Clock
 	Metrics *events.Metrics
 	Log     *slog.Logger
@@ -50,7 +50,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log) (*events.Outbox,
 		return nil, err
 	}
 	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: d.Gate,
+		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: d.Direct,
 		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
 		Release: d.Node.Version, Boot: d.Node.Boot,
 	})

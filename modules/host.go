@@ -21,13 +21,11 @@ import (
 // its half-work when it fails.
 type Host struct {
 	modules    []string
-	all        []string // those of the binary
 	stores     []*storage.DB
 	runners    []running
 	outboxes   []*events.Outbox
 	intakes    []*events.Intake
 	office     *events.Office
-	gate       *gate
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
 	board      *Board
@@ -40,11 +38,11 @@ type Host struct {
 // storesCache is how many bytes of memory the databases of a node take together to keep pages of their files.
 const storesCache = 56 << 20
 
-func (p Placement) newHost(parts placed, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, g *gate, b *Board, log *slog.Logger) (*Host, error) {
+func (p Placement) newHost(parts placed, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger) (*Host, error) {
 	h := &Host{
 		modules: slices.Sorted(slices.Values(p.Placed)), stores: parts.Stores, runners: parts.Runners,
 		outboxes: parts.Outboxes, intakes: parts.Intakes, office: events.NewOffice(parts.Outboxes, p.subscribers()),
-		all: Names(p.All), gate: g, dispatcher: d, adapter: a, board: b, log: log, books: parts.Books,
+		dispatcher: d, adapter: a, board: b, log: log, books: parts.Books,
 	}
 	// The graph hands groups over in random order.
 	slices.SortFunc(h.stores, func(x, y *storage.DB) int { return strings.Compare(x.Module(), y.Module()) })

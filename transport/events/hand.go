@@ -176,6 +176,9 @@ var errFaulty = errors.New("the publisher is faulty")
 // publish hands messages over and returns what became of each, nil when all went well, or an error when nobody has
 // them. The Publisher may be anybody's: one that panics or answers for too few has reached nobody, as far as is known.
 func (l *line) publish(ctx context.Context, messages []*message.Message) (failures []error, err error) {
+	if l.outbox.draining.Load() {
+		return nil, errDraining
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			failures, err = nil, fmt.Errorf("%w: panic: %v\n%s", errFaulty, r, debug.Stack())

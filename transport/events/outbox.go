@@ -37,7 +37,7 @@ type Outbox struct {
 	share *share
 	// checkpoints is nil for a log in a file.
 	checkpoints Checkpointed
-	// draining says that the node leaves its share to others.
+	// draining says that the relay hands nothing over, and leaves its share to other nodes.
 	draining atomic.Bool
 	// present may be nil.
 	present Present
@@ -208,6 +208,21 @@ func (o *Outbox) Stop() {
 	if o.stop != nil {
 		o.stop()
 		o.stop = nil
+	}
+}
+
+// errDraining is why a node that drains hands nothing over: another may take its place any moment.
+var errDraining = errors.New("this node is draining and delivers no events (holon undrain)")
+
+// SetDraining pauses the relay, or resumes it at once. It may be called before Start. During the pause, deliveries that are under way
+// finish, and the others wait in order with no attempt counted. The other nodes of a shared log take over this node's keys and timers
+// within two seconds. Announcing goes on.
+func (o *Outbox) SetDraining(on bool) {
+	o.draining.Store(on)
+	if !on {
+		for _, l := range o.lines {
+			l.hurry()
+		}
 	}
 }
 

@@ -100,9 +100,6 @@ func (o *Outbox) leads() bool { return o.share == nil || o.share.leads.Load() }
 // one of them has died or was frozen there may be none, or two.
 func (o *Outbox) Leads() bool { return o.leads() }
 
-// SetDraining has the other nodes of a shared log take over this node's keys and timers, within two seconds, or ends that.
-func (o *Outbox) SetDraining(on bool) { o.draining.Store(on) }
-
 // keepShare says that this node delivers until ctx ends, and finds out which part is its own. With each heartbeat, and once between two,
 // it learns whether other nodes have announced anything.
 func (o *Outbox) keepShare(ctx context.Context) {
