@@ -16,14 +16,16 @@ type Use struct {
 	Used, Limit int
 }
 
-// Collector is a prometheus.Collector that calls the function at each scrape. Any number of them can share a registry.
+// Collector is a prometheus.Collector that calls the function at each scrape. Any number of them can share a registry, but a
+// registry cannot unregister one: use Of for a limit that ends before its registry does.
 type Collector func() []Use
 
-var (
-	labels = []string{"resource", "name"}
-	used   = prometheus.NewDesc("holon_capacity_used", "How much of a limited resource is in use or waited for.", labels, nil)
-	limit  = prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, nil)
-)
+var used, limit = describe([]string{"resource", "name"}, nil)
+
+func describe(labels []string, fixed prometheus.Labels) (used, limit *prometheus.Desc) {
+	return prometheus.NewDesc("holon_capacity_used", "How much of a limited resource is in use or waited for.", labels, fixed),
+		prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, fixed)
+}
 
 // Describe sends nothing, because a registry refuses a second collector that describes the same families.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
@@ -35,5 +37,31 @@ func (c Collector) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(used, prometheus.GaugeValue, float64(u.Used), u.Resource, u.Name)
 			to <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(u.Limit), u.Resource, u.Name)
 		}
+	}
+}
+
+// Of returns the collector of one limit, which a registry can unregister. It calls state at each scrape. See Use for the values.
+func Of(resource, name string, state func() (used, limit int)) prometheus.Collector {
+	s := &single{state: state}
+	s.used, s.limit = describe(nil, prometheus.Labels{"resource": resource, "name": name})
+	return s
+}
+
+type single struct {
+	used, limit *prometheus.Desc
+	state       func() (used, limit int)
+}
+
+// Describe sends descriptions with fixed labels, by which a registry tells this collector from others.
+func (s *single) Describe(to chan<- *prometheus.Desc) {
+	to <- s.used
+	to <- s.limit
+}
+
+// Collect sends two gauges.
+func (s *single) Collect(to chan<- prometheus.Metric) {
+	if used, limit := s.state(); limit > 0 {
+		to <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(used))
+		to <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, float64(limit))
 	}
 }

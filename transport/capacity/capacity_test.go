@@ -17,6 +17,11 @@ func TestCollectorsShareARegistry(t *testing.T) {
 		return []capacity.Use{{Resource: "seats", Name: "a", Used: used, Limit: 4}, {Resource: "seats", Name: "unlimited", Used: 9}}
 	})))
 	require.NoError(t, r.Register(capacity.Collector(func() []capacity.Use { return []capacity.Use{{Resource: "tables", Limit: 2}} })))
+	ended := capacity.Of("seats", "b", func() (int, int) { return 1, 1 })
+	require.NoError(t, r.Register(ended))
+	require.True(t, r.Unregister(ended))
+	require.NoError(t, r.Register(capacity.Of("seats", "b", func() (int, int) { return used, 8 })))
+	require.NoError(t, r.Register(capacity.Of("seats", "c", func() (int, int) { return 3, 0 })))
 	used = 5
 
 	families, err := r.Gather()
@@ -33,6 +38,7 @@ func TestCollectorsShareARegistry(t *testing.T) {
 	}
 	require.Equal(t, map[string]float64{
 		"holon_capacity_used name=a resource=seats": 5, "holon_capacity_limit name=a resource=seats": 4,
+		"holon_capacity_used name=b resource=seats": 5, "holon_capacity_limit name=b resource=seats": 8,
 		"holon_capacity_used name= resource=tables": 0, "holon_capacity_limit name= resource=tables": 2,
 	}, got)
 }

@@ -45,8 +45,5 @@ func newCore(s core.Store, o *events.Outbox, settings *Settings, metrics prometh
 	if err != nil {
 		return nil, err
 	}
-	return c, metrics.Register(capacity.Collector(func() []capacity.Use {
-		used, limit := c.Hashes()
-		return []capacity.Use{{Resource: "password_hashes", Used: used, Limit: limit}}
-	}))
+	return c, metrics.Register(capacity.Of("password_hashes", "", c.Hashes))
 }

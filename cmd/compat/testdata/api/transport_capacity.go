@@ -7,6 +7,8 @@ type Collector func() []Use
 func (Collector) Collect(to chan<- prometheus.Metric)
 func (Collector) Describe(chan<- *prometheus.Desc)
 
+func Of(resource string, name string, state func() (used int, limit int)) prometheus.Collector
+
 type Use struct {
 	Resource string
 	Name     string
