@@ -6,16 +6,16 @@ import (
 	"fmt"
 )
 
-// Close refuses new work, finishes what was begun or queued, moves the journal into the file, closes it and gives the
-// lock back. When ctx ends before the work does, Close returns its error with the database shut but still held, and
-// may be called again. Closing twice does nothing; a closed database stays closed.
+// Close refuses new work, finishes what was begun or queued, moves the journal into the file, closes it, gives the
+// lock back and unregisters the metrics. When ctx ends before the work does, Close returns its error with the database
+// shut but still held, and may be called again. Closing twice does nothing; a closed database stays closed.
 func (d *DB) Close(ctx context.Context) error {
 	if err := d.takeLife(ctx); err != nil {
 		return err
 	}
 	defer d.giveLife()
 	if d.phase != phaseOpen {
-		d.phase = phaseClosed
+		d.end()
 		return d.release() // of what was only claimed
 	}
 	idle := d.gate.shut()
@@ -29,17 +29,23 @@ func (d *DB) Close(ctx context.Context) error {
 		}
 	}
 	if d.server != nil {
-		d.phase = phaseClosed
+		d.end()
 		return d.server.close()
 	}
 	close(d.queue)
 	<-d.writer.stopped
-	d.phase = phaseClosed
+	d.end()
 	d.checkpoint(ctx)
 	if err := d.release(); err != nil {
 		return fmt.Errorf("close storage of %s: %w", d.module, err)
 	}
 	return nil
+}
+
+// end makes the database a closed one.
+func (d *DB) end() {
+	d.phase = phaseClosed
+	d.metrics.unregister()
 }
 
 // checkpoint moves the journal's content into the file, so that the file by itself is whole. What it cannot move

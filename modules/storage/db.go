@@ -32,7 +32,7 @@ type Params struct {
 	// NewStore has Open accept what is in the data dir, whatever it remembers: a file that is gone is made anew, and
 	// another store is taken as it is. From then on that one is remembered.
 	NewStore bool
-	// Metrics is where the module's storage metrics are registered; nil registers them nowhere.
+	// Metrics is where the module's storage metrics are registered, until Close; nil registers them nowhere.
 	Metrics prometheus.Registerer
 	// Server keeps the data in place of a file. Several nodes may have it open at once. Nil is for a file.
 	Server *Server
@@ -49,7 +49,8 @@ const queueLimit = 1024
 // last; the gain of sharing a sync has flattened long before.
 const batchLimit = 128
 
-// DB is one module's database. It is made with New, used between Open and Close, and safe for concurrent use.
+// DB is one module's database. It is made with New, used between Open and Close, and safe for concurrent use. After Close a
+// new DB can open the same data, also in the same process.
 type DB struct {
 	module, dir, path, node, version string
 	newStore, twice                  bool
@@ -162,10 +163,6 @@ func New(p Params) (*DB, error) {
 		life:       make(chan struct{}, 1),
 	}
 	d.LimitCache(defaultCache)
-	d.metrics = newMetrics(d)
-	if err := d.metrics.register(p.Module, p.Metrics); err != nil {
-		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
-	}
 	if p.Server != nil {
 		if _, err := p.Server.Schema(p.Module); err != nil {
 			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
@@ -173,6 +170,10 @@ func New(p Params) (*DB, error) {
 		d.server = newServer(d, *p.Server)
 	} else {
 		d.own = Bind(d, prepareOwn)
+	}
+	d.metrics = newMetrics(d)
+	if err := d.metrics.register(p.Metrics); err != nil {
+		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
 	return d, nil
 }

@@ -23,8 +23,11 @@ type Tenure struct {
 const maxMarks = 1000
 
 // Settle records that this store is the home of its module since a time, to the microsecond, and gives it a mark. Of times
-// only the first counts: it is the home's age.
+// only the first counts: it is the home's age. On a server, where a module has no home, it does nothing.
 func (d *DB) Settle(ctx context.Context, since time.Time, mark string) error {
+	if d.server != nil {
+		return nil
+	}
 	var first int64
 	err := d.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
 		if err := q.settle.QueryRowContext(ctx, since.UnixMicro()).Scan(&first); err != nil {

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,9 +24,26 @@ type metrics struct {
 	batch, commit, wait prometheus.Histogram
 	used                atomic.Bool
 
-	all []prometheus.Collector
-	// uses has no label module, as it shares its families with other packages.
-	uses capacity.Collector
+	all collectors
+	// unregister takes all out of the registry. Only its first call does: later the series may be those of the module's next DB.
+	unregister func()
+}
+
+// collectors are registered as one, so that a registry has all of them or none.
+type collectors []prometheus.Collector
+
+// Describe is for the registry.
+func (all collectors) Describe(to chan<- *prometheus.Desc) {
+	for _, c := range all {
+		c.Describe(to)
+	}
+}
+
+// Collect is for the registry.
+func (all collectors) Collect(to chan<- prometheus.Metric) {
+	for _, c := range all {
+		c.Collect(to)
+	}
 }
 
 // late is a collector that has no series while the module is unused.
@@ -55,7 +73,7 @@ func newMetrics(d *DB) *metrics {
 		Help: "Writes by result: committed, failed (its own function), lost (with its transaction), abandoned (its caller left the queue).",
 	}, []string{"result"})
 	m := &metrics{
-		uses: d.uses,
+		unregister: func() {},
 		commits: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "holon_storage_commits_total",
 			Help: "Transactions committed; each makes one or more writes durable.",
@@ -87,7 +105,7 @@ func newMetrics(d *DB) *metrics {
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
-	m.all = []prometheus.Collector{
+	own := collectors{
 		writes, m.commits, m.retries, late{m.batch, &m.used}, late{m.commit, &m.used}, late{m.wait, &m.used},
 		gauge("holon_storage_server_busy", "Connections to the database server that a transaction has now.", func() int64 {
 			if d.server == nil {
@@ -101,34 +119,28 @@ func newMetrics(d *DB) *metrics {
 		gauge("holon_storage_journal_bytes", "Size of the journal. It grows while a backup or a long read uses it.",
 			func() int64 { return sizeOf(journalOf(d.path)) }),
 	}
+	m.all = collectors{
+		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
+		capacity.Of("writes", d.module, d.uses), // no label module, as it shares its families with other packages
+	}
 	return m
 }
 
-// register registers all metrics with the label module, or none of them.
-func (m *metrics) register(module string, to prometheus.Registerer) error {
+func (m *metrics) register(to prometheus.Registerer) error {
 	if to == nil {
 		return nil
 	}
-	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"module": module}, to)
-	for i, c := range m.all {
-		if err := labelled.Register(c); err != nil {
-			for _, done := range m.all[:i] {
-				labelled.Unregister(done)
-			}
-			return err
-		}
-	}
-	return to.Register(m.uses)
+	m.unregister = sync.OnceFunc(func() { to.Unregister(&m.all) })
+	return to.Register(&m.all)
 }
 
 // uses is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
-func (d *DB) uses() []capacity.Use {
-	use := capacity.Use{Resource: "writes", Name: d.module, Used: len(d.queue), Limit: cap(d.queue)}
+func (d *DB) uses() (used, limit int) {
 	if d.server != nil {
 		s := d.server.stats()
-		use.Used, use.Limit = s.Busy, s.Writers
+		return s.Busy, s.Writers
 	}
-	return []capacity.Use{use}
+	return len(d.queue), cap(d.queue)
 }
 
 // Stats is what is known of a database without asking it.
