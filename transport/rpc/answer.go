@@ -89,8 +89,21 @@ func unproved(r *wire.Request) error {
 
 // Answer is the wire.Handler of this node.
 func (d *Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
-	if s := d.frozen()[r.Method]; s != nil {
-		return s.answer(ctx, d, r, reply)
+	d.mu.RLock()
+	s := d.slots[r.Method]
+	d.mu.RUnlock()
+	if s == nil {
+		return wire.NotBegun(status.New(status.NotFound, "no_such_method", "this node has no method %q", r.Method))
 	}
-	return wire.NotBegun(status.New(status.NotFound, "no_such_method", "this node has no method %q", r.Method))
+	if !s.serves() {
+		return wire.NotBegun(nobodyServes(s.module()))
+	}
+	s.fromPeers().Add(1)
+	defer func() {
+		s.fromPeers().Add(-1)
+		if !s.serves() {
+			d.returned.Send()
+		}
+	}()
+	return s.answer(ctx, d, r, reply)
 }

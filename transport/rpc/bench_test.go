@@ -48,7 +48,7 @@ func benchContext(b *testing.B) context.Context {
 }
 
 // BenchmarkCall prints a direct call, a direct call with the two clock reads that a timed call cannot do without, and
-// a call through the dispatcher with all guards.
+// a call through the dispatcher with all guards: from one goroutine, from one for each core, and strict.
 func BenchmarkCall(b *testing.B) {
 	var core benchService = &benchCore{u: benchUser{Name: "Ada", Email: "ada@example.com"}}
 	method := contract.Method[benchGet, benchUser]{Name: "user.get", Idempotent: true, Callers: []contract.Caller{"gateway"}}
@@ -85,6 +85,15 @@ func BenchmarkCall(b *testing.B) {
 		for b.Loop() {
 			benchSink, _ = get(ctx, benchGet{ID: "u1"})
 		}
+	})
+	b.Run("parallel", func(b *testing.B) {
+		ctx, get := benchContext(b), dispatcher(b, false)
+		b.ReportAllocs()
+		b.RunParallel(func(pb *testing.PB) {
+			for pb.Next() {
+				_, _ = get(ctx, benchGet{ID: "u1"})
+			}
+		})
 	})
 	b.Run("strict", func(b *testing.B) {
 		ctx, get := benchContext(b), dispatcher(b, true)

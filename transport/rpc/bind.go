@@ -22,7 +22,7 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 	defer l.d.mu.Unlock()
 	s, err := slotOf(l.d, m)
 	if err != nil {
-		l.d.faults = append(l.d.faults, err)
+		l.d.faults[m.Name] = err
 		return func(context.Context, Req) (resp Resp, _ error) { return resp, c.refuse(nil, status.Wrap(err)) }
 	}
 	c.slot = s
@@ -78,6 +78,13 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 		ctx = contract.WithCause(ctx, "") // it does not cross to another node either
 	}
 	handler := c.slot.live.Load()
+	if handler != nil {
+		c.m.begun.Add(1)
+		if handler = c.slot.live.Load(); handler == nil { // withdrawn in between: see holder
+			c.m.begun.Add(-1)
+			c.d.returned.Send()
+		}
+	}
 	if handler == nil {
 		if c.elsewhere != nil {
 			return c.remotely(ctx, req, journal, "")
@@ -98,6 +105,9 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 		}
 		took := c.d.clock() - started
 		c.m.took(took)
+		if c.slot.live.Load() == nil {
+			c.d.returned.Send()
+		}
 		if err != nil || span != nil {
 			resp, err = c.finish(ctx, &c.m, span, resp, err)
 		}

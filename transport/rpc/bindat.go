@@ -21,7 +21,7 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 	defer l.d.mu.Unlock()
 	s, err := slotOf(l.d, m)
 	if err != nil {
-		l.d.faults = append(l.d.faults, err)
+		l.d.faults[m.Name] = err
 		return func(context.Context, string, Req) (resp Resp, _ error) {
 			return resp, here.refuse(nil, status.Wrap(err))
 		}

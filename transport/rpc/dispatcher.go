@@ -34,8 +34,8 @@ type Params struct {
 	Metrics prometheus.Registerer
 }
 
-// Dispatcher finds the handler of a method. One per node. Wiring (For, Bind, Register) happens before the node
-// starts; Serve and Withdraw may come at any time.
+// Dispatcher finds the handler of a method. One per node. It is safe for concurrent use: while calls flow, a
+// module may go through Register, Serve and Unregister any number of times, and callers may Bind.
 type Dispatcher struct {
 	strict  bool
 	log     *slog.Logger
@@ -44,17 +44,17 @@ type Dispatcher struct {
 	remote  *Remote
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
-	// frozen are the slots once wiring is over, for calls from outside.
-	frozen func() map[string]switcher
 	// epoch is when calls' clock began, see clock.
 	epoch time.Time
 
-	mu    sync.Mutex
+	mu    sync.RWMutex
 	slots map[string]switcher
 	// turned tells when modules begin or end to serve.
 	turned wake.Signal
-	// faults are contradictions found while binding, which has nobody to return them to; Register reports them.
-	faults []error
+	// returned tells Unregister that a call of a withdrawn module has returned.
+	returned wake.Signal
+	// faults are contradictions found while binding, by method. Binding has nobody to return them to; Register reports them.
+	faults map[string]error
 }
 
 // New returns a dispatcher that serves nothing yet.
@@ -69,16 +69,11 @@ func New(p Params) (*Dispatcher, error) {
 	}
 	d := &Dispatcher{
 		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]switcher),
-		grants: p.Grants,
+		grants: p.Grants, faults: make(map[string]error),
 	}
 	if p.Tracer != nil {
 		d.tracer = p.Tracer.Tracer(tracerName)
 	}
-	d.frozen = sync.OnceValue(func() map[string]switcher {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return maps.Clone(d.slots)
-	})
 	return d, nil
 }
 
@@ -97,7 +92,10 @@ func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller
 func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	errs := slices.Clone(d.faults)
+	var errs []error
+	for _, method := range slices.Sorted(maps.Keys(d.faults)) {
+		errs = append(errs, d.faults[method])
+	}
 	promised := make(map[string]contract.Info, len(c.Methods))
 	for _, info := range c.Infos() {
 		if _, twice := promised[info.Name]; twice {
@@ -127,14 +125,17 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 }
 
 // Offered returns what this node has handlers for, of each module in each major version of the contract, the oldest first: nodes of
-// the first release look at the first entry alone.
+// the first release look at the first entry alone. It includes modules that were unregistered: a peer asks once, when it connects,
+// and must be able to call them when they are back.
 func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	byModule := make(map[string][]string)
-	for name, s := range d.frozen() {
-		if s.handled() {
+	d.mu.RLock()
+	for name, s := range d.slots {
+		if s.offered() {
 			byModule[s.module()] = append(byModule[s.module()], name)
 		}
 	}
+	d.mu.RUnlock()
 	out := make([]wire.Module, 0, len(byModule))
 	for _, c := range contracts {
 		handled := byModule[c.Module]
@@ -169,17 +170,56 @@ func majorsOf(c contract.Contract) map[string]int {
 }
 
 // Serve opens a module's registered handlers to calls.
-func (d *Dispatcher) Serve(module string) { d.turn(module, true) }
+func (d *Dispatcher) Serve(module string) { d.turn(module, switcher.serve) }
 
 // Withdraw closes a module's handlers: later calls are answered as if the module ran nowhere. Calls inside go on.
-func (d *Dispatcher) Withdraw(module string) { d.turn(module, false) }
+func (d *Dispatcher) Withdraw(module string) { d.turn(module, switcher.withdraw) }
 
-func (d *Dispatcher) turn(module string, on bool) {
+// Unregister withdraws a module, forgets its handlers and raw handlers, and waits until its running calls have returned. When ctx
+// ends first, the error says how many still run; they go on, and the next Unregister waits for them too. Either way Register,
+// HandleRaw and Serve work again afterwards, and what callers have bound reaches the new handlers.
+func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
+	d.turn(module, switcher.forget)
+	for {
+		returned := d.returned.Next()
+		n := d.running(module)
+		switch {
+		case n == 0:
+			return nil
+		case ctx.Err() != nil:
+			return fmt.Errorf("calls of module %s that still run: %d: %w", module, n, ctx.Err())
+		}
+		select {
+		case <-returned:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// running counts the calls that a module's handlers work on, from this process and from other nodes.
+func (d *Dispatcher) running(module string) (n int64) {
+	for _, t := range d.metrics.duration.bound() {
+		if t.place == placeLocal && t.module() == module {
+			n += t.running()
+		}
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, s := range d.slots {
+		if s.module() == module {
+			n += s.fromPeers().Load()
+		}
+	}
+	return n
+}
+
+// turn changes all slots of a module.
+func (d *Dispatcher) turn(module string, change func(switcher)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.slots {
 		if s.module() == module {
-			s.turn(on)
+			change(s)
 		}
 	}
 	d.turned.Send()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 
 	"holon/transport/contract"
 	"holon/transport/wire"
@@ -14,9 +13,9 @@ import (
 
 // raw is what a module takes from other nodes beside the methods of its contract: bytes, whose meaning both ends agree on.
 type raw struct {
-	name   string
-	handle wire.Handler
-	on     atomic.Bool
+	holder[wire.Handler]
+
+	name string
 }
 
 func (r *raw) module() string {
@@ -24,14 +23,12 @@ func (r *raw) module() string {
 	return module
 }
 
-func (r *raw) turn(on bool)  { r.on.Store(on) }
-func (r *raw) handled() bool { return true }
-
 func (r *raw) answer(ctx context.Context, _ *Dispatcher, q *wire.Request, reply *bytes.Buffer) error {
-	if !r.on.Load() {
+	handler := r.live.Load()
+	if handler == nil {
 		return wire.NotBegun(nobodyServes(r.module()))
 	}
-	return r.handle(ctx, q, reply)
+	return (*handler)(ctx, q, reply)
 }
 
 // HandleRaw takes what other nodes send under a name, "<module>.<what>", between Serve and Withdraw of the module. The
@@ -39,10 +36,14 @@ func (r *raw) answer(ctx context.Context, _ *Dispatcher, q *wire.Request, reply 
 func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.slots[name] != nil {
+	if d.slots[name] == nil {
+		d.slots[name] = &raw{name: name}
+	}
+	r, isRaw := d.slots[name].(*raw)
+	if !isRaw || r.registered != nil {
 		return fmt.Errorf("%q is handled twice", name)
 	}
-	d.slots[name] = &raw{name: name, handle: h}
+	r.register(h)
 	return nil
 }
 

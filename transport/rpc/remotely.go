@@ -81,7 +81,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 }
 
 // serves reports whether the method can be answered here, and turned is closed when that may have changed.
-func (c *call[Req, Resp]) serves() bool            { return c.slot.live.Load() != nil }
+func (c *call[Req, Resp]) serves() bool            { return c.slot.serves() }
 func (c *call[Req, Resp]) turned() <-chan struct{} { return c.d.turned.Next() }
 
 // keyed reports whether the request asks for its work to be done at most once, under a key of its client's.

@@ -19,33 +19,26 @@ type handlerFunc[Req, Resp any] func(context.Context, Req) (Resp, error)
 
 // slot is the meeting point of a method's callers and its handler. Both sides may come first.
 type slot[Req, Resp any] struct {
+	holder[handlerFunc[Req, Resp]]
+
 	info contract.Info
-	// registered is set at wiring, live only while the module serves; a call pays for one atomic load.
-	registered handlerFunc[Req, Resp]
-	live       atomic.Pointer[handlerFunc[Req, Resp]]
 	// refusals has a node that asks for what it may not be logged now and then.
 	refusals rate.Sometimes
 }
 
-// switcher is a slot of any method, under the dispatcher's lock.
+// switcher is a slot of any method, or a raw one. Its handler is changed and looked at under the dispatcher's lock.
 type switcher interface {
 	module() string
-	turn(on bool)
-	// handled reports whether this node has a handler.
-	handled() bool
+	serve()
+	withdraw()
+	forget()
+	serves() bool
+	offered() bool
+	fromPeers() *atomic.Int64
 	answer(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
 
 func (s *slot[Req, Resp]) module() string { return s.info.Module() }
-func (s *slot[Req, Resp]) handled() bool  { return s.registered != nil }
-
-func (s *slot[Req, Resp]) turn(on bool) {
-	if on && s.registered != nil {
-		s.live.Store(&s.registered)
-		return
-	}
-	s.live.Store(nil)
-}
 
 // slotOf returns the method's slot, making it at first sight. Two descriptors of one name that differ are a programming
 // error; one that differs in its callers would be a caller's own consent. The caller holds d.mu.
@@ -91,7 +84,7 @@ func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context
 		case s.registered != nil:
 			return fmt.Errorf("method %q has a handler already", m.Name)
 		}
-		s.registered = fn
+		s.register(fn)
 		return nil
 	}}
 }

@@ -21,15 +21,20 @@ var callBounds = [...]time.Duration{
 // timing is how long the calls of one caller to one method took, in one place. It is a histogram that costs a call two atomic
 // additions, half of what prometheus' own does, and can be read without an allocation.
 type timing struct {
-	caller        contract.Caller
-	method, place string
-
+	// begun counts the calls that have reached a handler of this process. It shares a cache line with sum and the first buckets,
+	// so that cores which call at the same time pass one line between them.
+	begun atomic.Int64
+	sum   atomic.Int64
 	// buckets count calls up to each bound, and those beyond the last one.
 	buckets [len(callBounds) + 1]atomic.Uint64
-	sum     atomic.Int64
 	// broken counts calls that failed, but for those that were refused for a good reason. waiting are those that wait for an instance.
 	broken  atomic.Uint64
 	waiting atomic.Int64
+
+	caller        contract.Caller
+	method, place string
+	// The padding makes the size a multiple of 64 bytes, which the allocator aligns to a cache line.
+	_ [16]byte
 }
 
 func (t *timing) took(d time.Duration) {
@@ -47,6 +52,13 @@ func (t *timing) calls() (n uint64) {
 		n += t.buckets[i].Load()
 	}
 	return n
+}
+
+// running is how many local calls have begun and not ended. The buckets count the ends, which saves each call an atomic addition.
+// They are read first, so that the result is never too low.
+func (t *timing) running() int64 {
+	ended := t.calls()
+	return t.begun.Load() - int64(ended)
 }
 
 func (t *timing) module() string {

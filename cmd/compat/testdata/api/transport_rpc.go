@@ -29,6 +29,7 @@ func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name str
 func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
 func (*Dispatcher) Serve(module string)
 func (*Dispatcher) Traffic() []Traffic
+func (*Dispatcher) Unregister(ctx context.Context, module string) error
 func (*Dispatcher) Withdraw(module string)
 
 var ErrUnknownMethod error
