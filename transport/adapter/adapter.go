@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,31 +22,38 @@ type Params struct {
 	Tracer trace.TracerProvider
 }
 
-// Adapter is the handlers of one node. It is safe for concurrent use; Register comes before the rest.
+// Adapter is the handlers of one node. It is safe for concurrent use: a module may go through Register, Serve and Unregister any
+// number of times.
 type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
 
 	// life ends with the adapter, streaming when it begins to go.
-	life, streaming   context.Context
-	end, endStreaming context.CancelFunc
+	life, streaming context.Context
+	end             context.CancelFunc
+	endStreaming    context.CancelCauseFunc
 
 	mu       sync.Mutex
 	handlers map[string]*handler
 	inFlight int
-	// idle tells when nothing is in flight any more.
+	// idle tells when a handler has nothing in flight any more.
 	idle wake.Signal
-	told func(module string, fault error)
-	stop func()
-	// checking are the health checks.
-	checking sync.WaitGroup
+	// checking is set between StartChecks and StopChecks.
+	checking bool
+	told     func(module string, fault error)
 }
 
-// handler is one module's.
+// handler is one module's, from Register to Unregister.
 type handler struct {
 	module string
 	http   http.Handler
 	health string
+	// life and streaming are the adapter's, and end with Unregister too.
+	life, streaming context.Context
+	end             context.CancelFunc
+	endStreaming    context.CancelCauseFunc
+	// checks is nil while its health is not checked. Adapter.mu guards it.
+	checks *checks
 	// live is set between Serve and Withdraw; fault is what its health says, nil while it is well. Adapter.mu guards both.
 	live  bool
 	fault error
@@ -62,7 +70,7 @@ const tracerName = "holon/transport/adapter"
 func New(p Params) *Adapter {
 	a := &Adapter{log: p.Log, handlers: make(map[string]*handler)}
 	a.life, a.end = context.WithCancel(context.Background())
-	a.streaming, a.endStreaming = context.WithCancel(a.life)
+	a.streaming, a.endStreaming = context.WithCancelCause(a.life)
 	if p.Tracer != nil {
 		a.tracer = p.Tracer.Tracer(tracerName)
 	}
@@ -82,7 +90,30 @@ func (a *Adapter) Register(module string, h http.Handler, health string) error {
 	case health != "" && !strings.HasPrefix(health, "/"):
 		return fmt.Errorf("module %q: the path of its health must begin with /, not %q", module, health)
 	}
-	a.handlers[module] = &handler{module: module, http: h, health: health}
+	own := &handler{module: module, http: h, health: health}
+	own.life, own.end = context.WithCancel(a.life)
+	own.streaming, own.endStreaming = context.WithCancelCause(a.streaming)
+	a.handlers[module] = own
+	return nil
+}
+
+// Unregister withdraws a module's handler and forgets it, so that Register and Serve work again. It stops the health check, ends
+// streams and upgraded connections at once, and waits for the other requests until ctx ends. Then it cancels those that still
+// run, and the error says how many they are. A module without a handler is passed over.
+func (a *Adapter) Unregister(ctx context.Context, module string) error {
+	a.mu.Lock()
+	h := a.handlers[module]
+	delete(a.handlers, module)
+	a.mu.Unlock()
+	if h == nil {
+		return nil
+	}
+	defer h.end()
+	h.endStreaming(errStopping)
+	a.stopChecks(h)
+	if n := a.await(ctx, &h.atWork); n > 0 {
+		return fmt.Errorf("requests of module %s that still ran and were cancelled: %d: %w", module, n, ctx.Err())
+	}
 	return nil
 }
 
@@ -93,8 +124,12 @@ func (a *Adapter) Empty() bool {
 	return len(a.handlers) == 0
 }
 
-// Serve opens a module's handler to requests. One that has none is passed over.
-func (a *Adapter) Serve(module string) { a.turn(module, true) }
+// Serve opens a module's handler to requests. One that has none is passed over. After StartChecks, the first Serve of a handler
+// also starts its health check, and returns when the first result is in Faults.
+func (a *Adapter) Serve(module string) {
+	a.turn(module, true)
+	a.startChecks(module)
+}
 
 // Withdraw closes it: requests from now on are refused. Those in flight go on.
 func (a *Adapter) Withdraw(module string) { a.turn(module, false) }
@@ -147,31 +182,38 @@ func (a *Adapter) begin(module string) *handler {
 func (a *Adapter) leave(h *handler) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	h.atWork--
-	if a.inFlight--; a.inFlight == 0 {
+	a.inFlight--
+	if h.atWork--; h.atWork == 0 {
 		a.idle.Send()
 	}
 }
 
 // Wait returns when the handlers are at work on nothing, or with the context's error when it ends first.
 func (a *Adapter) Wait(ctx context.Context) error {
+	if a.await(ctx, &a.inFlight) > 0 {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// await waits until a count of requests, which mu guards, is 0 or ctx ends, and returns the count.
+func (a *Adapter) await(ctx context.Context, count *int) int {
 	for {
 		a.mu.Lock()
-		n, idle := a.inFlight, a.idle.Next()
+		n, idle := *count, a.idle.Next()
 		a.mu.Unlock()
-		if n == 0 {
-			return nil
+		if n == 0 || ctx.Err() != nil {
+			return n
 		}
 		select {
 		case <-idle:
 		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
 }
 
 // EndStreams ends the contexts of requests that stream: the node begins to go.
-func (a *Adapter) EndStreams() { a.endStreaming() }
+func (a *Adapter) EndStreams() { a.endStreaming(errGoing) }
 
 // Stop ends the checks and the contexts of all requests, and waits for the handlers until ctx ends; one that takes no notice is
 // left behind.
@@ -184,14 +226,9 @@ func (a *Adapter) Stop(ctx context.Context) error {
 	return nil
 }
 
-// names are the modules, sorted.
-func (a *Adapter) names() []string {
+// registered returns the handlers, sorted by module.
+func (a *Adapter) registered() []*handler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var out []string
-	for name := range a.handlers {
-		out = append(out, name)
-	}
-	slices.Sort(out)
-	return out
+	return slices.SortedFunc(maps.Values(a.handlers), func(x, y *handler) int { return strings.Compare(x.module, y.module) })
 }

@@ -23,36 +23,61 @@ const (
 // StartChecks asks every handler that has one for its health, and goes on to until StopChecks. Told, which may be nil, hears of
 // each turn, from the first check on, where that is bad.
 func (a *Adapter) StartChecks(told func(module string, fault error)) {
-	ctx, cancel := context.WithCancel(context.Background())
 	a.mu.Lock()
-	a.told, a.stop = told, cancel
+	a.checking, a.told = true, told
 	a.mu.Unlock()
-	for _, name := range a.names() {
-		if a.handlers[name].health == "" {
-			continue
-		}
-		c := &checks{adapter: a, handler: a.handlers[name]}
-		c.row = fall - 1
-		c.once(ctx)
-		a.checking.Go(func() { wake.Every(ctx, checkEvery, c.once) })
+	for _, h := range a.registered() {
+		a.startChecks(h.module)
 	}
 }
 
 // StopChecks ends the checks. A handler that does not answer one is not waited for.
 func (a *Adapter) StopChecks() {
 	a.mu.Lock()
-	stop := a.stop
+	a.checking = false
 	a.mu.Unlock()
-	if stop != nil {
-		stop()
+	for _, h := range a.registered() {
+		a.stopChecks(h)
 	}
-	a.checking.Wait()
+}
+
+// startChecks begins those of one module, if they are due and do not run yet, and returns after the first.
+func (a *Adapter) startChecks(module string) {
+	a.mu.Lock()
+	h := a.handlers[module]
+	if !a.checking || h == nil || h.health == "" || h.checks != nil {
+		a.mu.Unlock()
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	c := &checks{adapter: a, handler: h, row: fall - 1, stop: cancel, stopped: make(chan struct{})}
+	h.checks = c
+	a.mu.Unlock()
+	c.once(ctx)
+	go func() {
+		defer close(c.stopped)
+		wake.Every(ctx, checkEvery, c.once)
+	}()
+}
+
+// stopChecks ends those of one handler.
+func (a *Adapter) stopChecks(h *handler) {
+	a.mu.Lock()
+	c := h.checks
+	h.checks = nil
+	a.mu.Unlock()
+	if c != nil {
+		c.stop()
+		<-c.stopped
+	}
 }
 
 // checks are those of one handler.
 type checks struct {
 	adapter *Adapter
 	handler *handler
+	stop    context.CancelFunc
+	stopped chan struct{}
 	// row is how many were bad in a row; late is closed when a check that nobody waits for any more is over.
 	row  int
 	late chan struct{}

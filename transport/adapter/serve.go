@@ -36,12 +36,12 @@ func (a *Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module strin
 func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 	w := &answer{to: rw, upgrade: r.Header.Get("Upgrade")}
 	w.on, _ = r.Context().Value(connKey{}).(*countedConn)
-	ctx, cancel := context.WithCancelCause(a.life)
+	ctx, cancel := context.WithCancelCause(h.life)
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
 	if r.Header.Get(headStreams) != "" {
 		r.Header.Del(headStreams)
-		defer context.AfterFunc(a.streaming, func() { cancel(errGoing) })()
+		defer context.AfterFunc(h.streaming, func() { cancel(context.Cause(h.streaming)) })()
 		defer context.AfterFunc(ctx, w.hangUp)()
 	}
 	from, _ := r.Context().Value(proved{}).(*trust.Peer)                                 // nil for a gateway of this process
@@ -74,8 +74,11 @@ func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 	h.http.ServeHTTP(w, in)
 }
 
-// errGoing says that the node goes: what has no end in sight ends now.
-var errGoing = errors.New("the node is stopping")
+// errGoing says that the node goes, errStopping that one module does: what has no end in sight ends now.
+var (
+	errGoing    = errors.New("the node is stopping")
+	errStopping = errors.New("the module is stopping")
+)
 
 // plain is a request with nothing in it but what has come over the network, or could have.
 func plain(ctx context.Context, r *http.Request) *http.Request {

@@ -23,6 +23,7 @@ func (*Adapter) Serves(module string) (live bool, well bool)
 func (*Adapter) StartChecks(told func(module string, fault error))
 func (*Adapter) Stop(ctx context.Context) error
 func (*Adapter) StopChecks()
+func (*Adapter) Unregister(ctx context.Context, module string) error
 func (*Adapter) Wait(ctx context.Context) error
 func (*Adapter) Withdraw(module string)
 
