@@ -230,7 +230,6 @@ func (l *line) settle(it *item, e *Event, failure error) {
 	o := l.outbox
 	if failure == nil {
 		l.metrics.delivered(now.Sub(e.Time), it.Replay != "")
-		l.delivered.Add(1)
 		l.mark(it, Outcome{State: Delivered})
 		l.done(it)
 		return

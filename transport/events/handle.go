@@ -32,6 +32,8 @@ type handling struct {
 	// later are events of later releases.
 	later trouble
 	jobs  *jobs
+	// asked is nil for a subscriber that cannot be compared.
+	asked *asked
 }
 
 func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*handling, error) {
@@ -41,7 +43,7 @@ func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*han
 		h.tracer = in.params.Tracer.Tracer(tracerName)
 	}
 	h.jobs = newJobs(h)
-	in.params.Metrics.watchJobs(h.jobs)
+	in.params.Metrics.watchJobs(h.jobs, false)
 	errs := []error{checkLimits(declared)}
 	for _, handler := range s.handlers {
 		if handler.forget != nil {

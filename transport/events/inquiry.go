@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -143,26 +144,49 @@ func (a *asked) answer(ctx context.Context, q Question) (r Reply, err error) {
 	return r, nil
 }
 
-// Answers has questions for a subscriber answered in this process; nil means that it cannot be compared.
-func (l *Local) answers(subscriber string, a *asked) {
+// ask answers a question. The intake waits for that when it stops, as it does for a job.
+func (h *handling) ask(ctx context.Context, q Question) (Reply, error) {
+	if h.asked == nil {
+		return Reply{}, nil
+	}
+	if !h.intake.begin() {
+		return Reply{}, fmt.Errorf("ask %s: %w", h.subscriber.Name, ErrNobody)
+	}
+	defer h.intake.working.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(h.intake.stopped, cancel)()
+	return h.asked.answer(ctx, q)
+}
+
+// attach has Since and Ask answered for a subscriber of this process, until detach. A second one of the same name changes nothing:
+// Subscribe refuses it.
+func (l *Local) attach(h *handling, since map[string]time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.asked[subscriber] = a
+	if name := h.subscriber.Name; l.asked[name] == nil {
+		l.asked[name], l.since[name] = h, since
+	}
+}
+
+func (l *Local) detach(h *handling) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if name := h.subscriber.Name; l.asked[name] == h {
+		delete(l.asked, name)
+		delete(l.since, name)
+	}
 }
 
 // Ask answers for a subscriber that has a subscription here, ErrNobody for others.
 func (l *Local) Ask(ctx context.Context, subscriber string, q Question) (Reply, error) {
 	l.mu.RLock()
-	a, known := l.asked[subscriber]
-	known = known && l.queues[subscriber] != nil
+	h, subscribed := l.asked[subscriber], l.queues[subscriber] != nil
 	l.mu.RUnlock()
-	switch {
-	case !known:
+	if h == nil || !subscribed {
 		return Reply{}, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
-	case a == nil:
-		return Reply{}, nil
 	}
-	return a.answer(ctx, q)
+	return h.ask(ctx, q)
 }
 
 // Ask brings the question to where the subscriber runs, in a batch without messages. Nodes of earlier releases answer nothing.

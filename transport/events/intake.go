@@ -28,9 +28,12 @@ type Intake struct {
 	patience time.Duration
 	stop     func()
 	// working are the jobs of all subscribers, and stopped ends their contexts. holder is the name in which they are claimed.
+	// Handlers and questions count as working too. Once the intake is closed, none begins.
 	working sync.WaitGroup
 	stopped context.Context
 	holder  string
+	mu      sync.Mutex
+	closed  bool
 }
 
 // IntakeParams are what an Intake needs.
@@ -91,77 +94,121 @@ func (in *Intake) Module() string { return in.module }
 // closeTimeout is how long handlers that are under way may take when the intake stops.
 const closeTimeout = 10 * time.Second
 
-// Start opens the module to events. They may come before it returns.
+// Start opens the module to events. They may come before it returns. A module that starts again gets a new intake, after the old one
+// has stopped.
 func (in *Intake) Start(ctx context.Context) error {
-	if err := in.listen(ctx); err != nil {
-		return err
-	}
 	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: in.patience}, quiet{in.params.Log})
 	if err != nil {
 		return fmt.Errorf("make the router of %s: %w", in.module, err)
 	}
-	for _, h := range in.handlers {
-		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, source{in.params.Source}, h.handle)
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopped, stopJobs := context.WithCancel(ctx)
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopped, stopJobs := context.WithCancel(life)
 	in.stopped = stopped
+	in.setClosed(false)
 	var running sync.WaitGroup
+	end := func() {
+		stopJobs()
+		cancel()
+		running.Wait()
+		in.detach()
+	}
+	for _, h := range in.handlers {
+		if err := h.listen(ctx); err != nil {
+			end()
+			return err
+		}
+		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, source{in.params.Source}, h.consume)
+	}
 	over := make(chan error, 1)
-	running.Go(func() { over <- router.Run(ctx) })
+	running.Go(func() { over <- router.Run(life) })
 	running.Go(func() {
-		tidy(ctx, in.params.Clock, in.params.Log, "receipts", in.params.Settings.Keep+inboxGrace, in.params.Inbox.ForgetReceipts)
+		tidy(life, in.params.Clock, in.params.Log, "receipts", in.params.Settings.Keep+inboxGrace, in.params.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():
 	case err := <-over:
-		stopJobs()
-		cancel()
-		running.Wait()
+		end()
 		return fmt.Errorf("run the router of %s: %w", in.module, err)
+	}
+	for _, h := range in.handlers {
+		in.params.Metrics.watchJobs(h.jobs, true)
 	}
 	in.stop = func() {
 		defer time.AfterFunc(in.patience/2, stopJobs).Stop()
+		in.setClosed(true)
 		if router.Close() != nil || !ended(&in.working, in.patience) {
 			in.params.Log.Error("handlers still at work when the intake closed")
 		}
-		cancel()
-		running.Wait()
+		end()
 	}
 	return nil
 }
 
-// listen says since when the module's subscribers listen and answers questions for them, where that can be remembered and told.
-func (in *Intake) listen(ctx context.Context) error {
-	inbox, remembers := in.params.Inbox.(Listener)
-	source, tells := in.params.Source.(*Local)
-	if !remembers || !tells {
-		return nil
-	}
-	for _, h := range in.handlers {
-		since := make(map[string]time.Time, len(h.byTopic))
-		for topic := range h.byTopic {
-			var err error
-			if since[topic], err = inbox.Listen(ctx, h.subscriber.Name, topic); err != nil {
-				return err
-			}
-		}
-		source.Listens(h.subscriber.Name, since)
-		a, err := h.newAsked(ctx)
-		if err != nil {
-			return err
-		}
-		source.answers(h.subscriber.Name, a)
-	}
-	return nil
-}
-
-// Stop takes no more events and waits for the handlers that are at work. The contexts of preparations end after five seconds.
+// Stop takes no more events and waits for the handlers that are at work. The contexts of preparations end after five seconds. Then
+// the store may be closed, and neither the Metrics nor the Source refer to the intake.
 func (in *Intake) Stop() {
 	if in.stop != nil {
 		in.stop()
 		in.stop = nil
 	}
+	in.detach()
+}
+
+// listen says since when the subscriber listens and answers questions for it, where that can be remembered and told.
+func (h *handling) listen(ctx context.Context) (err error) {
+	p := h.intake.params
+	inbox, remembers := p.Inbox.(Listener)
+	source, tells := p.Source.(*Local)
+	if !remembers || !tells {
+		return nil
+	}
+	since := make(map[string]time.Time, len(h.byTopic))
+	for topic := range h.byTopic {
+		if since[topic], err = inbox.Listen(ctx, h.subscriber.Name, topic); err != nil {
+			return err
+		}
+	}
+	if h.asked, err = h.newAsked(ctx); err != nil {
+		return err
+	}
+	source.attach(h, since)
+	return nil
+}
+
+// detach has the Metrics and the Source forget the intake.
+func (in *Intake) detach() {
+	for _, h := range in.handlers {
+		in.params.Metrics.unwatchJobs(h.jobs)
+		if source, tells := in.params.Source.(*Local); tells {
+			source.detach(h)
+		}
+	}
+}
+
+func (in *Intake) setClosed(closed bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.closed = closed
+}
+
+// begin counts a handler or a question as working, or reports false if the intake is closed.
+func (in *Intake) begin() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.closed {
+		in.working.Add(1)
+	}
+	return !in.closed
+}
+
+// consume is the router's handler. The router does not wait for a message that arrives while it closes, so the intake does.
+func (h *handling) consume(m *message.Message) error {
+	if !h.intake.begin() {
+		refuse(m, errStopping)
+		return errStopping
+	}
+	defer h.intake.working.Done()
+	return h.handle(m)
 }
 
 // source keeps the router from closing what it does not own when it closes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -21,7 +20,6 @@ type line struct {
 	publisher message.Publisher
 	metrics   lineMetrics
 	wake      chan struct{}
-	delivered atomic.Uint64
 	// slots bound the Publishes under way, trials those of events that were refused before: they go alone, so that what
 	// is known to fail keeps nobody waiting.
 	slots, trials chan struct{}
@@ -64,7 +62,7 @@ type line struct {
 	unread, unloaded, faulty, away, uncompared trouble
 }
 
-func newLine(o *Outbox, s contract.Subscriber, p message.Publisher, m *Metrics) *line {
+func newLine(o *Outbox, s contract.Subscriber, p message.Publisher) *line {
 	publishes, room, batch := slots, slots*batchSize, batchSize
 	trials := publishes
 	var jobs *spread
@@ -76,7 +74,7 @@ func newLine(o *Outbox, s contract.Subscriber, p message.Publisher, m *Metrics) 
 		room, batch = sharedRoom, sharedBatch
 	}
 	l := &line{
-		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: m.line(s.Name),
+		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: o.metrics.line(o.module, s.Name),
 		wake: make(chan struct{}, 1), slots: make(chan struct{}, publishes), trials: make(chan struct{}, trials), spread: jobs, room: room,
 		batch: batch, lanes: newLanes(lanesLimit), behind: o.share == nil,
 	}

@@ -18,7 +18,7 @@ type Local struct {
 	// since is since when subscribers listen to their topics, as far as they have said.
 	since map[string]map[string]time.Time
 	// asked are those who answer questions for subscribers.
-	asked  map[string]*asked
+	asked  map[string]*handling
 	closed bool
 }
 
@@ -41,7 +41,7 @@ var (
 
 // NewLocal returns a Pub/Sub without subscriptions.
 func NewLocal() *Local {
-	return &Local{queues: make(map[string]*queue), since: make(map[string]map[string]time.Time), asked: make(map[string]*asked)}
+	return &Local{queues: make(map[string]*queue), since: make(map[string]map[string]time.Time), asked: make(map[string]*handling)}
 }
 
 // Publish hands messages to the topic's subscriber and returns when each is settled, or its context has ended.

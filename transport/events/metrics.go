@@ -1,7 +1,10 @@
 package events
 
 import (
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,7 +18,7 @@ var lagBuckets = []float64{1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 100e-3, 0.5, 1, 5, 
 // handleBuckets span the time of a handler, in seconds.
 var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5, 30}
 
-// Metrics are those of all outboxes and intakes of a node.
+// Metrics are those of all outboxes and intakes of a node. When a module restarts, its counters go on and its gauges show the new run.
 type Metrics struct {
 	announcedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
@@ -25,14 +28,19 @@ type Metrics struct {
 
 	backlog, parkedNow, age    *prometheus.Desc
 	resting, diskLow, diskFree *prometheus.Desc
-	mu                         sync.Mutex
-	sources                    []*Outbox
-	limited                    []*jobs
+
+	mu sync.Mutex
+	// running are the outboxes between Start and Stop, by module. places are those of each subscriber's jobs.
+	running map[string]*Outbox
+	places  map[string]chan struct{}
+	// traffic counts delivered events by module and subscriber, across the outboxes that a module has had.
+	traffic map[[2]string]*atomic.Uint64
 }
 
 // NewMetrics registers the families.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
+		running: make(map[string]*Outbox), places: make(map[string]chan struct{}), traffic: make(map[[2]string]*atomic.Uint64),
 		announcedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_events_announced_total", Help: "Events committed to a module's log, by topic."}, []string{"topic"}),
 		refusedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -77,10 +85,18 @@ type lineMetrics struct {
 	lag      func() prometheus.Observer
 	handed   prometheus.Counter
 	outcomes *prometheus.CounterVec
+	// traffic is handed for the events of one module.
+	traffic *atomic.Uint64
 }
 
-func (m *Metrics) line(subscriber string) lineMetrics {
-	return lineMetrics{name: subscriber, lag: atFirstUse(m.lag, subscriber),
+func (m *Metrics) line(module, subscriber string) lineMetrics {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := [2]string{module, subscriber}
+	if m.traffic[key] == nil {
+		m.traffic[key] = new(atomic.Uint64)
+	}
+	return lineMetrics{name: subscriber, lag: atFirstUse(m.lag, subscriber), traffic: m.traffic[key],
 		handed: m.outcomes.WithLabelValues(subscriber, "delivered"), outcomes: m.outcomes}
 }
 
@@ -92,6 +108,7 @@ func atFirstUse(family *prometheus.HistogramVec, subscriber string) func() prome
 // delivered counts an event; a replayed one has no lag.
 func (m *lineMetrics) delivered(lag time.Duration, replayed bool) {
 	m.handed.Inc()
+	m.traffic.Add(1)
 	if !replayed {
 		m.lag().Observe(max(lag, 0).Seconds())
 	}
@@ -107,30 +124,49 @@ func (m *lineMetrics) unreachable(n int) {
 
 func (m *Metrics) announced(topic string) func() { return m.announcedTotal.WithLabelValues(topic).Inc }
 
-// watch has an outbox's backlog shown.
+// watch has an outbox's backlog shown, in the place of an earlier outbox of its module.
 func (m *Metrics) watch(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.sources = append(m.sources, o)
+	m.running[o.module] = o
 }
 
-// watchJobs has the places of a subscriber's jobs shown, if it declares limits.
-func (m *Metrics) watchJobs(js *jobs) {
+func (m *Metrics) unwatch(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.limited = append(m.limited, js)
+	if m.running[o.module] == o {
+		delete(m.running, o.module)
+	}
+}
+
+// watchJobs has the places of a subscriber's jobs shown, if it declares limits. Those of an intake that has not started yet do not
+// replace others.
+func (m *Metrics) watchJobs(js *jobs, started bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if js.places != nil && (started || m.places[js.subscriber.Name] == nil) {
+		m.places[js.subscriber.Name] = js.places
+	}
+}
+
+func (m *Metrics) unwatchJobs(js *jobs) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.places[js.subscriber.Name] == js.places {
+		delete(m.places, js.subscriber.Name)
+	}
 }
 
 func (m *Metrics) uses() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, o := range m.sources {
-		if o.started.Load() && len(o.lines) > 0 {
+	for _, o := range m.running {
+		if len(o.lines) > 0 {
 			all = append(all, capacity.Use{Resource: "backlog", Name: o.module, Used: int(max(o.open.Load(), 0)), Limit: o.settings.MaxBacklog})
 		}
 	}
-	for _, js := range m.limited {
-		all = append(all, capacity.Use{Resource: "jobs", Name: js.subscriber.Name, Used: len(js.places), Limit: cap(js.places)})
+	for subscriber, places := range m.places {
+		all = append(all, capacity.Use{Resource: "jobs", Name: subscriber, Used: len(places), Limit: cap(places)})
 	}
 	return all
 }
@@ -142,19 +178,16 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect shows what is known of each outbox that was started. Every subscriber has its series, also with nothing to
+// Collect shows what is known of each outbox that runs. Every subscriber has its series, also with nothing to
 // show.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
-	sources := m.sources
+	running := slices.Collect(maps.Values(m.running))
 	m.mu.Unlock()
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
-	for _, o := range sources {
-		if !o.started.Load() {
-			continue
-		}
+	for _, o := range running {
 		disk := o.Disk()
 		gauge(m.diskLow, oneIf(disk.Low), o.module)
 		gauge(m.diskFree, float64(disk.Free), o.module)

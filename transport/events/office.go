@@ -12,25 +12,20 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // Office is the desk of a whole node: every log that is on it.
 type Office struct {
 	outboxes    []*Outbox
 	subscribers []contract.Subscriber
-	tell        *wake.Signal
 }
 
-// NewOffice returns the desk of these outboxes, which are not started yet. Subscribers are those of every module of the binary.
+// NewOffice returns the desk of these outboxes. They may be running, and belong to other offices too. Subscribers are those of every
+// module of the binary.
 func NewOffice(outboxes []*Outbox, subscribers []contract.Subscriber) *Office {
 	outboxes = slices.Clone(outboxes)
 	slices.SortFunc(outboxes, func(a, b *Outbox) int { return strings.Compare(a.module, b.module) })
-	office := &Office{outboxes: outboxes, subscribers: subscribers, tell: new(wake.Signal)}
-	for _, box := range outboxes {
-		box.tell = office.tell
-	}
-	return office
+	return &Office{outboxes: outboxes, subscribers: subscribers}
 }
 
 // ModuleBacklog is what one module's subscribers have yet to get.

@@ -25,6 +25,7 @@ type Outbox struct {
 	store    Log
 	settings Settings
 	log      *slog.Logger
+	metrics  *Metrics
 	free     func() (int64, error)
 	reusable func() int64
 	// topics and lines are made at wiring and not changed.
@@ -50,9 +51,10 @@ type Outbox struct {
 	// timers are what is to be announced at a time.
 	timers timers
 	// tell wakes those who follow the log.
-	tell *wake.Signal
+	tell wake.Signal
 
 	started atomic.Bool
+	stopped atomic.Bool
 	stop    func()
 	running sync.WaitGroup
 }
@@ -95,7 +97,7 @@ type OutboxParams struct {
 func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o := &Outbox{
 		module: p.Module, release: p.Release, store: p.Store, settings: p.Settings, log: p.Log, free: p.Free, reusable: p.Reusable,
-		topics: make(map[string]*topic), lines: make(map[string]*line), tell: new(wake.Signal), clock: p.Clock,
+		topics: make(map[string]*topic), lines: make(map[string]*line), clock: p.Clock, metrics: p.Metrics,
 	}
 	if o.reusable == nil {
 		o.reusable = func() int64 { return 0 }
@@ -134,7 +136,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 			}
 			own.subscribers = append(own.subscribers, s.Name)
 			if o.lines[s.Name] == nil {
-				o.lines[s.Name] = newLine(o, s, p.Publisher, p.Metrics)
+				o.lines[s.Name] = newLine(o, s, p.Publisher)
 			}
 		}
 	}
@@ -147,7 +149,6 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	if o.share != nil {
 		o.share.node = nameOf(p.Boot, o.lines)
 	}
-	p.Metrics.watch(o)
 	return o, errors.Join(errs...)
 }
 
@@ -164,7 +165,7 @@ func checkTopic(module string, info contract.TopicInfo) error {
 // Module returns the name of the module.
 func (o *Outbox) Module() string { return o.module }
 
-// Start begins to deliver. An outbox is started once.
+// Start begins to deliver. An outbox is started once: a module that starts again gets a new one.
 func (o *Outbox) Start(ctx context.Context) error {
 	if log, ok := o.store.(ComparedLog); ok {
 		if err := log.Resume(ctx); err != nil {
@@ -178,6 +179,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 	}
 	o.look() // before anything is admitted, and to say so at once
 	o.started.Store(true)
+	o.metrics.watch(o)
 	last := context.WithoutCancel(ctx)
 	ctx, cancel := context.WithCancel(last)
 	o.stop = func() {
@@ -203,12 +205,16 @@ func (o *Outbox) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop hands nothing more over, waits for the answers that are still due, and writes them down.
+// Stop hands nothing more over, waits for the answers that are still due, and writes them down. Then the store may be closed, and
+// the Metrics no longer refer to the outbox.
 func (o *Outbox) Stop() {
 	if o.stop != nil {
 		o.stop()
 		o.stop = nil
 	}
+	o.metrics.unwatch(o)
+	o.stopped.Store(true)
+	o.tell.Send()
 }
 
 // errDraining is why a node that drains hands nothing over: another may take its place any moment.

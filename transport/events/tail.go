@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,9 @@ import (
 // Tail returns events that were committed after a cursor, oldest first, and the cursor for the next call. With an empty
 // cursor it returns the latest event of each log. When there are none it waits for one, for as long as wait and ctx
 // allow.
+//
+// The wait also ends when an outbox stops. The cursor keeps its place in a log that is closed or missing, so it can be given to
+// the office that has the module's next outbox.
 func (o *Office) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
 	after, err := readCursor(cursor)
 	if err != nil {
@@ -20,18 +24,34 @@ func (o *Office) Tail(ctx context.Context, cursor string, limit int, wait time.D
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for {
-		told := o.tell.Next() // before looking, so that nothing is missed in between
+	for stopped := o.stopped(); ; {
+		// The signals are taken before looking, so that nothing is missed in between.
+		signals := []reflect.SelectCase{receiving(waiting.Done())}
+		for _, box := range o.outboxes {
+			signals = append(signals, receiving(box.tell.Next()))
+		}
 		out, err := o.since(ctx, after, limit)
-		if err != nil || len(out) > 0 {
+		if err != nil || len(out) > 0 || o.stopped() != stopped {
 			return out, writeCursor(after), err
 		}
-		select {
-		case <-told:
-		case <-waiting.Done():
+		if chosen, _, _ := reflect.Select(signals); chosen == 0 {
 			return nil, writeCursor(after), nil
 		}
 	}
+}
+
+func receiving(signal <-chan struct{}) reflect.SelectCase {
+	return reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(signal)}
+}
+
+// stopped counts the outboxes that have stopped.
+func (o *Office) stopped() (n int) {
+	for _, box := range o.outboxes {
+		if box.stopped.Load() {
+			n++
+		}
+	}
+	return n
 }
 
 // since reads what each log has after its place, and moves the places on.
@@ -39,10 +59,10 @@ func (o *Office) since(ctx context.Context, after map[string]string, limit int) 
 	var out []Event
 	for _, box := range o.outboxes {
 		events, err := box.store.Tail(ctx, after[box.module], limit)
-		if err != nil {
-			return nil, fmt.Errorf("follow events of %s: %w", box.module, err)
-		}
 		switch {
+		case err != nil && box.stopped.Load(): // its store is closed
+		case err != nil:
+			return nil, fmt.Errorf("follow events of %s: %w", box.module, err)
 		case len(events) > 0:
 			after[box.module] = events[len(events)-1].ID
 		case after[box.module] == "":

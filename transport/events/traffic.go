@@ -9,7 +9,7 @@ import (
 // Traffic is what one subscriber has got from one module of this node, and what waits for it.
 type Traffic struct {
 	Module, Subscriber string
-	// Delivered counts since the outbox was made.
+	// Delivered counts since the node's Metrics were made: it goes on when the module restarts.
 	Delivered uint64
 	// Open are waiting or retrying, as far as is known without asking a disk. Parked and Oldest are as they were counted last.
 	Open, Parked int
@@ -41,7 +41,7 @@ func (o *Office) Traffic() []Traffic {
 // traffic fills in what the line itself knows. One that is not behind has all that is open in its lanes, where it is newer than what was
 // counted last.
 func (l *line) traffic(t *Traffic) {
-	t.Delivered = l.delivered.Load()
+	t.Delivered = l.metrics.traffic.Load()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t.Resting = l.rest.on() || l.reads.on()

@@ -1,0 +1,182 @@
+package eventlog_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// restarting is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or intake.
+type restarting struct {
+	params  map[string]storage.Params
+	local   *events.Local
+	clock   *events.Clock
+	metrics *events.Metrics
+	// forgotten counts corrections, of which none is needed without a restore.
+	forgotten atomic.Int64
+
+	// calls is held for reading by whoever announces, and for writing while order restarts.
+	calls          sync.RWMutex
+	order, billing module
+	box            *events.Outbox
+	in             *events.Intake
+}
+
+func (n *restarting) open(t *testing.T, name string) module {
+	t.Helper()
+	m := moduleWith(t, n.params[name])
+	require.NoError(t, m.db.Open(t.Context()))
+	require.NoError(t, m.exec(t.Context(), `CREATE TABLE IF NOT EXISTS parts (key text PRIMARY KEY, version bigint)`))
+	return m
+}
+
+func (n *restarting) startOrder(t *testing.T) {
+	t.Helper()
+	n.order = n.open(t, "order")
+	settings := events.DefaultSettings()
+	settings.Retry = nil // an attempt that counts parks its event
+	var err error
+	n.box, err = events.NewOutbox(events.OutboxParams{
+		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Store: n.order.Log,
+		Publisher: events.NewDirect(n.local, nil), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
+		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: "boot",
+	})
+	require.NoError(t, err)
+	n.box.Presents(func(context.Context, []string) ([]contract.Fact, error) { return nil, nil })
+	require.NoError(t, n.box.Start(t.Context()))
+}
+
+func (n *restarting) stopOrder(t *testing.T) {
+	t.Helper()
+	n.box.Stop()
+	require.NoError(t, n.order.db.Close(t.Context()))
+}
+
+func (n *restarting) startBilling(t *testing.T) {
+	t.Helper()
+	billing := n.open(t, "billing")
+	// A version that comes twice or out of order spoils the key for good.
+	count := func(ctx context.Context, p part) error {
+		return billing.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE
+			SET version = CASE WHEN parts.version + 1 = excluded.version THEN excluded.version ELSE -1 END`, p.Key, p.Version)
+	}
+	forget := func(context.Context, []string) error { n.forgotten.Add(1); return nil }
+	in, err := events.NewIntake(events.IntakeParams{
+		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: billing.Log, Source: n.local, Settings: events.DefaultSettings(),
+		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock,
+		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, count), events.Forget(forget))},
+	})
+	require.NoError(t, err)
+	require.NoError(t, in.Start(t.Context()))
+	n.billing, n.in = billing, in
+	events.NewOffice([]*events.Outbox{n.box}, nil).Wake("billing")
+}
+
+func (n *restarting) stopBilling(t *testing.T) {
+	t.Helper()
+	n.in.Stop()
+	require.NoError(t, n.billing.db.Close(t.Context()))
+}
+
+func (n *restarting) announce(ctx context.Context, p part) error {
+	n.calls.RLock()
+	defer n.calls.RUnlock()
+	return n.order.write(ctx, func(ctx context.Context) error {
+		if err := n.order.keep(ctx, p); err != nil {
+			return err
+		}
+		return n.box.Announce(ctx, changed.Fact(p))
+	})
+}
+
+// handled returns how many events billing has handled.
+func (n *restarting) handled(t *testing.T) int {
+	t.Helper()
+	return n.billing.count(t, t.Context(), `SELECT count(*) FROM inbox`)
+}
+
+// TestModulesRestartUnderTraffic restarts the announcing and the consuming module in turns, while events are announced and metrics gathered.
+func TestModulesRestartUnderTraffic(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	inFile := func(_ testing.TB, name string) storage.Params {
+		return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
+	}
+	for name, params := range map[string]func(testing.TB, string) storage.Params{"file": inFile, "server": onServer} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			restartUnderTraffic(t, params, 10)
+		})
+	}
+}
+
+func restartUnderTraffic(t *testing.T, params func(testing.TB, string) storage.Params, restarts int) {
+	registry := prometheus.NewPedanticRegistry()
+	metrics, err := events.NewMetrics(registry)
+	require.NoError(t, err)
+	n := &restarting{params: make(map[string]storage.Params), local: events.NewLocal(), clock: events.NewClock(slog.New(slog.DiscardHandler)), metrics: metrics}
+	for _, name := range []string{"order", "billing"} {
+		p := params(t, name)
+		p.Dir = t.TempDir()
+		n.params[name] = p
+	}
+	n.startOrder(t)
+	defer n.stopOrder(t)
+	n.startBilling(t)
+	defer n.stopBilling(t)
+
+	running, stop := context.WithCancel(t.Context())
+	var traffic sync.WaitGroup
+	defer traffic.Wait()
+	defer stop()
+	repeat := func(do func(i int64) error) {
+		traffic.Go(func() {
+			for i, tick := int64(1), time.Tick(2*time.Millisecond); running.Err() == nil; i++ {
+				if err := do(i); err != nil {
+					t.Error(err)
+					return
+				}
+				<-tick
+			}
+		})
+	}
+	repeat(func(int64) error { _, err := registry.Gather(); return err })
+	for key := range 3 {
+		repeat(func(version int64) error { return n.announce(t.Context(), part{fmt.Sprint(key), version}) })
+	}
+	flow := func() {
+		before := n.handled(t)
+		require.Eventually(t, func() bool { return n.handled(t) > before }, 30*time.Second, time.Millisecond)
+	}
+	for range restarts {
+		flow()
+		n.stopBilling(t)
+		n.startBilling(t)
+		flow()
+		func() {
+			n.calls.Lock()
+			defer n.calls.Unlock()
+			n.stopOrder(t)
+			n.startOrder(t)
+		}()
+	}
+	stop()
+	traffic.Wait()
+
+	require.Eventually(t, func() bool { return len(n.order.open(t, t.Context())) == 0 }, 30*time.Second, time.Millisecond)
+	require.Empty(t, n.order.list(t, t.Context(), events.Filter{State: events.Parked}))
+	require.Equal(t, n.order.parts(t), n.billing.parts(t))
+	require.Zero(t, n.forgotten.Load())
+}

@@ -1,0 +1,208 @@
+package events_test
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// limitedIntake makes an intake of till whose subscriber has a limit of jobs.
+func (h *house) limitedIntake(t *testing.T, jobs int) *events.Intake {
+	t.Helper()
+	p := h.intakeParams()
+	p.Declared[0].Concurrency = jobs
+	in, err := events.NewIntake(p)
+	require.NoError(t, err)
+	return in
+}
+
+func TestMetricsShowTheCurrentRun(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		limits := func() map[string]float64 { return series(t, h.registry, "holon_capacity_limit") }
+		first := h.limitedIntake(t, 1)
+		require.Equal(t, map[string]float64{"till.ledger jobs": 1}, limits(), "a starting node shows its limits")
+		second := h.limitedIntake(t, 2) // the first never starts
+		require.NoError(t, second.Start(t.Context()))
+		h.limitedIntake(t, 3)
+		first.Stop()
+		require.Equal(t, map[string]float64{"till.ledger jobs": 2}, limits())
+		second.Stop()
+		require.Empty(t, limits())
+
+		for range 2 {
+			h.build(t)
+			h.relay(t)
+			h.box.SetDraining(true)
+			pass(time.Second)
+			require.Equal(t, map[string]float64{"shop till.ledger": 0}, series(t, h.registry, "holon_event_backlog"))
+			h.box.Stop()
+			require.Empty(t, series(t, h.registry, "holon_event_backlog"))
+			require.Empty(t, limits())
+		}
+	})
+}
+
+// TestTrafficCountsAcrossRuns: rates are differences of this count, so it must not fall.
+func TestTrafficCountsAcrossRuns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		for run := range uint64(2) {
+			h.run(t)
+			h.sell(t, sale{Key: "a", Version: 1})
+			pass(markTime)
+			require.Equal(t, run+1, events.NewOffice([]*events.Outbox{h.box}, nil).Traffic()[0].Delivered)
+			h.box.Stop()
+			h.in.Stop()
+		}
+	})
+}
+
+func TestTailOfAnOldOffice(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		h.build(t)
+		h.relay(t)
+		require.NoError(t, h.postbox.Start(t.Context()))
+		boxes := []*events.Outbox{h.box, h.postbox}
+		old := events.NewOffice(boxes, nil)
+		_, cursor, err := old.Tail(t.Context(), "", 10, 0)
+		require.NoError(t, err)
+		// follow waits for events while something happens, which must end the wait.
+		follow := func(happen func()) (found []events.Event) {
+			began, done := time.Now(), make(chan error)
+			go func() {
+				var err error
+				found, cursor, err = old.Tail(t.Context(), cursor, 10, time.Hour)
+				done <- err
+			}()
+			synctest.Wait()
+			happen()
+			require.NoError(t, <-done)
+			require.Less(t, time.Since(began), time.Minute)
+			return found
+		}
+
+		events.NewOffice(boxes, nil)
+		require.Len(t, follow(func() { h.sell(t, sale{Key: "a", Version: 1}) }), 1, "a newer office takes nothing away")
+		before := cursor
+		require.Empty(t, follow(h.postbox.Stop))
+		require.Equal(t, before, cursor)
+		h.till.Close(t)
+		require.Len(t, follow(func() { h.sell(t, sale{Key: "a", Version: 2}) }), 1, "the other module is still followed")
+		require.Contains(t, cursor, "till=0")
+	})
+}
+
+// forgetfulIntake makes an intake of till that answers the questions of a comparison.
+func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []string) error) *events.Intake {
+	t.Helper()
+	p, s := h.intakeParams(), ledger
+	s.Forgets = true
+	p.Declared = []contract.Subscriber{s}
+	p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post), events.On(repaid, h.post), events.Forget(forget))}
+	in, err := events.NewIntake(p)
+	require.NoError(t, err)
+	return in
+}
+
+func TestIntakeWaitsForAComparison(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		var forgetting atomic.Bool
+		in := h.forgetfulIntake(t, func(ctx context.Context, _ []string) error {
+			forgetting.Store(true)
+			defer forgetting.Store(false)
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		require.NoError(t, in.Start(t.Context()))
+		go func() { _, _ = h.local.Ask(t.Context(), ledger.Name, events.Question{Forget: []string{"a"}}) }()
+		synctest.Wait()
+		require.True(t, forgetting.Load())
+		in.Stop()
+		require.False(t, forgetting.Load(), "the module's code runs after Stop, when its store closes")
+	})
+}
+
+// lateSource delivers one message when its subscription ends.
+type lateSource struct {
+	message.Subscriber
+	last *message.Message
+}
+
+func (s lateSource) Subscribe(ctx context.Context, _ string) (<-chan *message.Message, error) {
+	messages := make(chan *message.Message)
+	context.AfterFunc(ctx, func() {
+		defer close(messages)
+		<-time.After(time.Millisecond) // the router has seen by now that no handler runs
+		messages <- s.last
+	})
+	return messages, nil
+}
+
+// TestNoHandlerRunsAfterStop: watermill's Router does not wait for a message that arrives while it closes.
+func TestNoHandlerRunsAfterStop(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		var stopped, late atomic.Bool
+		h.handle = func(context.Context, sale) error {
+			<-time.After(time.Second)
+			late.Store(stopped.Load())
+			return nil
+		}
+		p := h.intakeParams()
+		p.Source = lateSource{last: events.ToMessage(&events.Event{
+			ID: "00dc6acf-ac00-7209-8a2f-6c2ac77bb7d5", Topic: sold.Name, Key: "a", Version: 1, Schema: 1, Time: time.Now(), Data: []byte("{}"),
+		}, "")}
+		in, err := events.NewIntake(p)
+		require.NoError(t, err)
+		require.NoError(t, in.Start(t.Context()))
+		in.Stop()
+		stopped.Store(true)
+		pass(time.Minute)
+		require.False(t, late.Load())
+	})
+}
+
+func TestNodeKeepsNoOldRun(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t)
+	var gone []func() bool
+	for _, start := range []bool{true, false} {
+		box, err := events.NewOutbox(h.outboxParams())
+		require.NoError(t, err)
+		state := new([64]byte) // stands for all that the module's handlers refer to
+		in := h.forgetfulIntake(t, func(context.Context, []string) error { state[0]++; return nil })
+		if start {
+			require.NoError(t, in.Start(t.Context()))
+			require.NoError(t, box.Start(t.Context()))
+			box.Stop()
+			in.Stop()
+		}
+		gone = append(gone, collected(box), collected(in), collected(state))
+	}
+	for _, isGone := range gone {
+		require.Eventually(t, isGone, 10*time.Second, 10*time.Millisecond)
+	}
+	runtime.KeepAlive(h)
+}
+
+// collected returns a function that reports whether nothing refers to a value any more.
+func collected[T any](value *T) func() bool {
+	p := weak.Make(value)
+	return func() bool {
+		runtime.GC()
+		return p.Value() == nil
+	}
+}
