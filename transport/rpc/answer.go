@@ -70,7 +70,7 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 			endSpan(span, failure)
 		}
 	}()
-	resp, err := (*handler)(ctx, req)
+	resp, err := (*handler)(s.withCall(ctx, caller), req)
 	if err != nil {
 		return err
 	}

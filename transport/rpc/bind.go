@@ -118,7 +118,7 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 	if c.d.strict {
 		return c.strictly(ctx, req, *handler)
 	}
-	return (*handler)(ctx, req)
+	return (*handler)(c.slot.withCall(ctx, c.caller), req)
 }
 
 // finish ends the span and reduces an error to what crosses. A failed call has no reply, so that a handler cannot

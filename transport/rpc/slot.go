@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/go-kit/kit/endpoint"
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
@@ -24,6 +25,8 @@ type slot[Req, Resp any] struct {
 	info contract.Info
 	// refusals has a node that asks for what it may not be logged now and then.
 	refusals rate.Sometimes
+	// needsCall says that the handler has middleware or is an endpoint, which may ask CallOf.
+	needsCall atomic.Bool
 }
 
 // switcher is a slot of any method, or a raw one. Its handler is changed and looked at under the dispatcher's lock.
@@ -72,11 +75,20 @@ func sameMethod(a, b contract.Info) error {
 type Handler struct {
 	info    contract.Info
 	install func(*Dispatcher) error
+	// wrap is nil for a handler that takes no middleware.
+	wrap func([]endpoint.Middleware) Handler
 }
 
 // Handle ties a method to the function that answers it.
 func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler {
-	return Handler{info: m.Info(), install: func(d *Dispatcher) error {
+	return newHandler(m, false, fn)
+}
+
+func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCall bool, fn handlerFunc[Req, Resp]) Handler {
+	wrap := func(middleware []endpoint.Middleware) Handler {
+		return newHandler(m, true, wrapped(m.Name, fn, middleware))
+	}
+	return Handler{info: m.Info(), wrap: wrap, install: func(d *Dispatcher) error {
 		s, err := slotOf(d, m)
 		switch {
 		case err != nil:
@@ -84,6 +96,7 @@ func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context
 		case s.registered != nil:
 			return fmt.Errorf("method %q has a handler already", m.Name)
 		}
+		s.needsCall.Store(needsCall)
 		s.register(fn)
 		return nil
 	}}

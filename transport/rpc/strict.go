@@ -16,7 +16,7 @@ func (c *call[Req, Resp]) strictly(ctx context.Context, req Req, handler handler
 	if err := c.d.codec.copyTo(req, &theirs); err != nil {
 		return resp, err
 	}
-	reply, err := handler(isolate(ctx), theirs)
+	reply, err := handler(c.slot.withCall(isolate(ctx), c.caller), theirs)
 	if err == nil {
 		err = c.d.codec.copyTo(reply, &resp)
 	}

@@ -6,12 +6,13 @@ import (
 	"holon/transport/rpc"
 )
 
-// Methods ties the contract's methods to the core.
+// Methods ties the contract's methods to the core. Those that the gateway and the registry need to check tokens and API keys take no
+// middleware: a limiter would lock everybody out.
 func Methods(c *core.Core) []rpc.Handler {
 	return []rpc.Handler{
 		rpc.Handle(user.Register, c.Register),
 		rpc.Handle(user.Login, c.Login),
-		rpc.Handle(user.Keys, c.Keys),
+		rpc.Handle(user.Keys, c.Keys).WithoutMiddleware(),
 		rpc.Handle(user.Get, c.Get),
 		rpc.Handle(user.Update, c.Update),
 		rpc.Handle(user.Delete, c.Delete),
@@ -23,8 +24,8 @@ func Methods(c *core.Core) []rpc.Handler {
 		rpc.Handle(user.CreateAPIKey, c.CreateAPIKey),
 		rpc.Handle(user.ListAPIKeys, c.ListAPIKeys),
 		rpc.Handle(user.RevokeAPIKey, c.RevokeAPIKey),
-		rpc.Handle(user.CheckAPIKey, c.CheckAPIKey),
-		rpc.Handle(user.Gone, c.Gone),
+		rpc.Handle(user.CheckAPIKey, c.CheckAPIKey).WithoutMiddleware(),
+		rpc.Handle(user.Gone, c.Gone).WithoutMiddleware(),
 	}
 }
 
