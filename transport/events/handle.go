@@ -34,11 +34,13 @@ type handling struct {
 	jobs  *jobs
 	// asked is nil for a subscriber that cannot be compared.
 	asked *asked
+	// middleware is nil for a subscriber without any.
+	middleware message.HandlerFunc
 }
 
 func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*handling, error) {
 	h := &handling{intake: in, subscriber: declared, byTopic: make(map[string]Handler, len(s.handlers)),
-		took: atFirstUse(in.params.Metrics.handling, s.Name)}
+		took: atFirstUse(in.params.Metrics.handling, s.Name), middleware: chain(in.params.Middleware)}
 	if in.params.Tracer != nil {
 		h.tracer = in.params.Tracer.Tracer(tracerName)
 	}
@@ -140,7 +142,7 @@ func (h *handling) once(ctx context.Context, e *Event, replay string, attrs mess
 	case !strings.HasPrefix(replay, asIs):
 		r.Key = e.Key
 	}
-	if handler.prepare != nil {
+	if handler.prepare != nil || h.middleware != nil {
 		return h.jobs.await(ctx, r, e, handler, attrs[attrAtOnce] != "")
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.intake.params.Settings.Timeout)

@@ -43,6 +43,8 @@ type IntakeParams struct {
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
 	Inbox         Inbox
+	// Middleware wraps the handling of each event, the first outermost.
+	Middleware []message.HandlerMiddleware
 	// Source is where the module's messages come from, under the subscriber's name as the topic.
 	Source   message.Subscriber
 	Settings Settings

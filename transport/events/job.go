@@ -268,7 +268,15 @@ func (js *jobs) work(ctx context.Context, j *job, r Receipt, e *Event, handler H
 			return false, err
 		}
 	}
-	if !handled {
+	if !handled && js.middleware != nil {
+		return js.throughMiddleware(ctx, j, r, e, handler)
+	}
+	return js.attempt(ctx, j, r, e, handler, handled)
+}
+
+// attempt is one try at preparation and effect. A middleware may ask for several.
+func (js *jobs) attempt(ctx context.Context, j *job, r Receipt, e *Event, handler Handler, handled bool) (ran bool, err error) {
+	if !handled && handler.prepare != nil {
 		if err := js.prepare(ctx, j, e, handler); err != nil {
 			return false, err
 		}
