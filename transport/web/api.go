@@ -74,8 +74,9 @@ type API struct {
 	routes []*RouteInfo
 	// document is rendered when it is first asked for: that takes a tenth of a node's start.
 	document func() []byte
-	// module is whose routes are being added.
-	module string
+	// module is whose routes are being added, and wrapper is its middleware, nil for none.
+	module  string
+	wrapper http.Handler
 }
 
 // New mounts the surfaces. Two routes of one method and path are refused.
@@ -139,6 +140,7 @@ func (a *API) mount(surfaces []Surface) (err error) {
 	sorted := slices.SortedFunc(slices.Values(surfaces), func(x, y Surface) int { return strings.Compare(x.Module, y.Module) })
 	for _, s := range sorted {
 		a.module = s.Module
+		a.wrapper = a.wrapperOf(s)
 		s.Routes(a)
 	}
 	return nil

@@ -56,6 +56,9 @@ func (a *API) readBody(r *http.Request) ([]byte, error) {
 		return nil, a.tooLarge() // unread, and a client that waits for 100 Continue does not even send it
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, a.limits.MaxBody+1))
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok { // the limit of a middleware
+		return nil, status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
+	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, err

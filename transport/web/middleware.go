@@ -27,6 +27,9 @@ func (a *API) middlewares(r Route, info *RouteInfo) huma.Middlewares {
 	if a.guard != nil {
 		chain = append(chain, a.admitted(info))
 	}
+	if a.wrapper != nil {
+		chain = append(chain, through(a.wrapper, r))
+	}
 	if r.takesBody {
 		chain = append(chain, a.take(r.Keyed, r.takesJSON), a.bound(r.Timeout))
 	}

@@ -61,6 +61,9 @@ type Route struct {
 type Surface struct {
 	Module string
 	Routes func(*API)
+	// Middleware wraps the routes, the first outermost. It runs on the gateway's node, after authentication and rate limits and before the
+	// body is read.
+	Middleware []func(http.Handler) http.Handler
 }
 
 // Add puts a route on the API. In and Out are huma's input and output structs; fn returns errors of the closed set.
