@@ -23,6 +23,8 @@ type Program struct {
 	// Version is that of the release; empty means the one that Go stamps into the binary.
 	Version string
 	Modules []modules.Module
+	// Middleware wraps the calls, events and routes of all modules but the gateway and the registry.
+	Middleware modules.Middleware
 }
 
 // Main runs a program of these modules, with the arguments of the process. It returns the exit code.
@@ -34,6 +36,7 @@ func (p Program) Main() int {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
 	return command.Run(context.Background(), os.Args[1:], program.Environment{
-		Program: program.Program(p), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(),
+		Program: program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...)},
+		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(),
 	})
 }

@@ -56,13 +56,17 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log) (*events.Outbox,
 	})
 }
 
-func newIntake(d delivery, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Intake, error) {
+func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Intake, error) {
 	owner, err := find(d.Place.All, string(d.Name))
 	if err != nil {
 		return nil, err
 	}
+	middleware, err := w.events()
+	if err != nil {
+		return nil, err
+	}
 	return events.NewIntake(events.IntakeParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local, Middleware: middleware,
 		Settings: d.Place.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: d.Tracer, Release: d.Node.Version,
 	})
 }

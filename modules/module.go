@@ -46,6 +46,8 @@ type Module struct {
 	// Surface is a constructor of a web.Surface from the module's own client, and from its settings as the gateway's node has them.
 	// Nil for a module without routes.
 	Surface any
+	// around is the program's middleware, see Middleware.Wrap.
+	around Middleware
 	// HTTP says how gateways reach a handler that is no contract's, see FromHTTP; nil for a module without one.
 	HTTP *HTTP
 	// Offer holds everything else: storage, rules, handlers.
@@ -131,8 +133,9 @@ func announcing() fx.Option {
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, handlers []rpc.Handler) offered {
-			return offered{module: string(name), handlers: handlers}
+		fx.Provide(fx.Annotate(func(w wrapping, handlers []rpc.Handler) (offered, error) {
+			handlers, err := w.methods(handlers)
+			return offered{module: string(w.Name), handlers: handlers}, err
 		}, fx.ResultTags(`group:"offers"`))),
 	)
 }
@@ -165,7 +168,10 @@ func Schedules(constructor any) fx.Option {
 
 // surface installs a constructor of a web.Surface.
 func surface(constructor any) fx.Option {
-	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"surfaces"`)))
+	return fx.Options(
+		fx.Provide(constructor, fx.Private),
+		fx.Provide(fx.Annotate(wrapping.surface, fx.ResultTags(`group:"surfaces"`))),
+	)
 }
 
 // Surfaces is how the gateway takes every surface of its node.
