@@ -23,25 +23,19 @@ const (
 	joinPatience = time.Minute
 	// renewalPatience is how long one that has an old certificate waits.
 	renewalPatience = 5 * time.Second
-	// renewalPause is the time between two attempts while the certificate still counts.
-	renewalPause = time.Hour
-	// renewalAgain is the time after one that brought no new authority, where the cluster has another.
-	renewalAgain = 30 * time.Second
-	// trustPause is how often a node looks whom it believes.
-	trustPause = 5 * time.Second
 )
 
 // errStopped says that a signal came while the node waited for its certificate.
 var errStopped = errors.New("stopped by a signal")
 
 // join gets the node its certificate and keeps it.
-func (l *life) join(ctx context.Context, f *folder, token trust.Token) error {
+func (l *loader) join(ctx context.Context, f *folder, token trust.Token) error {
 	s := l.settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
 			Next: "add --join with the address of a node where the token was made"}
 	}
-	key, err := f.joiningKey()
+	key, err := joiningKey(f)
 	if err != nil {
 		return err
 	}
@@ -75,7 +69,7 @@ func (l *life) join(ctx context.Context, f *folder, token trust.Token) error {
 	if err := f.write(joinedFile, []byte(token.ID()+"\n")); err != nil {
 		return err
 	}
-	if err := f.keepBundle(b); err != nil {
+	if err := keepBundle(f, b); err != nil {
 		return err
 	}
 	if err := os.Remove(filepath.Join(f.path, JoiningFile)); err != nil {
@@ -92,7 +86,7 @@ func (l *life) join(ctx context.Context, f *folder, token trust.Token) error {
 // key: a node that dies before it has written its certificate down is given it once more.
 const JoiningFile = "joining.pem"
 
-func (f *folder) joiningKey() (crypto.Signer, error) {
+func joiningKey(f *folder) (crypto.Signer, error) {
 	path := filepath.Join(f.path, JoiningFile)
 	text, err := readIfThere(path)
 	if err != nil {
@@ -115,7 +109,7 @@ func (f *folder) joiningKey() (crypto.Signer, error) {
 	return key, f.write(JoiningFile, text)
 }
 
-func (f *folder) keepBundle(b *trust.Bundle) error {
+func keepBundle(f *folder, b *trust.Bundle) error {
 	text, err := b.Encode()
 	if err != nil {
 		return err
@@ -125,7 +119,7 @@ func (f *folder) keepBundle(b *trust.Bundle) error {
 
 // warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
 // joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *life) warnOfOtherCluster(a *trust.Authority, f *folder) {
+func (l *loader) warnOfOtherCluster(a *trust.Authority, f *folder) {
 	id, _ := clusterID{l.settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
 	peers, _ := cluster.LastPeers(f.path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
@@ -136,7 +130,7 @@ func (l *life) warnOfOtherCluster(a *trust.Authority, f *folder) {
 
 // renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
 // for it may be the only node left.
-func (l *life) renewEnded(ctx context.Context, c credentials, f *folder) {
+func (l *loader) renewEnded(ctx context.Context, c credentials, f *folder) {
 	b, err := c.source.Bundle()
 	if err != nil || time.Now().Before(b.Until) {
 		return
@@ -157,82 +151,7 @@ func renew(ctx context.Context, log *slog.Logger, f *folder, b *trust.Bundle, ad
 		return err
 	}
 	log.Info("certificate renewed", auditKey, "renewal", "node", next.Node, "until", next.Until)
-	return f.keepBundle(next)
-}
-
-// lookAfterTrust has this node's certificate renewed in time, or when the cluster has another authority, and sends nodes away that are
-// not believed any more, until the cluster is left.
-func (n *node) lookAfterTrust() {
-	left, stop := n.in.Network.cluster.Watch()
-	defer stop()
-	ctx, cancel := context.WithCancel(context.Background())
-	n.watching.Go(func() {
-		defer cancel()
-		for range left { // it is closed then
-		}
-	})
-	tick := time.NewTicker(trustPause)
-	defer tick.Stop()
-	for tried := (time.Time{}); ; {
-		n.lookAtTokens()
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		n.in.Network.review(ctx)
-		b, err := n.in.Credentials.source.Bundle()
-		if err != nil || time.Since(tried) < renewalAgain {
-			continue
-		}
-		due := n.in.Network.door.Outdated() || time.Now().After(b.Until) || b.Aged(time.Now()) && time.Since(tried) > renewalPause
-		if due && (n.in.Credentials.own == "" || len(n.others()) > 0) { // one that has just started knows of none
-			tried = time.Now()
-			if n.renewed(ctx, b); n.hasNewAuthority(b) {
-				tried = time.Time{} // another removal may follow at once, and leave little time
-			}
-		}
-	}
-}
-
-// renewed asks the other nodes for a certificate, where this node has one from them.
-func (n *node) renewed(ctx context.Context, b *trust.Bundle) {
-	switch {
-	case n.in.Credentials.porter != nil: // it makes its own
-	case n.in.Credentials.own == "":
-		n.in.Log.Warn("replace the bundle: it expires, or the cluster has a new authority", "until", b.Until, "bundle", n.in.Settings.Config.Bundle)
-	default:
-		if err := renew(ctx, n.in.Log, n.in.Folder, b, n.others()); err != nil {
-			n.in.Log.Warn("certificate not renewed", "until", b.Until, "err", err)
-		}
-	}
-}
-
-// hasNewAuthority reports whether the node trusts other authorities now than it did with a bundle.
-func (n *node) hasNewAuthority(before *trust.Bundle) bool {
-	b, err := n.in.Credentials.source.Bundle()
-	if err != nil {
-		return false
-	}
-	then, _ := before.Authorities() // both were read from such text
-	now, _ := b.Authorities()
-	return !slices.Equal(then, now)
-}
-
-// others are the gossip addresses of the nodes that are there, and then of all that were told or remembered: a node whose certificate
-// has ended sees nobody, or only others that were away with it.
-func (n *node) others() (addrs []string) {
-	for _, at := range n.in.Network.cluster.View().Nodes {
-		if at.Name != n.in.Node.Name {
-			addrs = append(addrs, at.Gossip)
-		}
-	}
-	for _, seed := range append(known(n.in.Settings, n.in.Folder), n.in.Network.cluster.Missing()...) {
-		if addr := cluster.SeedAddr(seed); !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
+	return keepBundle(f, next)
 }
 
 // known are the seeds of a node and the nodes that it has seen last.

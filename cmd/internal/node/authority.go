@@ -19,13 +19,6 @@ import (
 	"holon/transport/trust"
 )
 
-// The authority of the cluster, in the data dir where it was started. Whoever can read it can make itself any node, and read the
-// data anyway. Elsewhere the file has the certificate without the key.
-const (
-	AuthorityDir  = "cluster"
-	AuthorityFile = "authority.pem"
-)
-
 // AuthorityPath is the file with the key that signs the certificates of a cluster.
 func AuthorityPath(dataDir string) string { return filepath.Join(dataDir, AuthorityDir, AuthorityFile) }
 

@@ -35,13 +35,13 @@ func badBundle(err error) error {
 }
 
 // fromBundle returns the credentials of a node whose certificate somebody else writes.
-func (l *life) fromBundle(node string) (credentials, error) {
+func (l *loader) fromBundle(node string) (credentials, error) {
 	c := l.settings.Config
 	source, err := trust.File(c.Bundle, l.log)
 	if err != nil {
 		return credentials{}, badBundle(err)
 	}
-	keys, err := l.settings.gossipKeys()
+	keys, err := gossipKeys(l.settings)
 	if err == nil && keys != "" {
 		source, err = trust.WithGossipKeys(source, following(c.Gossip.KeyFile, keys), l.log)
 	}
@@ -60,7 +60,7 @@ func (l *life) fromBundle(node string) (credentials, error) {
 }
 
 // gossipKeys returns the text of gossip.key_file, empty where that is not set.
-func (s *Settings) gossipKeys() (string, error) {
+func gossipKeys(s *Settings) (string, error) {
 	if s.Config.Gossip.KeyFile == "" {
 		return "", nil
 	}
@@ -79,7 +79,7 @@ func (s *Settings) gossipKeys() (string, error) {
 }
 
 // needsBundle is for a node that is to run a module which its bundle does not name.
-func (l *life) needsBundle(b *trust.Bundle, module string) error {
+func (l *loader) needsBundle(b *trust.Bundle, module string) error {
 	holder, arg := "node "+b.Node, b.Node
 	if group := b.Group(); group != "" {
 		holder, arg = "group "+group, "--group "+group

@@ -1,10 +1,8 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"sync"
 	"time"
 
 	"holon/cmd/internal/exit"
@@ -18,21 +16,19 @@ const (
 	newSecret = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
 	// rereadEvery is how often a file with secrets is read while the node runs.
 	rereadEvery = time.Second
-	// greetFor is how long members have to show their certificates again after a secret was dropped.
-	greetFor = 5 * time.Second
 )
 
 // checkTrust refuses settings for certificates that cannot be used, before anything is written.
-func (s *Settings) checkTrust() error {
-	if err := s.checkSecret(); err != nil {
+func checkTrust(s *Settings) error {
+	if err := checkSecret(s); err != nil {
 		return err
 	}
-	_, err := s.gossipKeys()
+	_, err := gossipKeys(s)
 	return err
 }
 
 // checkSecret refuses a cluster secret that is weak, or that stands beside another way to get a certificate.
-func (s *Settings) checkSecret() error {
+func checkSecret(s *Settings) error {
 	if s.Config.ClusterSecret == "" {
 		return nil
 	}
@@ -54,7 +50,7 @@ func (s *Settings) checkSecret() error {
 }
 
 // fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
-func (l *life) fromSecret(node string) (credentials, error) {
+func (l *loader) fromSecret(node string) (credentials, error) {
 	s := l.settings
 	if s.Origin(secretKey).Layer == configs.FromFlag {
 		l.log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
@@ -80,26 +76,4 @@ func following(path, first string) func() (string, error) {
 		}
 		return text, err
 	}
-}
-
-// greetAll connects to each member once, so that it shows the certificates that it has now. One that is busy is tried again.
-func (w *network) greetAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, greetFor)
-	defer cancel()
-	var all sync.WaitGroup
-	for _, m := range w.cluster.View().Nodes {
-		if m.Name == w.node.Name {
-			continue
-		}
-		all.Go(func() {
-			for !w.probe(ctx, m.Addr, m.Name, m.Boot) {
-				select {
-				case <-ctx.Done():
-					return
-				case <-time.After(time.Second):
-				}
-			}
-		})
-	}
-	all.Wait()
 }

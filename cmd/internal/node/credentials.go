@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,9 +52,17 @@ func (c credentials) status(insecure bool) *admin.TrustStatus {
 	return &admin.TrustStatus{Cluster: b.Cluster, Until: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.secret}
 }
 
-// credentialsOf finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
+// loader finds the credentials of a node that starts.
+type loader struct {
+	settings *Settings
+	log      *slog.Logger
+	// signals end the wait for a certificate.
+	signals <-chan os.Signal
+}
+
+// load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
 // token, and the authority of its data dir, which is made for the first node there.
-func (l *life) credentialsOf(ctx context.Context, f *folder) (credentials, error) {
+func (l *loader) load(ctx context.Context, f *folder) (credentials, error) {
 	s := l.settings
 	if s.Config.ClusterSecret != "" {
 		return l.fromSecret(f.name)
@@ -96,7 +106,7 @@ func (l *life) credentialsOf(ctx context.Context, f *folder) (credentials, error
 }
 
 // signer returns the credentials of a node whose data dir has the key of the authority.
-func (l *life) signer(a *trust.Authority, node string) credentials {
+func (l *loader) signer(a *trust.Authority, node string) credentials {
 	dir := l.settings.Config.Data.Dir
 	present := presentAuthority(dir, a, l.log)
 	porter := trust.NewPorter(present, InvitationsOf(dir), l.log)
@@ -109,7 +119,7 @@ func (l *life) signer(a *trust.Authority, node string) credentials {
 }
 
 // needed returns the token that the node was started with, nil where it has none or is of that cluster already.
-func (l *life) needed(text string) (*trust.Token, error) {
+func (l *loader) needed(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // as it says
 	}
@@ -130,10 +140,10 @@ func InvitationsOf(dataDir string) trust.Invitations {
 }
 
 // authority returns that of the data dir, or says what a node needs that cannot have one.
-func (l *life) authority(node string) (*trust.Authority, error) {
+func (l *loader) authority(node string) (*trust.Authority, error) {
 	s := l.settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
-	switch elsewhere, only := s.joinsElsewhere(); {
+	switch elsewhere, only := joinsElsewhere(s); {
 	case errors.Is(err, trust.ErrNoKey):
 		return nil, l.needsToken(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
 	case a != nil || err != nil:
@@ -145,14 +155,14 @@ func (l *life) authority(node string) (*trust.Authority, error) {
 }
 
 // needsToken tells how to get one.
-func (l *life) needsToken(node, why string, args ...any) error {
+func (l *loader) needsToken(node, why string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(why, args...),
 		Next: "where the cluster was started: holon token create -m " + strings.Join(l.settings.Placed, ",") + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
 // joinsElsewhere returns the first seed, and whether all are where nobody is believed without a certificate.
-func (s *Settings) joinsElsewhere() (first string, only bool) {
+func joinsElsewhere(s *Settings) (first string, only bool) {
 	for _, seed := range s.Config.Join {
 		host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
 		if err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback() {
@@ -166,7 +176,7 @@ func (s *Settings) joinsElsewhere() (first string, only bool) {
 }
 
 // fits holds a bundle against what the node is to be.
-func (l *life) fits(source trust.Source, node string) error {
+func (l *loader) fits(source trust.Source, node string) error {
 	b, err := source.Bundle()
 	if err != nil {
 		return err

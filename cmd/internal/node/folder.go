@@ -113,3 +113,10 @@ func (f *folder) removeRecord() error {
 func (f *folder) release() error {
 	return errors.Join(f.removeRecord(), os.Remove(filepath.Join(f.path, admin.TokenFile)), f.lock.Release())
 }
+
+// The authority of the cluster, in the data dir where it was started. Whoever can read it can make itself any node, and read the
+// data anyway. Elsewhere the file has the certificate without the key.
+const (
+	AuthorityDir  = "cluster"
+	AuthorityFile = "authority.pem"
+)

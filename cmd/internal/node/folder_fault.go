@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/text"
+	"holon/transport/status"
 )
 
 // explainFolder says what to do about a data dir that cannot be written to. Other errors it returns as they are.
@@ -27,11 +27,6 @@ func explainFolder(err error, dir string) error {
 	default:
 		return err
 	}
-}
-
-// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
-func (n *node) inFolder(start func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return explainFolder(start(ctx), n.in.Settings.Config.Data.Dir) }
 }
 
 // explainOwner says what is in the way of this user, who owns it and what to type, as is needed when a container's engine has
@@ -75,4 +70,9 @@ func inTheWay(path string) (string, fs.FileInfo) {
 		}
 		path = filepath.Dir(path)
 	}
+}
+
+// NoRoom reports whether an error comes from a full disk.
+func NoRoom(err error) bool {
+	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
 }

@@ -16,10 +16,10 @@ import (
 const joinedFile = "token.id"
 
 // claimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
-func (s *Settings) claimOwnFolder(prefix, name string) (*folder, error) {
+func claimOwnFolder(s *Settings, prefix, name string) (*folder, error) {
 	everything := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
-		for _, former := range s.formerNames(everything) {
+		for _, former := range formerNames(s, everything) {
 			f, err := claim(s.Config.Data.Dir, former)
 			if _, locked := errors.AsType[*storage.LockedError](err); !locked {
 				return f, err
@@ -32,12 +32,12 @@ func (s *Settings) claimOwnFolder(prefix, name string) (*folder, error) {
 // formerNames are the nodes of the data dir whose certificate this node may go on with: a container gets a new host name when it is made
 // anew on the same volume, and its token may be used up. There are none where the default name has a certificate, or where the node has
 // another token, as on the copy of a machine.
-func (s *Settings) formerNames(everything bool) (names []string) {
+func formerNames(s *Settings, everything bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
 	}
 	usual, _ := usualName(s.Config.Data.Dir, s.Placed, everything) // claimFolder tells what is wrong
-	token, _ := trust.ParseToken(s.Token)                          // and credentialsOf
+	token, _ := trust.ParseToken(s.Token)                          // and the loader
 	nodes := filepath.Join(s.Config.Data.Dir, admin.NodesDir)
 	entries, _ := os.ReadDir(nodes)
 	for _, e := range entries {

@@ -40,7 +40,7 @@ func InspectAll(s *Settings) (found Inspected, err error) {
 // Validate also looks for routes to the ports that a node with these settings opens. It may open others where these are taken,
 // so only who asks for a check is told.
 func Validate(ctx context.Context, s *Settings) error {
-	if err := s.checkTrust(); err != nil {
+	if err := checkTrust(s); err != nil {
 		return err
 	}
 	if _, err := rootsOf(s); err != nil {

@@ -65,7 +65,7 @@ func (n *node) join(ctx context.Context) error {
 	if n.in.Settings.Config.InsecureNetwork {
 		n.watching.Go(n.warnInsecure)
 	}
-	n.watching.Go(n.lookAfterTrust)
+	n.watching.Go(n.renewer.run)
 	return nil
 }
 

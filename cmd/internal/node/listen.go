@@ -25,44 +25,6 @@ const (
 	nearbyPorts = 3
 )
 
-// listenFor takes the sockets that were handed over for a port, or opens the address of its setting.
-func (n *node) listenFor(ctx context.Context, what, addr string) ([]net.Listener, error) {
-	all := n.in.Sockets.take(what)
-	if len(all) == 0 {
-		ln, err := n.openPort(ctx, what, addr)
-		if err != nil {
-			return nil, err
-		}
-		return []net.Listener{ln}, nil
-	}
-	if origin := n.in.Settings.Origin(what + ".addr"); origin.Layer != configs.FromDefault {
-		n.in.Log.Warn("a setting is not used, because the service manager passed a socket (LISTEN_FDS)", "setting", what+".addr", "from", origin.String(),
-			"socket", all[0].Addr().String())
-	}
-	for i, ln := range all {
-		n.in.Node.Ports.Set(numbered(what, i), ln.Addr())
-	}
-	return all, nil
-}
-
-// openPort opens the address of a port's setting.
-func (n *node) openPort(ctx context.Context, what, addr string) (net.Listener, error) {
-	ln, err := listen(ctx, n.in.Settings, n.in.Log, what+".addr", addr)
-	if err != nil {
-		return nil, err
-	}
-	n.in.Node.Ports.Set(what, ln.Addr())
-	return ln, nil
-}
-
-// numbered is the name of a port's address: the first has the port's own.
-func numbered(what string, i int) string {
-	if i == 0 {
-		return what
-	}
-	return fmt.Sprintf("%s#%d", what, i+1)
-}
-
 // listen opens the address of a setting.
 func listen(ctx context.Context, s *Settings, log *slog.Logger, key, addr string) (ln net.Listener, err error) {
 	var lc net.ListenConfig
@@ -96,7 +58,7 @@ func stepping(s *Settings, log *slog.Logger, key, addr string, try func(addr str
 	why := "it is in use"
 	for step := range portTries {
 		at := net.JoinHostPort(host, strconv.Itoa(number+step*PortStride))
-		if !asked && !s.listsItself() && joins(s.Config.Join, host, strconv.Itoa(number+step*PortStride)) {
+		if !asked && !listsItself(s) && joins(s.Config.Join, host, strconv.Itoa(number+step*PortStride)) {
 			why = "it is that of a node to join"
 			continue
 		}
@@ -125,7 +87,7 @@ func joins(seeds []string, host, port string) bool {
 
 // listsItself reports whether a seed is this node's own gossip address, as when all nodes have the same list. The usual loopback address
 // does not count: all nodes of a machine have that one, so there the seed is another node.
-func (s *Settings) listsItself() bool {
+func listsItself(s *Settings) bool {
 	bind, err := netip.ParseAddrPort(s.Config.Gossip.Addr)
 	if err != nil || bind.Addr() == netip.IPv6Loopback() || bind.Addr().String() == "127.0.0.1" {
 		return false
@@ -139,8 +101,8 @@ func (s *Settings) listsItself() bool {
 
 // nearby are the ports that follow a seed's, where that seed is this node's own address. It may have been meant for another node of this
 // machine, which starts later, finds its port taken and takes one of these.
-func (s *Settings) nearby() (addrs []string) {
-	if !s.listsItself() || s.Config.Gossip.AdvertisePort != 0 {
+func nearby(s *Settings) (addrs []string) {
+	if !listsItself(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
 	}
 	bind := netip.MustParseAddrPort(s.Config.Gossip.Addr) // listsItself has parsed it

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"log/slog"
-	"net/http"
 	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/status"
 )
 
 // logLevel is the level of the log, which may change while the node runs.
@@ -23,9 +20,6 @@ type logLevel struct {
 	// ended is told when a loan is over, with the level from now on; it may be nil.
 	ended func(slog.Level)
 }
-
-// maxLoan bounds for how long a level can be borrowed.
-const maxLoan = 24 * time.Hour
 
 // change sets the level, for a while or for good when that is 0. After several loans comes the level from before the
 // first.
@@ -79,25 +73,4 @@ func (l *logLevel) state() admin.LevelState {
 		s.Until, s.Then = &until, admin.LevelName(l.own)
 	}
 	return s
-}
-
-// changeLevel is the verb.
-func (n *node) changeLevel(_ context.Context, r admin.LevelChange) (any, error) {
-	var level slog.Level
-	loan := time.Duration(r.Seconds * float64(time.Second))
-	if r.Seconds > 0 {
-		loan = max(loan, time.Millisecond) // 0 would be for good
-	}
-	switch err := level.UnmarshalText([]byte(r.Level)); {
-	case err != nil || !admin.IsLevel(r.Level):
-		return nil, status.New(status.Invalid, "", "unknown log level %q: use debug, info, warn or error", r.Level)
-	case loan < 0 || loan > maxLoan:
-		return nil, status.New(status.Invalid, "", "a level can be set for up to %s", maxLoan)
-	}
-	n.in.Level.change(level, loan)
-	return n.in.Level.state(), nil
-}
-
-func (n *node) showLevel(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, n.in.Level.state())
 }

@@ -4,9 +4,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/google/uuid"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
@@ -49,13 +46,4 @@ func memberOf(n cluster.Node, state string) admin.ClusterNode {
 		}
 	}
 	return m
-}
-
-// startOf is when a process was started: its boot id is made then and has the time in it.
-func startOf(boot string) time.Time {
-	id, err := uuid.Parse(boot)
-	if err != nil || id.Version() != 7 {
-		return time.Time{}
-	}
-	return time.Unix(id.Time().UnixTime()).UTC()
 }

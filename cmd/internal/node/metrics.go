@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"holon/transport/capacity"
-	"holon/transport/trust"
 )
 
 func newMetrics() (*prometheus.Registry, prometheus.Registerer, prometheus.Gatherer) {
@@ -30,8 +29,7 @@ func (n *node) registerMetrics() error {
 	}, []string{"ready"})
 	n.probes.WithLabelValues("true")
 	n.probes.WithLabelValues("false")
-	return errors.Join(to.Register(build), to.Register(n.probes), to.Register(n.tokens.metric()),
-		to.Register(certificateMetrics{n.in.Credentials.source}), to.Register(capacity.Collector(n.databaseUse)))
+	return errors.Join(to.Register(build), to.Register(n.probes), n.renewer.register(to), to.Register(capacity.Collector(n.databaseUse)))
 }
 
 // databaseUse is that of the pool, which all modules of the node share.
@@ -43,29 +41,4 @@ func (n *node) databaseUse() []capacity.Use {
 		}
 	}
 	return nil
-}
-
-// certificateMetrics are the times of the certificate that the node would show to another node now.
-type certificateMetrics struct{ source trust.Source }
-
-var (
-	certificateStart = prometheus.NewDesc("holon_node_certificate_start_timestamp_seconds", "When the node's certificate became valid.", nil, nil)
-	certificateEnd   = prometheus.NewDesc("holon_node_certificate_end_timestamp_seconds",
-		"When the node's certificate expires; 0 while the node cannot get one.", nil, nil)
-)
-
-// Describe is for the registry.
-func (certificateMetrics) Describe(to chan<- *prometheus.Desc) {
-	to <- certificateStart
-	to <- certificateEnd
-}
-
-// Collect asks the source, which renews or reloads the certificate if that is due.
-func (c certificateMetrics) Collect(to chan<- prometheus.Metric) {
-	var start, end int64
-	if b, err := c.source.Bundle(); err == nil {
-		start, end = b.From.Unix(), b.Until.Unix()
-	}
-	to <- prometheus.MustNewConstMetric(certificateStart, prometheus.GaugeValue, float64(start))
-	to <- prometheus.MustNewConstMetric(certificateEnd, prometheus.GaugeValue, float64(end))
 }

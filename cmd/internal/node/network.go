@@ -66,7 +66,7 @@ func newNetwork(s *Settings, n modules.Node, own credentials, log *slog.Logger, 
 	}
 	p := cluster.Params{
 		Trust: w.door,
-		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.advertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: s.nearby(),
+		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.advertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
 		Seeds: s.Config.Join, Known: append(s.Program.Names(), nodeContract.Module), Folder: n.Dir, Others: otherFolders(n), ID: own.clusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: nodeContract.Module, Major: nodeContract.Major}},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -105,7 +106,7 @@ type node struct {
 	// consoles are the browsers that may do what a command may.
 	consoles *consoleKeys
 	fellows  fellows
-	tokens   tokenWatch
+	renewer  *renewer
 	// probes counts the answers of /readyz.
 	probes *prometheus.CounterVec
 	// refused are the modules that another node or other data of the cluster kept from starting here.
@@ -162,6 +163,10 @@ type nodeParams struct {
 func newNode(p nodeParams) (_ *node, err error) {
 	n := &node{in: p, consoles: newConsoleKeys(), fault: make(chan error, 1), asked: make(chan struct{}, 1), startEnded: make(chan struct{})}
 	n.drains, n.pulses, n.fellows = &drainDesk{node: n}, &pulseDesk{node: n}, NewFellows(p.Calls.For(contract.Node))
+	n.renewer = &renewer{
+		credentials: p.Credentials, settings: p.Settings, folder: p.Folder, cluster: p.Network.cluster,
+		outdated: p.Network.door.Outdated, review: p.Network.review, log: p.Log,
+	}
 	p.Board.LeavingBy(n.sendsAway)
 	p.Board.AwaitedBy(n.awaited)
 	if err := n.offerNode(); err != nil {
@@ -226,4 +231,9 @@ func (n *node) steps() []step {
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
 		{name: "readiness", start: n.announceReady, stop: n.announceStopping, budget: grace + 2*time.Second},
 	}
+}
+
+// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
+func (n *node) inFolder(start func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return explainFolder(start(ctx), n.in.Settings.Config.Data.Dir) }
 }

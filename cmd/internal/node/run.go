@@ -26,7 +26,7 @@ func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error
 		return err
 	}
 	defer level.settle()
-	if err := s.checkTrust(); err != nil {
+	if err := checkTrust(s); err != nil {
 		return err
 	}
 	kept := new(audit)
@@ -78,7 +78,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	f, err := s.claimOwnFolder(prefix, name)
+	f, err := claimOwnFolder(s, prefix, name)
 	if err != nil {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.audit.close()) }()
-	if err := f.noteSettings(s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
+	if err := noteSettings(f, s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
 		return false, err
 	}
 	given, err := l.sockets.copy()
@@ -150,7 +150,7 @@ func (l *life) wire(ctx context.Context, f *folder, given sockets) (n *node, app
 		return nil, nil, err
 	}
 	warnOfDatabase(l.settings, l.log)
-	own, err := l.credentialsOf(ctx, f)
+	own, err := (&loader{settings: l.settings, log: l.log, signals: l.signals}).load(ctx, f)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -228,6 +228,3 @@ func unlessTwice(done <-chan error, signals <-chan os.Signal) error {
 		}
 	}
 }
-
-// TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
-const TokenVariable = "HOLON_TOKEN"

@@ -109,3 +109,6 @@ func (s *Settings) Everywhere() *Settings {
 	out.Placed = s.Program.Names()
 	return &out
 }
+
+// TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
+const TokenVariable = "HOLON_TOKEN"

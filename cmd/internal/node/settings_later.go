@@ -24,7 +24,7 @@ const (
 )
 
 // noteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
-func (f *folder) noteSettings(dataDir string, known []string, release string) error {
+func noteSettings(f *folder, dataDir string, known []string, release string) error {
 	n := settingsNote{Mark: formats.Mark{Format: settingsFormat, Release: release}, Settings: laterSettings(dataDir, known)}
 	for _, name := range known {
 		n.Settings[name] = release

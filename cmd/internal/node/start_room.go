@@ -2,13 +2,9 @@ package node
 
 import (
 	"context"
-	"errors"
-	"syscall"
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"holon/transport/status"
 )
 
 // roomEvery is how often a node that found no room to start looks again.
@@ -36,9 +32,4 @@ func (l *life) live(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-// NoRoom reports whether an error comes from a full disk.
-func NoRoom(err error) bool {
-	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
 }

@@ -34,7 +34,7 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 		out.WaitsFor = n.awaited()
 	}
 	out.Trust = n.in.Credentials.status(n.in.Settings.Config.InsecureNetwork)
-	out.TokenWarnings = n.tokens.warnings()
+	out.TokenWarnings = n.renewer.tokenWarnings()
 	if n.in.API != nil {
 		out.Limits = LimitsOf(n.limits, n.in.Settings)
 	}

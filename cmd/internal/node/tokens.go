@@ -92,13 +92,6 @@ func (w *tokenWatch) look(dataDir string, log *slog.Logger, now time.Time) {
 	w.ending.Store(&ending)
 }
 
-// lookAtTokens does nothing on a node that cannot admit others.
-func (n *node) lookAtTokens() {
-	if n.in.Credentials.porter != nil {
-		n.tokens.look(n.in.Node.DataDir, n.in.Log, time.Now())
-	}
-}
-
 func (w *tokenWatch) metric() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_join_tokens_ending", Help: "Long-lived tokens of this data dir that are about to expire or be used up, or just were.",

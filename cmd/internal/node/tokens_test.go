@@ -72,15 +72,15 @@ func TestFormerNames(t *testing.T) {
 		require.NoError(t, os.MkdirAll(f.path, 0o700))
 		b, err := a.Issue(trust.Subject{Node: name, Modules: []string{module}}, time.Now(), time.Hour)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(f.keepBundle(b), keepBeliefs(dir, b)))
+		require.NoError(t, errors.Join(keepBundle(f, b), keepBeliefs(dir, b)))
 		if name != "earlier" {
 			require.NoError(t, f.write("token.id", []byte(id)))
 		}
 	}
 	s := &Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
-	require.Equal(t, []string{"earlier", "noted"}, s.formerNames(false))
+	require.Equal(t, []string{"earlier", "noted"}, formerNames(s, false))
 	s.Token = token
-	require.Equal(t, []string{"noted"}, s.formerNames(false))
+	require.Equal(t, []string{"noted"}, formerNames(s, false))
 	s.Token = a.NewToken().String()
-	require.Empty(t, s.formerNames(false))
+	require.Empty(t, formerNames(s, false))
 }

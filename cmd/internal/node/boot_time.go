@@ -1,0 +1,16 @@
+package node
+
+import (
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// startOf is when a process was started: its boot id is made then and has the time in it.
+func startOf(boot string) time.Time {
+	id, err := uuid.Parse(boot)
+	if err != nil || id.Version() != 7 {
+		return time.Time{}
+	}
+	return time.Unix(id.Time().UnixTime()).UTC()
+}
