@@ -46,7 +46,7 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info
-	for _, c := range node.ContractsOf(tested) {
+	for _, c := range admin.ContractsOf(tested) {
 		callers = append(callers, contract.Caller(c.Module))
 		methods = append(methods, c.Infos()...)
 	}
@@ -109,9 +109,9 @@ func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
 			note(journal)
 		}
 	}
-	others := node.NewFellows(link)
+	others := admin.NewFellows(link)
 	for _, ask := range []func(context.Context){
-		func(ctx context.Context) { _, _ = others.Status(ctx, "", node.StatusRequest{}) },
+		func(ctx context.Context) { _, _ = others.Status(ctx, "", admin.StatusRequest{}) },
 		func(ctx context.Context) { _, _ = others.Pulse(ctx, "", admin.PulseRequest{}) },
 		func(ctx context.Context) { _, _ = others.Desk(ctx, "", admin.DeskRequest{}) },
 		func(ctx context.Context) { _, _ = others.Command(ctx, "", admin.DeskRequest{}) },

@@ -14,7 +14,7 @@ import (
 
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/folder"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -66,7 +66,7 @@ func TestTwoMachines(t *testing.T) {
 		m.want(seen, "node a (holon")
 		commanded, _ := m.verb(second, "user", "promote", "ada@example.com")
 		m.want(commanded, "the certificate of node b does not allow it to control other nodes")
-		if _, err := os.Stat(filepath.Join(second, "holon-data", node.AuthorityDir, node.AuthorityFile)); err != nil {
+		if _, err := os.Stat(filepath.Join(second, "holon-data", folder.AuthorityDir, folder.AuthorityFile)); err != nil {
 			m.fail("the second machine does not know its cluster: %v", err)
 		}
 	})

@@ -20,6 +20,7 @@ import (
 
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
@@ -79,10 +80,10 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
-	issued, err := os.ReadFile(filepath.Join(ca, node.AuthorityDir, node.IssuedFile))
+	issued, err := os.ReadFile(filepath.Join(ca, folder.AuthorityDir, node.IssuedFile))
 	require.NoError(t, err)
 	require.Contains(t, string(issued), `"node":"joined"`)
-	require.NoError(t, os.Remove(filepath.Join(ca, node.AuthorityDir, node.IssuedFile)))
+	require.NoError(t, os.Remove(filepath.Join(ca, folder.AuthorityDir, node.IssuedFile)))
 
 	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "first"), "node first cannot be locked out")
 	said := verbIn(t, ca, exit.OK, "cluster", "remove", "joined", "runs")
@@ -144,14 +145,14 @@ func TestRemoveAsRoot(t *testing.T) {
 	const nobody = 65534
 	ca := t.TempDir()
 	verbIn(t, ca, exit.OK, "cluster", "init")
-	for _, path := range []string{ca, filepath.Join(ca, node.AuthorityDir), node.AuthorityPath(ca)} {
+	for _, path := range []string{ca, filepath.Join(ca, folder.AuthorityDir), node.AuthorityPath(ca)} {
 		require.NoError(t, os.Chown(path, nobody, nobody))
 	}
 	for _, args := range [][]string{
 		{"cluster", "bundle", "b=order", "--to", t.TempDir()}, {"cluster", "remove", "b"}, {"cluster", "rotate"}, {"token", "create", "-m", "order"},
 	} {
 		verbIn(t, ca, exit.OK, args...)
-		require.NoError(t, filepath.WalkDir(filepath.Join(ca, node.AuthorityDir), func(path string, _ fs.DirEntry, err error) error {
+		require.NoError(t, filepath.WalkDir(filepath.Join(ca, folder.AuthorityDir), func(path string, _ fs.DirEntry, err error) error {
 			var s syscall.Stat_t
 			require.NoError(t, syscall.Stat(path, &s))
 			require.EqualValues(t, nobody, s.Uid, "%s after %v", path, args)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/modules/storage"
 	"holon/transport/formats"
@@ -40,7 +41,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		err = formats.Replace(node.AuthorityPath(dir), text)
 	}
 	if err == nil {
-		err = storage.SyncDir(filepath.Join(dir, node.AuthorityDir))
+		err = storage.SyncDir(filepath.Join(dir, folder.AuthorityDir))
 	}
 	if err != nil {
 		return nil, until, fmt.Errorf("write the authority: %w", err)
@@ -55,7 +56,7 @@ func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, authorityWait)
 	defer cancel()
 	for {
-		lock, err := storage.Acquire(filepath.Join(dir, node.AuthorityDir, "lock"), storage.ThisProcess(""))
+		lock, err := storage.Acquire(filepath.Join(dir, folder.AuthorityDir, "lock"), storage.ThisProcess(""))
 		if _, locked := errors.AsType[*storage.LockedError](err); !locked {
 			return lock, err
 		}
@@ -78,7 +79,7 @@ func giveToOwner(dir string) error {
 		return err
 	}
 	defer func() { _ = root.Close() }() // it only read
-	return fs.WalkDir(root.FS(), node.AuthorityDir, func(path string, d fs.DirEntry, err error) error {
+	return fs.WalkDir(root.FS(), folder.AuthorityDir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			var f *os.File
 			if f, err = root.Open(path); err == nil {

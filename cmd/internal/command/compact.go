@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
@@ -37,7 +38,7 @@ func newCompact(e program.Environment) *cobra.Command {
 			done := make([]storage.Compacted, 0, len(modules))
 			for _, module := range modules {
 				one, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
-				if node.NoRoom(err) {
+				if folder.NoRoom(err) {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
 				if err != nil {

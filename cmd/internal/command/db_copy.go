@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
@@ -234,7 +235,7 @@ func (p *copying) refused(err error, s *node.Settings, module string) error {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Away:
 		return exit.Errorf(again, "the database server at %s cannot be reached: %v", p.server.Where(), err)
-	case node.NoRoom(err):
+	case folder.NoRoom(err):
 		return exit.Errorf("make room there, and "+again, "%v", err)
 	case module == "" || isA[*storage.LockedError](err):
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/transport/trust"
 )
 
@@ -29,7 +30,7 @@ const (
 var errStopped = errors.New("stopped by a signal")
 
 // join gets the node its certificate and keeps it.
-func (l *loader) join(ctx context.Context, f *folder, token trust.Token) error {
+func (l *loader) join(ctx context.Context, f *folder.Folder, token trust.Token) error {
 	s := l.settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
@@ -39,13 +40,13 @@ func (l *loader) join(ctx context.Context, f *folder, token trust.Token) error {
 	if err != nil {
 		return err
 	}
-	id, err := clusterID{s.Config.Data.Dir}.Get()
+	id, err := folder.ClusterID{DataDir: s.Config.Data.Dir}.Get()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinPatience)
 	defer cancel()
-	who := trust.Subject{Node: f.name, Modules: s.Placed}
+	who := trust.Subject{Node: f.Name, Modules: s.Placed}
 	signalled := make(chan bool)
 	go func() {
 		select {
@@ -66,13 +67,13 @@ func (l *loader) join(ctx context.Context, f *folder, token trust.Token) error {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
 			Next: "where the cluster was started: holon token ls, or holon token create -m " + strings.Join(s.Placed, ",")}
 	}
-	if err := f.write(joinedFile, []byte(token.ID()+"\n")); err != nil {
+	if err := f.Write(joinedFile, []byte(token.ID()+"\n")); err != nil {
 		return err
 	}
 	if err := keepBundle(f, b); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(f.path, JoiningFile)); err != nil {
+	if err := os.Remove(filepath.Join(f.Path, JoiningFile)); err != nil {
 		return fmt.Errorf("remove the key of a node that has joined: %w", err)
 	}
 	if err := keepBeliefs(s.Config.Data.Dir, b); err != nil {
@@ -86,9 +87,9 @@ func (l *loader) join(ctx context.Context, f *folder, token trust.Token) error {
 // key: a node that dies before it has written its certificate down is given it once more.
 const JoiningFile = "joining.pem"
 
-func joiningKey(f *folder) (crypto.Signer, error) {
-	path := filepath.Join(f.path, JoiningFile)
-	text, err := readIfThere(path)
+func joiningKey(f *folder.Folder) (crypto.Signer, error) {
+	path := filepath.Join(f.Path, JoiningFile)
+	text, err := folder.ReadIfThere(path)
 	if err != nil {
 		return nil, err
 	}
@@ -106,31 +107,31 @@ func joiningKey(f *folder) (crypto.Signer, error) {
 	if text, err = trust.EncodeKey(key); err != nil {
 		return nil, err
 	}
-	return key, f.write(JoiningFile, text)
+	return key, f.Write(JoiningFile, text)
 }
 
-func keepBundle(f *folder, b *trust.Bundle) error {
+func keepBundle(f *folder.Folder, b *trust.Bundle) error {
 	text, err := b.Encode()
 	if err != nil {
 		return err
 	}
-	return f.write(BundleFile, text)
+	return f.Write(BundleFile, text)
 }
 
 // warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
 // joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *loader) warnOfOtherCluster(a *trust.Authority, f *folder) {
-	id, _ := clusterID{l.settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
-	peers, _ := cluster.LastPeers(f.path)
+func (l *loader) warnOfOtherCluster(a *trust.Authority, f *folder.Folder) {
+	id, _ := folder.ClusterID{DataDir: l.settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
+	peers, _ := cluster.LastPeers(f.Path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
 		l.log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,
-			"hint", "to restore the first node of a cluster, put the copy of its folder "+AuthorityDir+" into an empty data dir")
+			"hint", "to restore the first node of a cluster, put the copy of its folder "+folder.AuthorityDir+" into an empty data dir")
 	}
 }
 
 // renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
 // for it may be the only node left.
-func (l *loader) renewEnded(ctx context.Context, c credentials, f *folder) {
+func (l *loader) renewEnded(ctx context.Context, c credentials, f *folder.Folder) {
 	b, err := c.source.Bundle()
 	if err != nil || time.Now().Before(b.Until) {
 		return
@@ -141,7 +142,7 @@ func (l *loader) renewEnded(ctx context.Context, c credentials, f *folder) {
 }
 
 // renew exchanges a certificate at any node that can.
-func renew(ctx context.Context, log *slog.Logger, f *folder, b *trust.Bundle, addrs []string) error {
+func renew(ctx context.Context, log *slog.Logger, f *folder.Folder, b *trust.Bundle, addrs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewalPatience)
 	defer cancel()
 	next, err := askAll(ctx, log, addrs, func(ctx context.Context, addr string) (*trust.Bundle, error) {
@@ -155,7 +156,7 @@ func renew(ctx context.Context, log *slog.Logger, f *folder, b *trust.Bundle, ad
 }
 
 // known are the seeds of a node and the nodes that it has seen last.
-func known(s *Settings, f *folder) []string {
-	last, _ := cluster.LastPeers(f.path) // the cluster tells when they cannot be read
+func known(s *Settings, f *folder.Folder) []string {
+	last, _ := cluster.LastPeers(f.Path) // the cluster tells when they cannot be read
 	return slices.Concat(s.Config.Join, last)
 }

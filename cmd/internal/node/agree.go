@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/modules/storage"
 )
@@ -49,8 +50,8 @@ func (n *node) compareStores(ctx context.Context, d *storage.DB) error {
 		if !d.Shared() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, fellowTimeout)
-		status, err := n.fellows.Status(ctx, at.Name, StatusRequest{})
+		ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+		status, err := n.fellows.Status(ctx, at.Name, admin.StatusRequest{})
 		cancel()
 		if err != nil {
 			continue // it is going, or others will tell

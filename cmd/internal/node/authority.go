@@ -15,17 +15,20 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/transport/formats"
 	"holon/transport/trust"
 )
 
 // AuthorityPath is the file with the key that signs the certificates of a cluster.
-func AuthorityPath(dataDir string) string { return filepath.Join(dataDir, AuthorityDir, AuthorityFile) }
+func AuthorityPath(dataDir string) string {
+	return filepath.Join(dataDir, folder.AuthorityDir, folder.AuthorityFile)
+}
 
 // ReadAuthority returns the one that the nodes of a data dir share, nil where there is none yet.
 func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	path := AuthorityPath(dataDir)
-	text, err := readIfThere(path)
+	text, err := folder.ReadIfThere(path)
 	if err != nil || len(text) == 0 {
 		return nil, err
 	}
@@ -72,10 +75,10 @@ func stampOf(path string) string {
 // FoundAuthority makes it when the first node of a data dir starts. It is named after the cluster, which begins with it unless the
 // node is to join one that has not told its id yet.
 func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
-	if err := os.MkdirAll(filepath.Join(dataDir, AuthorityDir), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dataDir, folder.AuthorityDir), 0o700); err != nil {
 		return nil, err
 	}
-	id := clusterID{dataDir}
+	id := folder.ClusterID{DataDir: dataDir}
 	name, err := id.Get()
 	if err == nil && name == "" && !joins {
 		name, err = id.Adopt(newClusterID())
@@ -94,7 +97,7 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := keepFirst(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
+	if _, err := folder.KeepFirst(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
 		return nil, fmt.Errorf("the authority of this data dir's nodes: %w", err)
 	}
 	return ReadAuthority(dataDir)
@@ -105,7 +108,7 @@ func newClusterID() string { return strings.ToLower(rand.Text())[:16] }
 
 // keepBeliefs notes in the data dir of a node that has joined whose certificates it has. Its next nodes need a token too.
 func keepBeliefs(dataDir string, b *trust.Bundle) error {
-	if err := os.MkdirAll(filepath.Join(dataDir, AuthorityDir), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dataDir, folder.AuthorityDir), 0o700); err != nil {
 		return err
 	}
 	path := AuthorityPath(dataDir)

@@ -7,16 +7,17 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 )
 
 const lastBackupFile = "backup.json"
 
-func writeLastBackup(l *admin.LastBackup, f *folder) error {
+func writeLastBackup(l *admin.LastBackup, f *folder.Folder) error {
 	raw, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	return f.write(lastBackupFile, raw)
+	return f.Write(lastBackupFile, raw)
 }
 
 // readLastBackup returns what a folder says, nil for nothing. That of a node knows its last backup, and the data dir the last one of
@@ -38,7 +39,7 @@ func (n *node) lastBackup() *admin.LastBackup {
 			files = append(files, d.Module())
 		}
 	}
-	own, stopped := readLastBackup(n.in.Folder.path), readLastBackup(n.in.Node.DataDir)
+	own, stopped := readLastBackup(n.in.Folder.Path), readLastBackup(n.in.Node.DataDir)
 	if len(files) > 0 && holdsAll(stopped, files) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
 		return stopped
 	}

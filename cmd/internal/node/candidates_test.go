@@ -18,7 +18,7 @@ import (
 func TestWhatIsMadeOfACandidate(t *testing.T) {
 	t.Parallel()
 	var order contract.Contract
-	for _, c := range ContractsOf(tested) {
+	for _, c := range admin.ContractsOf(tested) {
 		if c.Module == "order" {
 			order = c
 		}

@@ -15,7 +15,7 @@ func (n *node) readCatalogue(r *http.Request) (any, error) {
 	if n.in.Operator.registry == nil {
 		return nil, absent("registry")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), fellowTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
 	defer cancel()
 	services := []registry.Listing{}
 	for ask, more := (registry.ListRequest{}), true; more; {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"holon/cluster"
+	"holon/cmd/internal/folder"
 	"holon/transport/trust"
 )
 
@@ -19,18 +20,18 @@ const maxClusterID = 40
 
 // certifiedID is the id of the data dir, and until that has one the id in the node's certificate. So no replica has to be the first.
 type certifiedID struct {
-	clusterID
+	folder.ClusterID
 	certified string
 }
 
 func (c certifiedID) Get() (string, error) {
-	id, err := c.clusterID.Get()
+	id, err := c.ClusterID.Get()
 	return cmp.Or(id, c.certified), err
 }
 
 // clusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
 func (c credentials) clusterID(s *Settings) cluster.IDStore {
-	kept := clusterID{s.Config.Data.Dir}
+	kept := folder.ClusterID{DataDir: s.Config.Data.Dir}
 	switch {
 	case s.Config.InsecureNetwork:
 		return kept

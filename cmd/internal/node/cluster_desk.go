@@ -43,7 +43,7 @@ func (n *node) outlook(ctx context.Context, at cluster.Node, lost bool) admin.No
 	if at.Name == n.in.Node.Name {
 		s = n.status(ctx)
 	} else {
-		s, err = n.fellows.Status(ctx, at.Name, StatusRequest{})
+		s, err = n.fellows.Status(ctx, at.Name, admin.StatusRequest{})
 	}
 	switch {
 	case err == nil:

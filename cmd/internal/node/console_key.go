@@ -148,7 +148,7 @@ func bearer(r *http.Request) string {
 // that is as they say themselves.
 func (n *node) trusted(r *http.Request) (by string, ok bool) {
 	token := bearer(r)
-	if subtle.ConstantTimeCompare([]byte(token), []byte(n.in.Folder.token)) == 1 {
+	if subtle.ConstantTimeCompare([]byte(token), []byte(n.in.Folder.Token)) == 1 {
 		return r.UserAgent(), true
 	}
 	if user, ok := n.consoles.holder(token); ok {

@@ -14,6 +14,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/text"
 	"holon/transport/trust"
 )
@@ -62,23 +63,23 @@ type loader struct {
 
 // load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
 // token, and the authority of its data dir, which is made for the first node there.
-func (l *loader) load(ctx context.Context, f *folder) (credentials, error) {
+func (l *loader) load(ctx context.Context, f *folder.Folder) (credentials, error) {
 	s := l.settings
 	if s.Config.ClusterSecret != "" {
-		return l.fromSecret(f.name)
+		return l.fromSecret(f.Name)
 	}
 	if s.Config.Bundle != "" {
-		return l.fromBundle(f.name)
+		return l.fromBundle(f.Name)
 	}
-	own := filepath.Join(f.path, BundleFile)
-	there, err := readIfThere(own)
+	own := filepath.Join(f.Path, BundleFile)
+	there, err := folder.ReadIfThere(own)
 	if err != nil {
 		return credentials{}, err
 	}
 	if len(there) > 0 {
 		source, err := trust.File(own, l.log)
 		if err == nil {
-			err = l.fits(source, f.name)
+			err = l.fits(source, f.Name)
 		}
 		if err == nil || s.Token == "" {
 			c := credentials{source: source, own: own}
@@ -97,12 +98,12 @@ func (l *loader) load(ctx context.Context, f *folder) (credentials, error) {
 		source, err := trust.File(own, l.log)
 		return credentials{source: source, own: own}, err
 	}
-	a, err := l.authority(f.name)
+	a, err := l.authority(f.Name)
 	if err != nil {
 		return credentials{}, err
 	}
 	l.warnOfOtherCluster(a, f)
-	return l.signer(a, f.name), nil
+	return l.signer(a, f.Name), nil
 }
 
 // signer returns the credentials of a node whose data dir has the key of the authority.
@@ -136,7 +137,7 @@ func (l *loader) needed(text string) (*trust.Token, error) {
 
 // InvitationsOf are the tokens that were made in a data dir.
 func InvitationsOf(dataDir string) trust.Invitations {
-	return trust.InvitationsIn(filepath.Join(dataDir, AuthorityDir, "tokens"))
+	return trust.InvitationsIn(filepath.Join(dataDir, folder.AuthorityDir, "tokens"))
 }
 
 // authority returns that of the data dir, or says what a node needs that cannot have one.

@@ -26,7 +26,7 @@ func (n *node) mountDesks(mux *http.ServeMux) {
 	mux.HandleFunc("POST /log-level", n.verb("log-level", ordered(n.changeLevel)))
 	mayRead := func(r *http.Request) bool { _, ok := n.trusted(r); return ok }
 	n.mountEvents(mux, &eventDesk{office: n.in.Host.Events(), trusts: mayRead, open: n.ready.Load, log: n.in.Log,
-		withheld: "payloads are shown only to users who can read the token in " + absolute(n.in.Folder.path)})
+		withheld: "payloads are shown only to users who can read the token in " + absolute(n.in.Folder.Path)})
 }
 
 // ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
@@ -41,7 +41,7 @@ func (n *node) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (
 	}
 	req.Header.Set("User-Agent", r.By)
 	if trusted {
-		req.Header.Set("Authorization", "Bearer "+n.in.Folder.token)
+		req.Header.Set("Authorization", "Bearer "+n.in.Folder.Token)
 	}
 	mux := http.NewServeMux()
 	n.mountDesks(mux)
@@ -108,7 +108,7 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 
 // askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
 func (n *node) askDesk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (reply admin.DeskReply, err error) {
-	patience := maxWait + fellowTimeout // a tail waits for news
+	patience := maxWait + admin.FellowTimeout // a tail waits for news
 	if ask.Method != http.MethodGet {
 		patience = orderTimeout
 	}

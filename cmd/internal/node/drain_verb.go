@@ -11,7 +11,7 @@ func (n *node) drainVerb(ctx context.Context, order admin.DrainOrder) (any, erro
 	if n.isFor(order) {
 		return n.drains.drain(ctx, order.DrainRequest)
 	}
-	ctx, cancel := context.WithTimeout(ctx, fellowTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
 	defer cancel()
 	reply, err := n.fellows.Drain(ctx, order.Node, order.DrainRequest)
 	return reply, aboutNode(err)
@@ -21,7 +21,7 @@ func (n *node) undrainVerb(ctx context.Context, order admin.DrainOrder) (any, er
 	if n.isFor(order) {
 		return n.drains.undrain(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, fellowTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
 	defer cancel()
 	reply, err := n.fellows.Undrain(ctx, order.Node, admin.UndrainRequest{})
 	return reply, aboutNode(err)

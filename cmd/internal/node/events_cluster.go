@@ -53,7 +53,7 @@ func (n *node) clusterEvents(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), fellowTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
 	defer cancel()
 	nodes := n.in.Network.cluster.View().Nodes
 	replies, faults := make([]admin.EventsReply, len(nodes)), make([]error, len(nodes))

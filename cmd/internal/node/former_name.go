@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/modules/storage"
 	"holon/transport/trust"
 )
@@ -16,17 +17,17 @@ import (
 const joinedFile = "token.id"
 
 // claimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
-func claimOwnFolder(s *Settings, prefix, name string) (*folder, error) {
+func claimOwnFolder(s *Settings, prefix, name string) (*folder.Folder, error) {
 	everything := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
 		for _, former := range formerNames(s, everything) {
-			f, err := claim(s.Config.Data.Dir, former)
+			f, err := folder.Claim(s.Config.Data.Dir, former)
 			if _, locked := errors.AsType[*storage.LockedError](err); !locked {
 				return f, err
 			}
 		}
 	}
-	return claimFolder(s.Config.Data.Dir, prefix, name, s.Placed, everything)
+	return folder.ClaimFolder(s.Config.Data.Dir, prefix, name, s.Placed, everything)
 }
 
 // formerNames are the nodes of the data dir whose certificate this node may go on with: a container gets a new host name when it is made
@@ -36,8 +37,8 @@ func formerNames(s *Settings, everything bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
 	}
-	usual, _ := usualName(s.Config.Data.Dir, s.Placed, everything) // claimFolder tells what is wrong
-	token, _ := trust.ParseToken(s.Token)                          // and the loader
+	usual, _ := folder.UsualName(s.Config.Data.Dir, s.Placed, everything) // claimFolder tells what is wrong
+	token, _ := trust.ParseToken(s.Token)                                 // and the loader
 	nodes := filepath.Join(s.Config.Data.Dir, admin.NodesDir)
 	entries, _ := os.ReadDir(nodes)
 	for _, e := range entries {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"holon/cmd/internal/folder"
 )
 
 // IssuedFile is beside the authority. It has a line for each certificate that went to a node of another data dir, and for each removal.
@@ -31,7 +33,9 @@ type Issued struct {
 	Until time.Time `json:"until,omitzero"`
 }
 
-func issuedPath(dataDir string) string { return filepath.Join(dataDir, AuthorityDir, IssuedFile) }
+func issuedPath(dataDir string) string {
+	return filepath.Join(dataDir, folder.AuthorityDir, IssuedFile)
+}
 
 // RecordIssued appends a line with the present time.
 func RecordIssued(dataDir string, one Issued) error {
@@ -53,7 +57,7 @@ func RecordIssued(dataDir string, one Issued) error {
 
 // ReadIssued returns the last line of each node, by name. Nodes that only a token remembers count too.
 func ReadIssued(dataDir string) (map[string]Issued, error) {
-	text, err := readIfThere(issuedPath(dataDir))
+	text, err := folder.ReadIfThere(issuedPath(dataDir))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 )
@@ -23,7 +24,7 @@ func (n *node) startNodePort(ctx context.Context) error {
 	if err := w.cluster.SetAddr(n.advertised(ln.Addr())); err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	n.in.Calls.Serve(nodeContract.Module)
+	n.in.Calls.Serve(admin.NodeContract.Module)
 	w.server.Start(ln, n.died("node"))
 	return nil
 }

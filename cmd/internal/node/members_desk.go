@@ -38,10 +38,10 @@ func (n *node) members() admin.MemberList {
 func memberOf(n cluster.Node, state string) admin.ClusterNode {
 	m := admin.ClusterNode{
 		Node: n.Name, Boot: n.Boot, State: state, Modules: []admin.MemberModule{}, Address: n.Addr, Gossip: n.Gossip, Version: n.Version,
-		Started: startOf(n.Boot),
+		Started: admin.BootTime(n.Boot),
 	}
 	for _, placed := range n.Modules {
-		if placed.Name != nodeContract.Module {
+		if placed.Name != admin.NodeContract.Module {
 			m.Modules = append(m.Modules, admin.MemberModule{Name: placed.Name, Major: placed.Major, State: placed.State.String()})
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/modules"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -52,7 +54,7 @@ func networked() fx.Option {
 
 // newNetwork makes it without opening anything.
 func newNetwork(s *Settings, n modules.Node, own credentials, log *slog.Logger, r prometheus.Registerer) (*network, error) {
-	w := &network{node: n, contracts: ContractsOf(s.Program), log: log}
+	w := &network{node: n, contracts: admin.ContractsOf(s.Program), log: log}
 	var err error
 	if w.metrics, err = wire.NewMetrics(r); err != nil {
 		return nil, fmt.Errorf("register metrics of connections: %w", err)
@@ -67,9 +69,9 @@ func newNetwork(s *Settings, n modules.Node, own credentials, log *slog.Logger, 
 	p := cluster.Params{
 		Trust: w.door,
 		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.advertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.Names(), nodeContract.Module), Folder: n.Dir, Others: otherFolders(n), ID: own.clusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
+		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.clusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
-		Modules: []cluster.Module{{Name: nodeContract.Module, Major: nodeContract.Major}},
+		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
 	for _, m := range s.Placement().All {
 		if s.runs(m.Name) {

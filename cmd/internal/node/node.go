@@ -16,6 +16,8 @@ import (
 	"go.uber.org/fx"
 	"go.uber.org/fx/fxevent"
 
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -60,7 +62,7 @@ func assemble(s *Settings, n modules.Node, log *slog.Logger, extra ...fx.Option)
 }
 
 // identity is what the modules may know of the process.
-func identity(s *Settings, f *folder) (modules.Node, error) {
+func identity(s *Settings, f *folder.Folder) (modules.Node, error) {
 	boot, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
@@ -75,7 +77,7 @@ func identity(s *Settings, f *folder) (modules.Node, error) {
 	}
 	return modules.Node{
 		Server: server,
-		Name:   f.name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.path, NewStores: s.NewStores,
+		Name:   f.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
 		Ports: new(modules.Ports), Roots: roots,
 	}, nil
 }
@@ -105,7 +107,7 @@ type node struct {
 	pulses  *pulseDesk
 	// consoles are the browsers that may do what a command may.
 	consoles *consoleKeys
-	fellows  fellows
+	fellows  admin.Fellows
 	renewer  *renewer
 	// probes counts the answers of /readyz.
 	probes *prometheus.CounterVec
@@ -130,7 +132,7 @@ type nodeParams struct {
 
 	Lifecycle fx.Lifecycle
 	Settings  *Settings
-	Folder    *folder
+	Folder    *folder.Folder
 	Node      modules.Node
 	Log       *slog.Logger
 	Gatherer  prometheus.Gatherer
@@ -162,7 +164,7 @@ type nodeParams struct {
 // our own stops every step, each within its own time.
 func newNode(p nodeParams) (_ *node, err error) {
 	n := &node{in: p, consoles: newConsoleKeys(), fault: make(chan error, 1), asked: make(chan struct{}, 1), startEnded: make(chan struct{})}
-	n.drains, n.pulses, n.fellows = &drainDesk{node: n}, &pulseDesk{node: n}, NewFellows(p.Calls.For(contract.Node))
+	n.drains, n.pulses, n.fellows = &drainDesk{node: n}, &pulseDesk{node: n}, admin.NewFellows(p.Calls.For(contract.Node))
 	n.renewer = &renewer{
 		credentials: p.Credentials, settings: p.Settings, folder: p.Folder, cluster: p.Network.cluster,
 		outdated: p.Network.door.Outdated, review: p.Network.review, log: p.Log,
@@ -235,5 +237,7 @@ func (n *node) steps() []step {
 
 // inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
 func (n *node) inFolder(start func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return explainFolder(start(ctx), n.in.Settings.Config.Data.Dir) }
+	return func(ctx context.Context) error {
+		return folder.ExplainFolder(start(ctx), n.in.Settings.Config.Data.Dir)
+	}
 }

@@ -9,24 +9,24 @@ import (
 
 // offerNode has the dispatcher answer other nodes, once it serves the node's contract.
 func (n *node) offerNode() error {
-	return n.in.Calls.Register(nodeContract,
-		rpc.Handle(askStatus, func(ctx context.Context, _ StatusRequest) (admin.NodeStatus, error) { return n.status(ctx), nil }),
-		rpc.Handle(askPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return n.pulse(), nil }),
-		rpc.Handle(askEvents, func(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
+	return n.in.Calls.Register(admin.NodeContract,
+		rpc.Handle(admin.AskStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return n.status(ctx), nil }),
+		rpc.Handle(admin.AskPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return n.pulse(), nil }),
+		rpc.Handle(admin.AskEvents, func(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
 			return eventsOf(ctx, n.in.Host.Events(), r)
 		}),
-		rpc.Handle(askDesk, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
+		rpc.Handle(admin.AskDesk, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
 			return n.ownDesk(ctx, r, false)
 		}),
-		rpc.Handle(askCommand, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
+		rpc.Handle(admin.AskCommand, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
 			return n.ownDesk(ctx, r, true)
 		}),
-		rpc.Handle(askDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
+		rpc.Handle(admin.AskDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 			reply, err := n.drains.drain(ctx, r)
 			reply.Calls = max(reply.Calls-1, 0) // this one does not count
 			return reply, err
 		}),
-		rpc.Handle(askUndrain, func(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
+		rpc.Handle(admin.AskUndrain, func(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
 			return n.drains.undrain(ctx)
 		}))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/transport/web"
 )
 
@@ -61,7 +62,7 @@ func (n *node) startAdmin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := n.in.Folder.announce(n.in.Node.Ports.All()["admin"]); err != nil {
+	if err := n.in.Folder.Announce(n.in.Node.Ports.All()["admin"]); err != nil {
 		return errors.Join(err, n.admin.Shutdown(ctx))
 	}
 	return nil
@@ -163,7 +164,7 @@ func (n *node) announceReady(context.Context) error {
 	n.healthMu.Lock()
 	defer n.healthMu.Unlock()
 	faults := n.in.Handlers.Faults()
-	for _, name := range append(slices.Clone(n.in.Settings.Placed), nodeContract.Module) {
+	for _, name := range append(slices.Clone(n.in.Settings.Placed), admin.NodeContract.Module) {
 		if err := n.in.Network.cluster.SetModule(name, stateFor(faults[name])); err != nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func (s *seen) homes(v *cluster.View, homes []cluster.Home) {
 // it took data along that is nowhere else.
 func (w *watchedNode) gone(v *cluster.View, now time.Time) bool {
 	missed := slices.ContainsFunc(w.Modules, func(m cluster.ModuleState) bool {
-		return m.Name != nodeContract.Module && len(v.Instances(m.Name)) == 0
+		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
 	})
 	if !w.lost {
 		if w.State == cluster.Draining && !missed {
@@ -140,7 +140,7 @@ func (w *watchedNode) beat(homes []cluster.Home) beat {
 		b.state = admin.StateSilent
 	}
 	for _, m := range w.Modules {
-		if m.Name == nodeContract.Module || strings.HasPrefix(m.Name, "#") { // which this program does not know
+		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // which this program does not know
 			continue
 		}
 		one := admin.PulseModule{Name: m.Name, State: m.State.String()}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
@@ -189,6 +190,6 @@ func (p prospects) hasCallers() bool {
 		return true // the program's work begins in its modules
 	}
 	return slices.ContainsFunc(p.view.Nodes, func(at cluster.Node) bool {
-		return slices.ContainsFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name != nodeContract.Module && !p.here(m.Name) })
+		return slices.ContainsFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name != admin.NodeContract.Module && !p.here(m.Name) })
 	})
 }

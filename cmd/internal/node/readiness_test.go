@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -59,7 +60,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 				if starting {
 					n.State = cluster.Starting
 				}
-				for _, m := range slices.Sorted(strings.SplitSeq(list+","+nodeContract.Module, ",")) {
+				for _, m := range slices.Sorted(strings.SplitSeq(list+","+admin.NodeContract.Module, ",")) {
 					n.Modules = append(n.Modules, cluster.ModuleState{Name: m, State: n.State})
 				}
 				at.view.Nodes = append(at.view.Nodes, n)

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/cluster"
+	"holon/cmd/internal/folder"
 	"holon/transport/trust"
 )
 
@@ -27,7 +28,7 @@ const (
 type renewer struct {
 	credentials credentials
 	settings    *Settings
-	folder      *folder
+	folder      *folder.Folder
 	cluster     *cluster.Cluster
 	// outdated reports whether the cluster has a newer authority than this node.
 	outdated func() bool
@@ -111,7 +112,7 @@ func (r *renewer) hasNewAuthority(before *trust.Bundle) bool {
 // has ended sees nobody, or only others that were away with it.
 func (r *renewer) others() (addrs []string) {
 	for _, at := range r.cluster.View().Nodes {
-		if at.Name != r.folder.name {
+		if at.Name != r.folder.Name {
 			addrs = append(addrs, at.Gossip)
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
@@ -48,7 +50,7 @@ func replaced(ctx context.Context, taken *cluster.TakenError, dataDir string) st
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s, which replaced the one here at %s (by a restore or with --new-store).\n",
 			winner.StoreID, time.Unix(int64(winner.Epoch), 0).UTC().Format(time.RFC3339))
 	} else {
-		since = startOf(lost.Boot)
+		since = admin.BootTime(lost.Boot)
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s. Both nodes ran the module since %s at the earliest.\n",
 			winner.StoreID, since.Format(time.RFC3339))
 	}
@@ -78,5 +80,5 @@ func writeOnlyHere(ctx context.Context, dataDir, module string, since time.Time)
 		return 0, "", err
 	}
 	path = filepath.Join(dataDir, fmt.Sprintf("%s-only-here-%s.jsonl", module, time.Now().UTC().Format("20060102T150405Z")))
-	return n, path, writeSynced(path, lines.Bytes())
+	return n, path, folder.WriteSynced(path, lines.Bytes())
 }

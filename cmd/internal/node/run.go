@@ -16,6 +16,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
 )
 
@@ -36,7 +37,7 @@ func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error
 		hashes = hashesOf(s)
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
-	warnOfNetwork(log, s.Config.Data.Dir)
+	folder.WarnOfNetwork(log, s.Config.Data.Dir)
 	inherited, err := inheritSockets()
 	if err != nil {
 		return err
@@ -48,7 +49,7 @@ func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
-	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: newcomerIn(s.Config.Data.Dir)}
+	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: folder.NewcomerIn(s.Config.Data.Dir)}
 	if stopped, err := l.awaitAddress(ctx); stopped || err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ type life struct {
 	// hangUps have routes taken over anew.
 	hangUps <-chan os.Signal
 	// dir is the data dir as it was before the first start.
-	dir newcomer
+	dir folder.Newcomer
 }
 
 // once starts a node and runs it. It reports whether that was all: the node was ready, or a signal ended its start.
@@ -83,8 +84,8 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	var refused []string
-	defer func() { err = errors.Join(err, f.release(), l.dir.withdraw(f.name, refused)) }()
-	if err := l.audit.open(f.path); err != nil {
+	defer func() { err = errors.Join(err, f.Release(), l.dir.Withdraw(f.Name, refused)) }()
+	if err := l.audit.open(f.Path); err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.audit.close()) }()
@@ -144,7 +145,7 @@ func (l *life) untilOver(ctx context.Context, n *node, within time.Duration) (fa
 }
 
 // wire makes the graph of a node in its folder.
-func (l *life) wire(ctx context.Context, f *folder, given sockets) (n *node, app *fx.App, err error) {
+func (l *life) wire(ctx context.Context, f *folder.Folder, given sockets) (n *node, app *fx.App, err error) {
 	identity, err := identity(l.settings, f)
 	if err != nil {
 		return nil, nil, err

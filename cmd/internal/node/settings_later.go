@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/transport/formats"
 )
 
@@ -24,7 +25,7 @@ const (
 )
 
 // noteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
-func noteSettings(f *folder, dataDir string, known []string, release string) error {
+func noteSettings(f *folder.Folder, dataDir string, known []string, release string) error {
 	n := settingsNote{Mark: formats.Mark{Format: settingsFormat, Release: release}, Settings: laterSettings(dataDir, known)}
 	for _, name := range known {
 		n.Settings[name] = release
@@ -33,7 +34,7 @@ func noteSettings(f *folder, dataDir string, known []string, release string) err
 	if err != nil {
 		return err
 	}
-	return f.write(SettingsFile, raw)
+	return f.Write(SettingsFile, raw)
 }
 
 // laterSettings returns settings that releases knew which ran in a data dir, and that this one does not, with the release. A note

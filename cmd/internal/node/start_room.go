@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"holon/cmd/internal/folder"
 )
 
 // roomEvery is how often a node that found no room to start looks again.
@@ -16,7 +18,7 @@ func (l *life) live(ctx context.Context) error {
 	say := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {
 		done, err := l.once(ctx)
-		if done || !NoRoom(err) {
+		if done || !folder.NoRoom(err) {
 			return err
 		}
 		say.Do(func() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/cmd/internal/folder"
 	"holon/transport/trust"
 )
 
@@ -100,7 +101,7 @@ func (w *tokenWatch) metric() prometheus.Collector {
 
 // AuditToken adds a line to the audit log beside the authority. Commands for tokens write there, as no node need be running.
 func AuditToken(dataDir, what, id string) error {
-	f, err := os.OpenFile(filepath.Join(dataDir, AuthorityDir, auditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
+	f, err := os.OpenFile(filepath.Join(dataDir, folder.AuthorityDir, auditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}

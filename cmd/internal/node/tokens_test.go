@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/configs"
 	"holon/transport/trust"
 )
@@ -68,13 +69,13 @@ func TestFormerNames(t *testing.T) {
 	a, err := trust.NewAuthority("shop")
 	require.NoError(t, err)
 	for name, module := range map[string]string{"earlier": "order", "noted": "order", "other": "user"} {
-		f := &folder{path: filepath.Join(dir, admin.NodesDir, name)}
-		require.NoError(t, os.MkdirAll(f.path, 0o700))
+		f := &folder.Folder{Path: filepath.Join(dir, admin.NodesDir, name)}
+		require.NoError(t, os.MkdirAll(f.Path, 0o700))
 		b, err := a.Issue(trust.Subject{Node: name, Modules: []string{module}}, time.Now(), time.Hour)
 		require.NoError(t, err)
 		require.NoError(t, errors.Join(keepBundle(f, b), keepBeliefs(dir, b)))
 		if name != "earlier" {
-			require.NoError(t, f.write("token.id", []byte(id)))
+			require.NoError(t, f.Write("token.id", []byte(id)))
 		}
 	}
 	s := &Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}

@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 	"holon/transport/status"
 )
 
-// explainFolder says what to do about a data dir that cannot be written to. Other errors it returns as they are.
-func explainFolder(err error, dir string) error {
+// ExplainFolder says what to do about a data dir that cannot be written to. Other errors it returns as they are.
+func ExplainFolder(err error, dir string) error {
 	switch path, isPath := errors.AsType[*fs.PathError](err); {
 	case !isPath:
 		return err

@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"crypto/rand"
@@ -10,17 +10,17 @@ import (
 	"holon/modules/storage"
 )
 
-// keepFirst writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
+// KeepFirst writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
 // once one is first: a link is made or it is there already. An empty file, as a power cut may leave one, counts for nothing.
-func keepFirst(path string, content []byte) (kept []byte, err error) {
-	if kept, err = readIfThere(path); len(kept) > 0 || err != nil {
+func KeepFirst(path string, content []byte) (kept []byte, err error) {
+	if kept, err = ReadIfThere(path); len(kept) > 0 || err != nil {
 		return kept, err
 	}
 	temp := path + "." + rand.Text()
-	err = writeSynced(temp, content)
+	err = WriteSynced(temp, content)
 	if err == nil {
 		if err = os.Link(temp, path); err != nil { // there is one, or this disk has no links
-			if kept, _ := readIfThere(path); len(kept) == 0 {
+			if kept, _ := ReadIfThere(path); len(kept) == 0 {
 				err = os.Rename(temp, path)
 			} else {
 				err = nil
@@ -39,8 +39,8 @@ func keepFirst(path string, content []byte) (kept []byte, err error) {
 	return os.ReadFile(path)
 }
 
-// readIfThere returns nothing of a file that does not exist.
-func readIfThere(path string) ([]byte, error) {
+// ReadIfThere returns nothing of a file that does not exist.
+func ReadIfThere(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -48,8 +48,8 @@ func readIfThere(path string) ([]byte, error) {
 	return raw, err
 }
 
-// writeSynced makes a file that is on disk when it returns.
-func writeSynced(path string, content []byte) error {
+// WriteSynced makes a file that is on disk when it returns.
+func WriteSynced(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 // TestClusterID is kept once, whoever comes first, and nothing else stays behind.
 func TestClusterID(t *testing.T) {
 	t.Parallel()
-	c := clusterID{t.TempDir()}
+	c := ClusterID{t.TempDir()}
 	id, err := c.Get()
 	require.NoError(t, err)
 	require.Empty(t, id)
@@ -30,7 +30,7 @@ func TestClusterID(t *testing.T) {
 	for _, k := range kept {
 		require.Equal(t, kept[0], k)
 	}
-	files, err := os.ReadDir(c.dataDir)
+	files, err := os.ReadDir(c.DataDir)
 	require.NoError(t, err)
 	require.Len(t, files, 1)
 

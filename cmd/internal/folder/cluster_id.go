@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"fmt"
@@ -8,16 +8,16 @@ import (
 	"holon/transport/trust"
 )
 
-// clusterID keeps the cluster's id in the data dir, which the nodes of one machine share.
-type clusterID struct{ dataDir string }
+// ClusterID keeps the cluster's id in the data dir, which the nodes of one machine share.
+type ClusterID struct{ DataDir string }
 
 const clusterFile = "cluster.id"
 
-func (c clusterID) path() string { return filepath.Join(c.dataDir, clusterFile) }
+func (c ClusterID) path() string { return filepath.Join(c.DataDir, clusterFile) }
 
 // Get returns the id, empty when the data dir belongs to no cluster yet.
-func (c clusterID) Get() (string, error) {
-	raw, err := readIfThere(c.path())
+func (c ClusterID) Get() (string, error) {
+	raw, err := ReadIfThere(c.path())
 	if err != nil {
 		return "", fmt.Errorf("read the cluster's id: %w", err)
 	}
@@ -25,11 +25,11 @@ func (c clusterID) Get() (string, error) {
 }
 
 // Adopt keeps an id unless there is one, and returns the one that is kept.
-func (c clusterID) Adopt(id string) (kept string, err error) {
+func (c ClusterID) Adopt(id string) (kept string, err error) {
 	if id == trust.SecretCluster { // it goes with every id, so a data dir must not keep it beyond the secret
 		return id, nil
 	}
-	raw, err := keepFirst(c.path(), []byte(id+"\n"))
+	raw, err := KeepFirst(c.path(), []byte(id+"\n"))
 	if err != nil {
 		return "", fmt.Errorf("keep the cluster's id in %s: %w", c.path(), err)
 	}

@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"errors"
@@ -10,23 +10,23 @@ import (
 	"holon/modules/storage"
 )
 
-// newcomer is a data dir that had nothing in it when a node began to start there. If the cluster refuses the data that the node has just
+// Newcomer is a data dir that had nothing in it when a node began to start there. If the cluster refuses the data that the node has just
 // made, it must not stay: it would be refused again, or be taken for the module's data later.
-type newcomer struct {
+type Newcomer struct {
 	dir string
 	// missing says that the folder itself was not there, fresh that nothing was in it.
 	missing, fresh bool
 }
 
-func newcomerIn(dir string) newcomer {
+func NewcomerIn(dir string) Newcomer {
 	entries, err := os.ReadDir(dir)
 	missing := errors.Is(err, fs.ErrNotExist)
-	return newcomer{dir: dir, missing: missing, fresh: missing || err == nil && len(entries) == 0}
+	return Newcomer{dir: dir, missing: missing, fresh: missing || err == nil && len(entries) == 0}
 }
 
-// withdraw removes the stores of the refused modules, which are closed. Where no module is left with data, and no other node has used the
+// Withdraw removes the stores of the refused modules, which are closed. Where no module is left with data, and no other node has used the
 // folder meanwhile, it removes the rest of what the node has made.
-func (c newcomer) withdraw(node string, refused []string) error {
+func (c Newcomer) Withdraw(node string, refused []string) error {
 	if !c.fresh || len(refused) == 0 {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (c newcomer) withdraw(node string, refused []string) error {
 }
 
 // removeStore removes a module's files under its lock, the lock last.
-func (c newcomer) removeStore(node, module string) (err error) {
+func (c Newcomer) removeStore(node, module string) (err error) {
 	name := storage.LockFile(c.dir, module)
 	lock, err := storage.Acquire(name, storage.ThisProcess(node))
 	if err != nil {

@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"time"
@@ -6,8 +6,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// startOf is when a process was started: its boot id is made then and has the time in it.
-func startOf(boot string) time.Time {
+// BootTime is when a process was started: its boot id is made then and has the time in it.
+func BootTime(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {
 		return time.Time{}

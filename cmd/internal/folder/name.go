@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"crypto/sha256"
@@ -26,8 +26,8 @@ var (
 	numberedHost = regexp.MustCompile(`^[^.]*((\.[0-9]+)+(\.|$))?`)
 )
 
-// usualName is the default name on this host.
-func usualName(dataDir string, placed []string, everything bool) (string, error) {
+// UsualName is the default name on this host.
+func UsualName(dataDir string, placed []string, everything bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return "", fmt.Errorf("find the host's name for the node: %w (or give one with --name)", err)

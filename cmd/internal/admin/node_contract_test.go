@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"testing"
@@ -7,4 +7,4 @@ import (
 )
 
 // TestNodeContract holds what nodes ask of each other: those of two releases run side by side.
-func TestNodeContract(t *testing.T) { modulestest.Golden(t, nodeContract) }
+func TestNodeContract(t *testing.T) { modulestest.Golden(t, NodeContract) }

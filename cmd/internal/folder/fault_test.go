@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"io/fs"
@@ -17,10 +17,10 @@ func TestFolderThatIsNone(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	_, err := claim(file, "n1")
+	_, err := Claim(file, "n1")
 	for want, err := range map[string]error{
 		"give a folder as --data-dir": err,
-		"mount a writable volume, or": explainFolder(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
+		"mount a writable volume, or": ExplainFolder(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
 	} {
 		text, code := exit.Explain(err)
 		require.Equal(t, exit.Config, code)
