@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/configs"
 	"holon/modules/storage"
@@ -117,7 +118,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 	if err != nil {
 		return err
 	}
-	log, _, err := node.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 )
 
@@ -154,7 +155,7 @@ func troublesOf(s *admin.NodeStatus, p program.Program) []string {
 
 func tracesInWords(s *admin.NodeStatus) string {
 	if s.Traces == "" {
-		return "off (" + node.OtelEndpoint + ")"
+		return "off (" + telemetry.OtelEndpoint + ")"
 	}
 	return "sent to " + s.Traces
 }

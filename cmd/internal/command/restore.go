@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/configs"
 	"holon/modules/storage"
@@ -59,7 +60,7 @@ func newRestore(e program.Environment) *cobra.Command {
 			if r.dryRun {
 				return r.verify(c, s)
 			}
-			log, _, err := node.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+			log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/trust"
 )
 
@@ -79,7 +80,7 @@ func (l *loader) join(ctx context.Context, f *folder.Folder, token trust.Token) 
 	if err := keepBeliefs(s.Config.Data.Dir, b); err != nil {
 		return err
 	}
-	l.log.Info("joined", auditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)
+	l.log.Info("joined", telemetry.AuditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)
 	return nil
 }
 
@@ -151,7 +152,7 @@ func renew(ctx context.Context, log *slog.Logger, f *folder.Folder, b *trust.Bun
 	if err != nil {
 		return err
 	}
-	log.Info("certificate renewed", auditKey, "renewal", "node", next.Node, "until", next.Until)
+	log.Info("certificate renewed", telemetry.AuditKey, "renewal", "node", next.Node, "until", next.Until)
 	return keepBundle(f, next)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 )
@@ -21,8 +22,8 @@ import (
 // one line of it.
 func (n *node) tellReady(e program.Environment) {
 	s, log := n.in.Settings, n.in.Log
-	if textLog(e.Err, s.Config.Log) {
-		writeBanner(&text.Visible{To: e.Err, Colours: true, Program: e.Program.Name}, n, colour(e.Err, e.Env))
+	if telemetry.TextLog(e.Err, s.Config.Log) {
+		writeBanner(&text.Visible{To: e.Err, Colours: true, Program: e.Program.Name}, n, telemetry.Colour(e.Err, e.Env))
 	}
 	log.Info("node ready", "node", n.in.Node.Name, "took", n.took.Round(time.Millisecond).String(),
 		"modules", s.Placed, slog.Group("addresses", attrs(n.in.Node.Ports.All())...), "data_dir", n.in.Node.DataDir, "config", s.File)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -122,11 +123,11 @@ func (n *node) giveKey(w http.ResponseWriter, r *http.Request) {
 	}
 	key, ok := n.consoles.key(ask.Code)
 	if !ok {
-		n.in.Log.Warn("console refused: its code was used, is older than a minute, or was never made", auditKey, "refusal", "by", r.UserAgent())
+		n.in.Log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
 		web.WriteProblem(w, r, n.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
 		return
 	}
-	n.in.Log.Info("console opened", auditKey, "verb", "by", consoleOf(key.User), "until", key.Until)
+	n.in.Log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.Until)
 	w.Header().Set("Cache-Control", "no-store")
 	writeJSON(w, http.StatusOK, key)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -76,7 +77,7 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 	}
 	changes := method != http.MethodGet
 	if changes && !trusted {
-		n.in.Log.Warn("operator's command refused: wrong token", auditKey, "refusal", "verb", r.URL.Path, "by", by)
+		n.in.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
 		web.WriteProblem(w, r, n.untrusted(r))
 		return
 	}
@@ -99,7 +100,7 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if changes && reply.Status == http.StatusOK && name != n.in.Node.Name { // whose log has it too
-		n.in.Log.Info("operator's command done", auditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
+		n.in.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
 	}
 	w.Header().Set("Content-Type", reply.Type)
 	w.WriteHeader(reply.Status)

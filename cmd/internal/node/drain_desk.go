@@ -9,6 +9,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/status"
 )
 
@@ -74,7 +75,7 @@ func (d *drainDesk) turn(ctx context.Context, s cluster.State) error {
 		d.began.Store(nil)
 		n.in.Host.ResumeRelays()
 	}
-	n.in.Log.Info("node state changed", auditKey, "drain", "state", s.String())
+	n.in.Log.Info("node state changed", telemetry.AuditKey, "drain", "state", s.String())
 	if c.View().Peers() == 0 {
 		return nil
 	}

@@ -26,10 +26,10 @@ func (n *node) changeLevel(_ context.Context, r admin.LevelChange) (any, error) 
 	case loan < 0 || loan > maxLoan:
 		return nil, status.New(status.Invalid, "", "a level can be set for up to %s", maxLoan)
 	}
-	n.in.Level.change(level, loan)
-	return n.in.Level.state(), nil
+	n.in.Level.Change(level, loan)
+	return n.in.Level.State(), nil
 }
 
 func (n *node) showLevel(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, n.in.Level.state())
+	writeJSON(w, http.StatusOK, n.in.Level.State())
 }

@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/registry"
@@ -51,7 +52,7 @@ func assemble(s *Settings, n modules.Node, log *slog.Logger, extra ...fx.Option)
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
 	app := fx.New(
-		fx.WithLogger(func() fxevent.Logger { return quietFx(log) }),
+		fx.WithLogger(func() fxevent.Logger { return telemetry.QuietFx(log) }),
 		fx.StartTimeout(startTimeout), fx.StopTimeout(StopTimeout+s.Config.LBGrace),
 		fx.Supply(s, n, log),
 		fx.Provide(newMetrics),
@@ -143,11 +144,11 @@ type nodeParams struct {
 	Calls     *rpc.Dispatcher
 	Handlers  *adapter.Adapter
 	Operator  *operator
-	Level     *logLevel
+	Level     *telemetry.LogLevel
 	Sockets   sockets
 	// Credentials are what the node proves itself with.
 	Credentials credentials
-	Traces      traces
+	Traces      telemetry.Traces
 	// API and Limits exist where the gateway runs.
 	API    *web.API   `optional:"true"`
 	Limits web.Limits `optional:"true"`
@@ -215,7 +216,7 @@ func operatorPart(p program.Program) (fx.Option, error) {
 func (n *node) steps() []step {
 	host, grace := n.in.Host, n.in.Settings.Config.LBGrace
 	return []step{
-		{name: "traces", start: nothing, stop: n.in.Traces.stop, budget: time.Second},
+		{name: "traces", start: nothing, stop: n.in.Traces.Stop, budget: time.Second},
 		{name: "gossip", start: nothing, stop: n.leave, budget: 2 * time.Second},
 		{name: "locks", start: n.inFolder(host.ClaimStores), stop: host.CloseStores, budget: time.Second},
 		// Before the storage, which may take minutes to check and to migrate: a probe must find the process alive.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"unicode/utf8"
 
+	"holon/cmd/internal/telemetry"
 	"holon/modules/registry"
 	"holon/modules/user"
 	"holon/transport/status"
@@ -92,7 +93,7 @@ func (n *node) verbSaying(say func(order []byte) string, name string, do func(co
 	return func(w http.ResponseWriter, r *http.Request) {
 		by, ok := n.trusted(r)
 		if !ok {
-			n.in.Log.Warn("operator's command refused: wrong token", auditKey, "refusal", "verb", name, "by", by)
+			n.in.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
 			web.WriteProblem(w, r, n.untrusted(r))
 			return
 		}
@@ -110,7 +111,7 @@ func (n *node) verbSaying(say func(order []byte) string, name string, do func(co
 			web.WriteProblem(w, r, err)
 			return
 		}
-		n.in.Log.Info("operator's command done", auditKey, "verb", "verb", name, "order", say(body), "by", by)
+		n.in.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
 		writeJSON(w, http.StatusOK, reply)
 	}
 }

@@ -18,20 +18,21 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/telemetry"
 )
 
 // RunNode runs a node until a signal, until ctx ends, or until it fails.
 func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error) {
-	log, level, err := NewLogger(e, s.Config.Log)
+	log, level, err := telemetry.NewLogger(e, s.Config.Log)
 	if err != nil {
 		return err
 	}
-	defer level.settle()
+	defer level.Settle()
 	if err := checkTrust(s); err != nil {
 		return err
 	}
-	kept := new(audit)
-	log = slog.New(audited{Handler: log.Handler(), audit: kept})
+	kept := new(telemetry.Audit)
+	log = slog.New(telemetry.Audited{Handler: log.Handler(), Audit: kept})
 	hashes := 0
 	if slices.Contains(s.Placed, "user") {
 		hashes = hashesOf(s)
@@ -61,8 +62,8 @@ type life struct {
 	settings *Settings
 	outside  program.Environment
 	log      *slog.Logger
-	audit    *audit
-	level    *logLevel
+	audit    *telemetry.Audit
+	level    *telemetry.LogLevel
 	// sockets stay open until a node is ready: each start is given copies, and one that fails closes those.
 	sockets sockets
 	signals <-chan os.Signal
@@ -85,10 +86,10 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 	}
 	var refused []string
 	defer func() { err = errors.Join(err, f.Release(), l.dir.Withdraw(f.Name, refused)) }()
-	if err := l.audit.open(f.Path); err != nil {
+	if err := l.audit.Open(f.Path); err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, l.audit.close()) }()
+	defer func() { err = errors.Join(err, l.audit.Close()) }()
 	if err := noteSettings(f, s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
 		return false, err
 	}
@@ -159,8 +160,8 @@ func (l *life) wire(ctx context.Context, f *folder.Folder, given sockets) (n *no
 	if err != nil {
 		return nil, nil, err
 	}
-	traces := tracesOf(ctx, identity, l.outside.Env, l.log)
-	app, err = assemble(l.settings, identity, l.log, fx.Supply(f, l.level, given, traces, own), traces.option(), networked(),
+	traces := telemetry.TracesOf(ctx, identity, l.outside.Env, l.log)
+	app, err = assemble(l.settings, identity, l.log, fx.Supply(f, l.level, given, traces, own), traces.Option(), networked(),
 		fx.Provide(newNode), operator, fx.Populate(&n))
 	return n, app, err
 }

@@ -27,8 +27,8 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	out := admin.NodeStatus{
 		Node: n.in.Node.Name, Version: n.in.Node.Version, Boot: n.in.Node.Boot,
 		Uptime: time.Since(n.started).Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), Draining: n.drains.since(),
-		Addresses: n.in.Node.Ports.All(), DataDir: n.in.Node.DataDir, Config: n.in.Settings.File, Log: n.in.Level.state(),
-		Traces: n.in.Traces.where, Process: n.process(), Backup: n.backups.last.Load(), BackupFault: n.backups.fault.Load(),
+		Addresses: n.in.Node.Ports.All(), DataDir: n.in.Node.DataDir, Config: n.in.Settings.File, Log: n.in.Level.State(),
+		Traces: n.in.Traces.Where, Process: n.process(), Backup: n.backups.last.Load(), BackupFault: n.backups.fault.Load(),
 	}
 	if !out.Ready && !n.sendsAway() {
 		out.WaitsFor = n.awaited()

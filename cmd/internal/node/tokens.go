@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/trust"
 )
 
@@ -101,7 +102,7 @@ func (w *tokenWatch) metric() prometheus.Collector {
 
 // AuditToken adds a line to the audit log beside the authority. Commands for tokens write there, as no node need be running.
 func AuditToken(dataDir, what, id string) error {
-	f, err := os.OpenFile(filepath.Join(dataDir, folder.AuthorityDir, auditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
+	f, err := os.OpenFile(filepath.Join(dataDir, folder.AuthorityDir, telemetry.AuditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}
@@ -110,6 +111,6 @@ func AuditToken(dataDir, what, id string) error {
 		by = u.Username
 	}
 	line := slog.NewRecord(time.Now(), slog.LevelInfo, what, 0)
-	line.Add(auditKey, "token", "id", id, "user", by)
+	line.Add(telemetry.AuditKey, "token", "id", id, "user", by)
 	return errors.Join(slog.NewJSONHandler(f, nil).Handle(context.Background(), line), f.Sync(), f.Close())
 }

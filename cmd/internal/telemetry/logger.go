@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	"context"
@@ -19,16 +19,16 @@ import (
 )
 
 // NewLogger writes text for people and JSON for programs, to standard error either way. The level may change later.
-func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *logLevel, error) {
+func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
-	level := &logLevel{ended: func(own slog.Level) { log.Warn("log level is back to its old value", "level", admin.LevelName(own)) }}
+	level := &LogLevel{ended: func(own slog.Level) { log.Warn("log level is back to its old value", "level", admin.LevelName(own)) }}
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return nil, nil, err
 	}
-	shown := &text.Visible{To: w, Colours: colour(w, e.Env), Program: e.Program.Name}
+	shown := &text.Visible{To: w, Colours: Colour(w, e.Env), Program: e.Program.Name}
 	var h slog.Handler = slog.NewJSONHandler(shown, &slog.HandlerOptions{Level: level, ReplaceAttr: readable})
-	if textLog(w, l) {
+	if TextLog(w, l) {
 		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours, ReplaceAttr: discreet})
 	}
 	log = slog.New(traced{h})
@@ -59,13 +59,13 @@ func discreet(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// textLog reports whether the log is for people.
-func textLog(w io.Writer, l configs.Log) bool {
+// TextLog reports whether the log is for people.
+func TextLog(w io.Writer, l configs.Log) bool {
 	return l.Format == "text" || l.Format == "auto" && text.Terminal(w)
 }
 
-// colour follows no-color.org and leaves pipes alone.
-func colour(w io.Writer, env []string) bool {
+// Colour follows no-color.org and leaves pipes alone.
+func Colour(w io.Writer, env []string) bool {
 	set := func(e string) bool { return len(e) > len("NO_COLOR=") && e[:len("NO_COLOR=")] == "NO_COLOR=" }
 	return text.Terminal(w) && !slices.ContainsFunc(env, set)
 }
@@ -83,8 +83,8 @@ func (t traced) Handle(ctx context.Context, r slog.Record) error {
 func (t traced) WithAttrs(a []slog.Attr) slog.Handler { return traced{t.Handler.WithAttrs(a)} }
 func (t traced) WithGroup(name string) slog.Handler   { return traced{t.Handler.WithGroup(name)} }
 
-// quietFx puts fx's own lines at debug, its errors too: they come back from Start and Stop and are told once.
-func quietFx(log *slog.Logger) fxevent.Logger {
+// QuietFx puts fx's own lines at debug, its errors too: they come back from Start and Stop and are told once.
+func QuietFx(log *slog.Logger) fxevent.Logger {
 	l := &fxevent.SlogLogger{Logger: slog.New(shortFx{log.Handler()})}
 	l.UseLogLevel(slog.LevelDebug)
 	l.UseErrorLevel(slog.LevelDebug)

@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	"log/slog"
@@ -12,30 +12,30 @@ import (
 func TestLoanOfALevel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &logLevel{}
+		l := &LogLevel{}
 		l.Set(slog.LevelWarn)
 		after := func(d time.Duration) string {
 			<-time.After(d)
 			synctest.Wait()
-			return l.state().Level
+			return l.State().Level
 		}
-		l.change(slog.LevelDebug, time.Minute)
+		l.Change(slog.LevelDebug, time.Minute)
 		require.Equal(t, "debug", after(59*time.Second))
-		require.Equal(t, "warn", l.state().Then)
+		require.Equal(t, "warn", l.State().Then)
 		require.Equal(t, "warn", after(time.Second))
 
-		l.change(slog.LevelDebug, time.Minute)
-		l.change(slog.LevelError, time.Hour) // the second loan is of what was before the first
+		l.Change(slog.LevelDebug, time.Minute)
+		l.Change(slog.LevelError, time.Hour) // the second loan is of what was before the first
 		require.Equal(t, "error", after(2*time.Minute))
 		require.Equal(t, "warn", after(time.Hour))
 
-		l.change(slog.LevelDebug, time.Minute)
-		l.change(slog.LevelInfo, 0)
+		l.Change(slog.LevelDebug, time.Minute)
+		l.Change(slog.LevelInfo, 0)
 		require.Equal(t, "info", after(time.Hour))
-		require.Nil(t, l.state().Until)
+		require.Nil(t, l.State().Until)
 
-		l.change(slog.LevelDebug, time.Minute)
-		l.settle()
+		l.Change(slog.LevelDebug, time.Minute)
+		l.Settle()
 		require.Equal(t, "debug", after(time.Hour), "nothing is left to change it back")
 	})
 }

@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	"context"
@@ -12,19 +12,19 @@ import (
 	"sync/atomic"
 )
 
-// auditKey is the attribute of lines of the log that are kept in the audit log too, also where the log's level leaves them out: who
+// AuditKey is the attribute of lines of the log that are kept in the audit log too, also where the log's level leaves them out: who
 // joined, was refused or commanded what. Its value says what kind it is. Such lines have level info or more.
-const auditKey = "audit"
+const AuditKey = "audit"
 
 const (
-	auditFile = "audit.jsonl"
+	AuditFile = "audit.jsonl"
 	// auditSize is how large the file gets, in bytes, and auditKept how many full ones are kept.
 	auditSize = 10 << 20
 	auditKept = 5
 )
 
-// audit is the audit log of a node, in its folder. Before it is opened nothing is kept.
-type audit struct {
+// Audit is the audit log of a node, in its folder. Before it is opened nothing is kept.
+type Audit struct {
 	log atomic.Pointer[slog.JSONHandler]
 
 	mu   sync.Mutex
@@ -33,11 +33,11 @@ type audit struct {
 	size int64
 }
 
-// open begins to keep lines.
-func (a *audit) open(folder string) error {
+// Open begins to keep lines.
+func (a *Audit) Open(folder string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.path = filepath.Join(folder, auditFile)
+	a.path = filepath.Join(folder, AuditFile)
 	if err := a.reopen(); err != nil {
 		return fmt.Errorf("open the audit log: %w", err)
 	}
@@ -45,7 +45,7 @@ func (a *audit) open(folder string) error {
 	return nil
 }
 
-func (a *audit) reopen() error {
+func (a *Audit) reopen() error {
 	f, err := os.OpenFile(a.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (a *audit) reopen() error {
 	return nil
 }
 
-func (a *audit) close() error {
+func (a *Audit) Close() error {
 	a.log.Store(nil)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,7 +69,7 @@ func (a *audit) close() error {
 }
 
 // Write adds a line.
-func (a *audit) Write(line []byte) (int, error) {
+func (a *Audit) Write(line []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.file == nil { // the last attempt has failed
@@ -88,7 +88,7 @@ func (a *audit) Write(line []byte) (int, error) {
 }
 
 // turn begins a new file.
-func (a *audit) turn() error {
+func (a *Audit) turn() error {
 	err := a.file.Close()
 	a.file = nil
 	for n := auditKept; n > 0; n-- {
@@ -103,22 +103,22 @@ func (a *audit) turn() error {
 	return errors.Join(err, a.reopen())
 }
 
-// audited is a log whose marked lines go to the audit log as well.
-type audited struct {
+// Audited is a log whose marked lines go to the audit log as well.
+type Audited struct {
 	slog.Handler
-	audit *audit
+	Audit *Audit
 	// attrs are those of the logger, which its lines do not have themselves.
 	attrs []slog.Attr
 }
 
-func (h audited) Enabled(ctx context.Context, l slog.Level) bool {
-	return l >= slog.LevelInfo && h.audit.log.Load() != nil || h.Handler.Enabled(ctx, l)
+func (h Audited) Enabled(ctx context.Context, l slog.Level) bool {
+	return l >= slog.LevelInfo && h.Audit.log.Load() != nil || h.Handler.Enabled(ctx, l)
 }
 
-func (h audited) Handle(ctx context.Context, r slog.Record) (err error) {
-	if kept := h.audit.log.Load(); kept != nil {
+func (h Audited) Handle(ctx context.Context, r slog.Record) (err error) {
+	if kept := h.Audit.log.Load(); kept != nil {
 		r.Attrs(func(a slog.Attr) bool {
-			if a.Key != auditKey {
+			if a.Key != AuditKey {
 				return true
 			}
 			err = kept.WithAttrs(h.attrs).Handle(ctx, r)
@@ -131,10 +131,10 @@ func (h audited) Handle(ctx context.Context, r slog.Record) (err error) {
 	return err
 }
 
-func (h audited) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return audited{h.Handler.WithAttrs(attrs), h.audit, append(h.attrs[:len(h.attrs):len(h.attrs)], attrs...)}
+func (h Audited) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return Audited{h.Handler.WithAttrs(attrs), h.Audit, append(h.attrs[:len(h.attrs):len(h.attrs)], attrs...)}
 }
 
-func (h audited) WithGroup(name string) slog.Handler {
-	return audited{h.Handler.WithGroup(name), h.audit, h.attrs}
+func (h Audited) WithGroup(name string) slog.Handler {
+	return Audited{h.Handler.WithGroup(name), h.Audit, h.attrs}
 }

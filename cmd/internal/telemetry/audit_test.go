@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	"log/slog"
@@ -14,13 +14,13 @@ import (
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	var shown strings.Builder
-	kept, dir := new(audit), t.TempDir()
-	log := slog.New(audited{Handler: slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelError}), audit: kept}).With("node", "n1")
-	log.Info("early", auditKey, "join")
-	require.NoError(t, kept.open(dir))
-	log.Info("marked", auditKey, "join", "who", "n2")
+	kept, dir := new(Audit), t.TempDir()
+	log := slog.New(Audited{Handler: slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelError}), Audit: kept}).With("node", "n1")
+	log.Info("early", AuditKey, "join")
+	require.NoError(t, kept.Open(dir))
+	log.Info("marked", AuditKey, "join", "who", "n2")
 	log.Warn("not marked")
-	text, err := os.ReadFile(filepath.Join(dir, auditFile))
+	text, err := os.ReadFile(filepath.Join(dir, AuditFile))
 	require.NoError(t, err)
 	require.Equal(t, 1, strings.Count(string(text), "\n"), "%s", text)
 	require.Contains(t, string(text), `"msg":"marked","node":"n1","audit":"join","who":"n2"`)
@@ -28,11 +28,11 @@ func TestAuditLog(t *testing.T) {
 
 	line := strings.Repeat("x", auditSize/3)
 	for i := range 30 {
-		log.Info("line", auditKey, "test", "n", i, "text", line)
+		log.Info("line", AuditKey, "test", "n", i, "text", line)
 	}
-	require.NoError(t, kept.close())
-	log.Info("late", auditKey, "join")
-	files, err := filepath.Glob(filepath.Join(dir, auditFile+"*"))
+	require.NoError(t, kept.Close())
+	log.Info("late", AuditKey, "join")
+	files, err := filepath.Glob(filepath.Join(dir, AuditFile+"*"))
 	require.NoError(t, err)
 	require.Len(t, files, 1+auditKept)
 	for _, f := range files {
@@ -40,7 +40,7 @@ func TestAuditLog(t *testing.T) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, info.Size(), int64(auditSize))
 	}
-	newest, err := os.ReadFile(filepath.Join(dir, auditFile))
+	newest, err := os.ReadFile(filepath.Join(dir, AuditFile))
 	require.NoError(t, err)
 	require.Contains(t, string(newest), `"n":29,`)
 	require.NotContains(t, string(newest), "late")

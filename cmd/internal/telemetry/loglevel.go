@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	"log/slog"
@@ -8,8 +8,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// logLevel is the level of the log, which may change while the node runs.
-type logLevel struct {
+// LogLevel is the level of the log, which may change while the node runs.
+type LogLevel struct {
 	slog.LevelVar
 
 	mu sync.Mutex
@@ -21,9 +21,9 @@ type logLevel struct {
 	ended func(slog.Level)
 }
 
-// change sets the level, for a while or for good when that is 0. After several loans comes the level from before the
+// Change sets the level, for a while or for good when that is 0. After several loans comes the level from before the
 // first.
-func (l *logLevel) change(level slog.Level, loan time.Duration) {
+func (l *LogLevel) Change(level slog.Level, loan time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.back == nil {
@@ -54,8 +54,8 @@ func (l *logLevel) change(level slog.Level, loan time.Duration) {
 	l.back = timer
 }
 
-// settle ends a loan for good; a node that stops leaves no timer behind.
-func (l *logLevel) settle() {
+// Settle ends a loan for good; a node that stops leaves no timer behind.
+func (l *LogLevel) Settle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.back != nil {
@@ -64,7 +64,7 @@ func (l *logLevel) settle() {
 	}
 }
 
-func (l *logLevel) state() admin.LevelState {
+func (l *LogLevel) State() admin.LevelState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := admin.LevelState{Level: admin.LevelName(l.Level())}

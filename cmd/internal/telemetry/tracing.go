@@ -1,4 +1,4 @@
-package node
+package telemetry
 
 import (
 	// A collector may want https, and an image of nothing but this binary has no certificates.
@@ -69,24 +69,24 @@ func (w withoutValues) Error(_ error, what string, _ ...any) {
 }
 
 // quietly logs what becomes of traces, a line a minute: a collector that is away is no reason to fill the log.
-func (t traces) quietly() otel.ErrorHandler {
+func (t Traces) quietly() otel.ErrorHandler {
 	now := rate.Sometimes{First: 1, Interval: time.Minute}
 	return otel.ErrorHandlerFunc(func(err error) {
 		now.Do(func() { t.log.Warn("traces not delivered", "err", t.hider.Replace(err.Error())) })
 	})
 }
 
-// traces is what a node has of tracing; the zero value is off.
-type traces struct {
+// Traces is what a node has of tracing; the zero value is off.
+type Traces struct {
 	provider *sdk.TracerProvider
 	log      *slog.Logger
-	// where they are sent.
-	where string
+	// Where they are sent.
+	Where string
 	hider *strings.Replacer
 }
 
-// tracesOf switches tracing on where the environment says so.
-func tracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logger) traces {
+// TracesOf switches tracing on where the environment says so.
+func TracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logger) Traces {
 	warn := func(odd ...string) {
 		for _, w := range odd {
 			log.Warn("check the settings of tracing", "warning", w)
@@ -94,29 +94,29 @@ func tracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logge
 	}
 	where, odd := tracesTo(env)
 	if warn(odd...); where == "" {
-		return traces{}
+		return Traces{}
 	}
 	provider, err := newTracing(ctx, n, where, env, warn)
 	if err != nil {
 		warn(err.Error() + ": no traces are sent")
-		return traces{}
+		return Traces{}
 	}
-	t := traces{provider: provider, log: log, where: where, hider: headerHider(env)}
+	t := Traces{provider: provider, log: log, Where: where, hider: headerHider(env)}
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
 	otel.SetErrorHandler(t.quietly())
 	return t
 }
 
-// option gives the provider to the graph; without one, nothing there makes spans.
-func (t traces) option() fx.Option {
+// Option gives the provider to the graph; without one, nothing there makes spans.
+func (t Traces) Option() fx.Option {
 	if t.provider == nil {
 		return fx.Options()
 	}
 	return fx.Provide(func() trace.TracerProvider { return t.provider })
 }
 
-// stop sends out what is left. A collector that is away is no reason to call a stop unclean.
-func (t traces) stop(ctx context.Context) error {
+// Stop sends out what is left. A collector that is away is no reason to call a stop unclean.
+func (t Traces) Stop(ctx context.Context) error {
 	if t.provider == nil {
 		return nil
 	}
