@@ -10,8 +10,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/command"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 )
 
 // TestAdminPort holds who gets what from it.
@@ -99,7 +99,7 @@ func TestTargeting(t *testing.T) {
 	require.Contains(t, verb(1, nil, "log-level", "debug"), "several nodes run")
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com"), "there is no such user", "any node can ask for it")
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com", "--node", "n1"), "there is no such user")
-	env := []string{node.AdminVariable + "=" + two.Admin}
+	env := []string{settings.AdminVariable + "=" + two.Admin}
 	require.Contains(t, verb(0, env, "health"), "node n2 is ready")
 	require.Contains(t, verb(0, env, "health", "--node", "n1"), "node n1 is ready")
 	require.Contains(t, verb(0, env, "health", "--admin", "http://"+one.Admin), "node n1 is ready")

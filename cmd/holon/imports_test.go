@@ -17,6 +17,7 @@ import (
 
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
@@ -282,7 +283,7 @@ func TestEveryModuleFits(t *testing.T) {
 	t.Parallel()
 	shipped := program.Program{Name: "holon", Version: "0.1.0-dev", Modules: all()}
 	for _, placed := range append(shipped.Names(), configs.All) {
-		s, err := node.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
+		s, err := settings.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
 		require.NoError(t, err, placed)
 		_, err = node.InspectAll(s)
 		require.NoError(t, err, placed)

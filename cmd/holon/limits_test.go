@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/web"
 )
@@ -24,10 +24,10 @@ func TestLimitsOfTheReadme(t *testing.T) {
 	_, table, found := strings.Cut(string(raw), "<!-- limits -->\n")
 	require.True(t, found)
 	table, _, _ = strings.Cut(table, "\n\n")
-	s, err := node.LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
-	limits := node.LimitsOf(web.DefaultLimits(), s)
+	limits := settings.LimitsOf(web.DefaultLimits(), s)
 	for _, l := range limits {
 		now := l.Now
 		if l.Name == "user.hashes" {

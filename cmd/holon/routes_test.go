@@ -26,8 +26,8 @@ import (
 
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"
@@ -36,7 +36,7 @@ import (
 // TestExampleOfServices is the file that docs/gateway.md points to.
 func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
-	s, err := node.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
 	require.NoError(t, err)
 	own, err := command.InspectEverywhere(s)
 	require.NoError(t, err)
@@ -50,7 +50,7 @@ func TestRateLimitsForWhatIsNotThere(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
-	s, err := node.LoadFrom(tested, configs.Sources{File: path})
+	s, err := settings.LoadFrom(tested, configs.Sources{File: path})
 	require.NoError(t, err)
 	_, err = command.InspectEverywhere(s)
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)

@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/configs"
@@ -109,7 +110,7 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 }
 
 func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
-	s, err := node.LoadSettings(c, e)
+	s, err := settings.LoadSettings(c, e)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/configs"
 	"holon/transport/formats"
@@ -35,7 +36,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 			"by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -78,7 +79,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -150,7 +151,7 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
 		Long: "inspect shows the certificates in bundles, which are files or folders, without their keys. Without a name it shows those of the data dir.",
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/transport/trust"
 )
 
@@ -48,7 +49,7 @@ func dirToRotate(c *cobra.Command, e program.Environment, ttl lifetime) (string,
 	if time.Duration(ttl) < shortestTTL {
 		return "", exit.Misuse(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
 	}
-	s, err := node.LoadSettings(c, e)
+	s, err := settings.LoadSettings(c, e)
 	if err != nil {
 		return "", err
 	}

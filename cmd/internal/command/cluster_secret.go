@@ -7,7 +7,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/settings"
 	"holon/transport/trust"
 )
 
@@ -36,7 +36,7 @@ const (
 
 // withoutSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
 // its data dir have, so those are asked too.
-func withoutSecret(c *cobra.Command, s *node.Settings, lacks, instead string) error {
+func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string) error {
 	if s.Config.ClusterSecret != "" {
 		return exit.Errorf(instead, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), lacks)
 	}

@@ -11,6 +11,7 @@ import (
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 )
@@ -27,7 +28,7 @@ func newCompact(e program.Environment) *cobra.Command {
 			"  holon compact --only order",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/configs"
 )
@@ -34,7 +35,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "show", Short: "print all settings; with --source also where each comes from", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, wrong := node.LoadSettings(c, e)
+			s, wrong := settings.LoadSettings(c, e)
 			if s == nil {
 				return wrong
 			}
@@ -64,7 +65,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 
 // tellAddress fills in the address that a node would choose on this machine, and says why. That it finds none is only a warning: the
 // settings may be for another machine.
-func tellAddress(c *cobra.Command, s *node.Settings) {
+func tellAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.FindAddress(c.Context()); {
 	case err != nil:
 		fmt.Fprintln(c.ErrOrStderr(), "holon: warning:", err)
@@ -73,7 +74,7 @@ func tellAddress(c *cobra.Command, s *node.Settings) {
 	}
 }
 
-func printShown(c *cobra.Command, s *node.Settings) error {
+func printShown(c *cobra.Command, s *settings.Settings) error {
 	list := []shown{}
 	for _, entry := range s.Entries() {
 		out := shown{Key: entry.Key, Source: entry.Source}
@@ -91,7 +92,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configuration without starting anything", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
@@ -36,7 +37,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			"  holon run --database postgres://holon@db.example.com/holon",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			for _, what := range made {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
-			address := text.Quoted(postgres.Redact(url)) + node.PrefixFlag(s)
+			address := text.Quoted(postgres.Redact(url)) + settings.PrefixFlag(s)
 			if err != nil {
 				next := "mend that, and type the same again"
 				if postgres.KindOf(err) == postgres.Refused {
@@ -83,7 +84,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			}
 			next := "holon run --database " + address
 			if len(args) == 0 {
-				next = "holon run" + node.PrefixFlag(s)
+				next = "holon run" + settings.PrefixFlag(s)
 			}
 			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: %s\n", strings.Join(modules, ", "), next)
 			return nil

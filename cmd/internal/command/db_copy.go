@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/move"
@@ -52,7 +53,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 			if err := p.read(c); err != nil {
 				return err
 			}
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -97,7 +98,7 @@ func (p *copying) read(c *cobra.Command) (err error) {
 
 func (p *copying) toServer() bool { return p.dir == p.from }
 
-func (p *copying) do(c *cobra.Command, s *node.Settings) (err error) {
+func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	modules, err := node.Storing(s)
 	if err != nil {
 		return err
@@ -169,7 +170,7 @@ func (p *copying) print(c *cobra.Command, done []move.Result) error {
 }
 
 // printNext says where the old data is, and how to go on.
-func (p *copying) printNext(w io.Writer, done []move.Result, s *node.Settings) error {
+func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Settings) error {
 	var replaced []string
 	for _, r := range done {
 		if r.Replaced != "" && !slices.Contains(replaced, r.Replaced) {
@@ -195,7 +196,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *node.Settings) e
 		return err == nil
 	})
 	if len(onServer) > 0 {
-		next += " --database " + text.Quoted(postgres.Redact(p.url)) + node.PrefixFlag(s)
+		next += " --database " + text.Quoted(postgres.Redact(p.url)) + settings.PrefixFlag(s)
 	}
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")
@@ -205,7 +206,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *node.Settings) e
 }
 
 // refused adds the command to type next.
-func (p *copying) refused(err error, s *node.Settings, module string) error {
+func (p *copying) refused(err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, isThere := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.DifferError](err)
@@ -228,7 +229,7 @@ func (p *copying) refused(err error, s *node.Settings, module string) error {
 	case isA[*storage.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+node.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
+		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.UnlikeError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
 	case isA[*storage.LaterSchemaError](err):

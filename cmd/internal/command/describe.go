@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules"
 	"holon/transport/events"
@@ -80,7 +81,7 @@ func newDescribe(e program.Environment) *cobra.Command {
 			if whole {
 				return describeCluster(c, e, &at, output)
 			}
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -112,7 +113,7 @@ func newDescribe(e program.Environment) *cobra.Command {
 }
 
 // describe lists the modules sorted by name. Routes are served by gateway nodes; without one there are none.
-func describe(s *node.Settings, api *web.API, now *admin.NodeStatus) []description {
+func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []description {
 	var list []description
 	for _, m := range s.Placement().All {
 		d := description{

@@ -11,15 +11,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 )
 
 // present returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
-func (t *targeting) present(c *cobra.Command, e program.Environment, s *node.Settings) (*admin.NodeStatus, error) {
-	if t.admin == "" && t.node == "" && program.Lookup(e.Env, node.AdminVariable) == "" {
+func (t *targeting) present(c *cobra.Command, e program.Environment, s *settings.Settings) (*admin.NodeStatus, error) {
+	if t.admin == "" && t.node == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err == nil && len(admin.Alive(c.Context(), recorded)) == 0 {
 			return nil, admin.Hanging(recorded)

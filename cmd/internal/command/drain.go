@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 )
 
@@ -88,7 +89,7 @@ func (t *targeting) findNamed(c *cobra.Command, e program.Environment, args []st
 		return t.find(c, e, false)
 	}
 	*away = args[0]
-	s, err := node.LoadSettings(c, e)
+	s, err := settings.LoadSettings(c, e)
 	if err != nil {
 		return admin.Target{}, err
 	}

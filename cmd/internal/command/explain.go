@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/web"
 )
@@ -49,7 +50,7 @@ func newExplain(e program.Environment) *cobra.Command {
 			if err != nil {
 				return exit.Misuse(c, err.Error())
 			}
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -108,14 +109,14 @@ func allRoutes(api *web.API) []web.RouteInfo {
 }
 
 // InspectEverywhere is what a gateway of this binary would have with these settings.
-func InspectEverywhere(s *node.Settings) (node.Inspected, error) {
+func InspectEverywhere(s *settings.Settings) (node.Inspected, error) {
 	return node.InspectAll(s.Everywhere())
 }
 
 // candidates asks a gateway node where it would go, another node where the data dir has none, nobody where nobody runs.
-func (t *targeting) candidates(c *cobra.Command, e program.Environment, s *node.Settings, module string) (*admin.CandidateList, error) {
+func (t *targeting) candidates(c *cobra.Command, e program.Environment, s *settings.Settings, module string) (*admin.CandidateList, error) {
 	path := "/candidates?" + url.Values{"module": {module}}.Encode()
-	if t.admin == "" && t.node == "" && program.Lookup(e.Env, node.AdminVariable) == "" {
+	if t.admin == "" && t.node == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
 			return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -27,8 +27,8 @@ type outsideRoute struct {
 }
 
 // askRoute fills in what a running gateway knows of the route.
-func (t *targeting) askRoute(c *cobra.Command, e program.Environment, s *node.Settings, r *outsideRoute) error {
-	if t.admin == "" && t.node == "" && program.Lookup(e.Env, node.AdminVariable) == "" {
+func (t *targeting) askRoute(c *cobra.Command, e program.Environment, s *settings.Settings, r *outsideRoute) error {
+	if t.admin == "" && t.node == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
 			return err

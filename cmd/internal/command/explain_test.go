@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
 func TestRouteOfARequest(t *testing.T) {
 	t.Parallel()
-	s, err := node.LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	own, err := InspectEverywhere(s)
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/fresh"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
@@ -55,7 +56,7 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 
 // deployed describes the program's modules. Invalid settings are no obstacle: a secret that a module requires need not be on this machine.
 func deployed(e program.Environment) ([]fresh.Deployed, error) {
-	s, err := node.LoadFrom(e.Program, configs.Sources{Env: e.Env})
+	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
@@ -15,7 +16,7 @@ func newOpenAPI(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

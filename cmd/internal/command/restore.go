@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/configs"
@@ -53,7 +54,7 @@ func newRestore(e program.Environment) *cobra.Command {
 			if r.from == "" {
 				return exit.Misuse(c, "restore needs --from DIR, the folder of a backup")
 			}
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ func newRestore(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (r *restoring) verify(c *cobra.Command, s *node.Settings) error {
+func (r *restoring) verify(c *cobra.Command, s *settings.Settings) error {
 	m, err := backup.Verify(c.Context(), r.from)
 	if err != nil {
 		return restoreRefused(err, r, "")
@@ -126,7 +127,7 @@ func (r *restoring) known(m backup.Manifest) error {
 	return nil
 }
 
-func (r *restoring) do(c *cobra.Command, s *node.Settings, log *slog.Logger) error {
+func (r *restoring) do(c *cobra.Command, s *settings.Settings, log *slog.Logger) error {
 	dir, now := s.Config.Data.Dir, time.Now()
 	m, err := backup.Read(r.from)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
@@ -51,7 +52,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 		Use: "validate", Short: "check the configured routes together with those of the modules, without changing anything",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
@@ -25,7 +26,7 @@ func newRun(e program.Environment) *cobra.Command {
 			"  holon run -m gateway,registry      only these modules",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
@@ -46,14 +47,14 @@ func newRun(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
 		"modules that may start although their old data is missing here, with the present data or none, or that take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",
-		"token to join a cluster at the first start here (holon token create prints it; "+node.TokenVariable+" or "+node.TokenVariable+"_FILE hides it from other users)")
+		"token to join a cluster at the first start here (holon token create prints it; "+settings.TokenVariable+" or "+settings.TokenVariable+"_FILE hides it from other users)")
 	c.Flags().StringVar(&devConsole, "dev-console", "", "folder with the files of the console, to work on them without building")
 	_ = c.Flags().MarkHidden("dev-console") // it is defined in the line above
 	return c
 }
 
 // placedStores checks the modules of --new-store.
-func placedStores(c *cobra.Command, s *node.Settings, names []string) ([]string, error) {
+func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
 	for _, name := range names {
 		if !slices.Contains(s.Placed, name) {
 			return nil, exit.Misuse(c, fmt.Sprintf("--new-store %s: this node runs %s", name, strings.Join(s.Placed, ", ")))

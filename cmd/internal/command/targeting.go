@@ -12,8 +12,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
@@ -28,7 +28,7 @@ type targeting struct {
 
 // addFlags adds them alone, addTo with those that say where the data is.
 func (t *targeting) addFlags(c *cobra.Command) {
-	c.Flags().StringVar(&t.admin, "admin", "", "host:port of a node's admin port ("+node.AdminVariable+", default a node of the data dir)")
+	c.Flags().StringVar(&t.admin, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
 	c.Flags().StringVar(&t.node, "node", "", "name of a node of the data dir, where several run")
 	c.MarkFlagsMutuallyExclusive("admin", "node")
 }
@@ -52,7 +52,7 @@ func (t *targeting) find(c *cobra.Command, e program.Environment, looking bool) 
 }
 
 func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool) (admin.Target, error) {
-	s, err := node.LoadSettings(c, e)
+	s, err := settings.LoadSettings(c, e)
 	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
 		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
 		fmt.Fprintln(e.Err, "holon: the configuration has an error; see: holon config validate")
@@ -63,7 +63,7 @@ func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool)
 	}
 	addr := t.admin
 	if addr == "" && t.node == "" {
-		addr = program.Lookup(e.Env, node.AdminVariable)
+		addr = program.Lookup(e.Env, settings.AdminVariable)
 	}
 	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/trust"
 )
@@ -47,7 +48,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := node.LoadSettings(c, e)
+			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/trust"
 )
@@ -47,7 +48,7 @@ func tokensOf(dir string) ([]trust.TokenInfo, error) {
 
 // tokensHere returns the data dir of a command, and its tokens.
 func tokensHere(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := node.LoadSettings(c, e)
+	s, err := settings.LoadSettings(c, e)
 	if err != nil {
 		return "", nil, err
 	}

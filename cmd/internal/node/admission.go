@@ -16,6 +16,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/transport/trust"
 )
@@ -157,7 +158,7 @@ func renew(ctx context.Context, log *slog.Logger, f *folder.Folder, b *trust.Bun
 }
 
 // known are the seeds of a node and the nodes that it has seen last.
-func known(s *Settings, f *folder.Folder) []string {
+func known(s *settings.Settings, f *folder.Folder) []string {
 	last, _ := cluster.LastPeers(f.Path) // the cluster tells when they cannot be read
 	return slices.Concat(s.Config.Join, last)
 }

@@ -11,6 +11,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/settings"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
@@ -22,7 +23,7 @@ import (
 const MoveAdvice = "To move a module without loss, stop its node first, and restore a backup taken with: holon backup --move"
 
 // BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
-func BackUpStopped(ctx context.Context, s *Settings, of backup.Stopped, to string, log *slog.Logger) (admin.BackupTaken, error) {
+func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.Stopped, to string, log *slog.Logger) (admin.BackupTaken, error) {
 	m, aside, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
 	}, of)

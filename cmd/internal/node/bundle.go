@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/trust"
 )
 
 // toldName returns the name that a node is told, by its settings or by its bundle, empty for none. With the bundle of a group, the name
 // that the node is told or derives comes after the prefix.
-func toldName(s *Settings) (name, prefix string, err error) {
+func toldName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
 	}
@@ -60,7 +61,7 @@ func (l *loader) fromBundle(node string) (credentials, error) {
 }
 
 // gossipKeys returns the text of gossip.key_file, empty where that is not set.
-func gossipKeys(s *Settings) (string, error) {
+func gossipKeys(s *settings.Settings) (string, error) {
 	if s.Config.Gossip.KeyFile == "" {
 		return "", nil
 	}

@@ -36,7 +36,7 @@ func (n *node) listCandidates(r *http.Request) (any, error) {
 	out := admin.CandidateList{
 		Node: n.in.Node.Name, Gateway: n.in.API != nil, Module: module, Major: c.Major, Candidates: []admin.Candidate{},
 	}
-	here := n.in.Settings.runs(module) && n.ready.Load()
+	here := n.in.Settings.Runs(module) && n.ready.Load()
 	states := n.in.Network.remote.States(module)
 	v := n.in.Network.cluster.View()
 	add := func(at cluster.Node, lost bool) {

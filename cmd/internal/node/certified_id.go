@@ -5,6 +5,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/transport/trust"
 )
 
@@ -30,7 +31,7 @@ func (c certifiedID) Get() (string, error) {
 }
 
 // clusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
-func (c credentials) clusterID(s *Settings) cluster.IDStore {
+func (c credentials) clusterID(s *settings.Settings) cluster.IDStore {
 	kept := folder.ClusterID{DataDir: s.Config.Data.Dir}
 	switch {
 	case s.Config.InsecureNetwork:

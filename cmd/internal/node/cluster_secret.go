@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/trust"
 )
@@ -19,7 +20,7 @@ const (
 )
 
 // checkTrust refuses settings for certificates that cannot be used, before anything is written.
-func checkTrust(s *Settings) error {
+func checkTrust(s *settings.Settings) error {
 	if err := checkSecret(s); err != nil {
 		return err
 	}
@@ -28,7 +29,7 @@ func checkTrust(s *Settings) error {
 }
 
 // checkSecret refuses a cluster secret that is weak, or that stands beside another way to get a certificate.
-func checkSecret(s *Settings) error {
+func checkSecret(s *settings.Settings) error {
 	if s.Config.ClusterSecret == "" {
 		return nil
 	}
@@ -41,7 +42,7 @@ func checkSecret(s *Settings) error {
 	case s.Config.Bundle != "":
 		return both("bundle (" + s.Origin("bundle").String() + ")")
 	case s.Token != "":
-		return both("a token (--token or " + TokenVariable + ")")
+		return both("a token (--token or " + settings.TokenVariable + ")")
 	}
 	if err := trust.CheckSecrets(s.Config.ClusterSecret); err != nil {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("%s (%s): %v", secretKey, from, err), Next: newSecret}

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/trust"
 )
@@ -55,7 +56,7 @@ func (c credentials) status(insecure bool) *admin.TrustStatus {
 
 // loader finds the credentials of a node that starts.
 type loader struct {
-	settings *Settings
+	settings *settings.Settings
 	log      *slog.Logger
 	// signals end the wait for a certificate.
 	signals <-chan os.Signal
@@ -163,7 +164,7 @@ func (l *loader) needsToken(node, why string, args ...any) error {
 }
 
 // joinsElsewhere returns the first seed, and whether all are where nobody is believed without a certificate.
-func joinsElsewhere(s *Settings) (first string, only bool) {
+func joinsElsewhere(s *settings.Settings) (first string, only bool) {
 	for _, seed := range s.Config.Join {
 		host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
 		if err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback() {

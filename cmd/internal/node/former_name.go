@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/modules/storage"
 	"holon/transport/trust"
 )
@@ -17,7 +18,7 @@ import (
 const joinedFile = "token.id"
 
 // claimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
-func claimOwnFolder(s *Settings, prefix, name string) (*folder.Folder, error) {
+func claimOwnFolder(s *settings.Settings, prefix, name string) (*folder.Folder, error) {
 	everything := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
 		for _, former := range formerNames(s, everything) {
@@ -33,7 +34,7 @@ func claimOwnFolder(s *Settings, prefix, name string) (*folder.Folder, error) {
 // formerNames are the nodes of the data dir whose certificate this node may go on with: a container gets a new host name when it is made
 // anew on the same volume, and its token may be used up. There are none where the default name has a certificate, or where the node has
 // another token, as on the copy of a machine.
-func formerNames(s *Settings, everything bool) (names []string) {
+func formerNames(s *settings.Settings, everything bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
 	}

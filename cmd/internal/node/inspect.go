@@ -10,6 +10,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
@@ -25,13 +26,13 @@ type Inspected struct {
 }
 
 // Inspect assembles the graph of the settings without starting it and returns its API, nil where no gateway is placed.
-func Inspect(s *Settings) (*web.API, error) {
+func Inspect(s *settings.Settings) (*web.API, error) {
 	found, err := InspectAll(s)
 	return found.API, err
 }
 
 // InspectAll puts the graph together without running it, and returns what it has.
-func InspectAll(s *Settings) (found Inspected, err error) {
+func InspectAll(s *settings.Settings) (found Inspected, err error) {
 	n := modules.Node{Name: "inspected", Version: s.Program.Version, DataDir: s.Config.Data.Dir}
 	_, err = assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
@@ -39,14 +40,14 @@ func InspectAll(s *Settings) (found Inspected, err error) {
 
 // Validate also looks for routes to the ports that a node with these settings opens. It may open others where these are taken,
 // so only who asks for a check is told.
-func Validate(ctx context.Context, s *Settings) error {
+func Validate(ctx context.Context, s *settings.Settings) error {
 	if err := checkTrust(s); err != nil {
 		return err
 	}
-	if _, err := rootsOf(s); err != nil {
+	if _, err := settings.RootsOf(s); err != nil {
 		return err
 	}
-	if _, err := databaseOf(s); err != nil {
+	if _, err := settings.DatabaseOf(s); err != nil {
 		return err
 	}
 	found, err := InspectAll(s)
@@ -66,7 +67,7 @@ func Validate(ctx context.Context, s *Settings) error {
 }
 
 // Storing returns the modules of the settings that keep data, sorted.
-func Storing(s *Settings) ([]string, error) {
+func Storing(s *settings.Settings) ([]string, error) {
 	stores, err := stores(s, s.Config.Data.Dir, nil)
 	names := make([]string, len(stores))
 	for i, d := range stores {
@@ -76,7 +77,7 @@ func Storing(s *Settings) ([]string, error) {
 }
 
 // Store returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.
-func Store(s *Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
+func Store(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)
 		server.Program = program.Identity()
@@ -92,7 +93,7 @@ func Store(s *Settings, module, dataDir string, server *storage.Server) (*storag
 	return stores[at], nil
 }
 
-func stores(s *Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
+func stores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
 	var host *modules.Host
 	n := modules.Node{
 		Name: "inspected", Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },

@@ -15,6 +15,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/address"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 )
 
@@ -26,7 +27,7 @@ const (
 )
 
 // listen opens the address of a setting.
-func listen(ctx context.Context, s *Settings, log *slog.Logger, key, addr string) (ln net.Listener, err error) {
+func listen(ctx context.Context, s *settings.Settings, log *slog.Logger, key, addr string) (ln net.Listener, err error) {
 	var lc net.ListenConfig
 	err = stepping(s, log, key, addr, func(at string) (taken bool, err error) {
 		if ln, err = lc.Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
@@ -41,7 +42,7 @@ func listen(ctx context.Context, s *Settings, log *slog.Logger, key, addr string
 
 // stepping tries the address of a setting. A port that was asked for and is taken is an error that names the flag; one that
 // was not steps to the next free, and never to one on which this node is to find others.
-func stepping(s *Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
+func stepping(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
 	asked := from.Layer != configs.FromDefault && from != s.Origin("listen") // which names no port
 	if key == "gossip.addr" && s.Config.Gossip.AdvertisePort != 0 || key == "node.addr" && s.Config.Node.AdvertisePort != 0 {
@@ -87,7 +88,7 @@ func joins(seeds []string, host, port string) bool {
 
 // listsItself reports whether a seed is this node's own gossip address, as when all nodes have the same list. The usual loopback address
 // does not count: all nodes of a machine have that one, so there the seed is another node.
-func listsItself(s *Settings) bool {
+func listsItself(s *settings.Settings) bool {
 	bind, err := netip.ParseAddrPort(s.Config.Gossip.Addr)
 	if err != nil || bind.Addr() == netip.IPv6Loopback() || bind.Addr().String() == "127.0.0.1" {
 		return false
@@ -101,7 +102,7 @@ func listsItself(s *Settings) bool {
 
 // nearby are the ports that follow a seed's, where that seed is this node's own address. It may have been meant for another node of this
 // machine, which starts later, finds its port taken and takes one of these.
-func nearby(s *Settings) (addrs []string) {
+func nearby(s *settings.Settings) (addrs []string) {
 	if !listsItself(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
 	}

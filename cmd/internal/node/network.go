@@ -14,6 +14,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -53,7 +54,7 @@ func networked() fx.Option {
 }
 
 // newNetwork makes it without opening anything.
-func newNetwork(s *Settings, n modules.Node, own credentials, log *slog.Logger, r prometheus.Registerer) (*network, error) {
+func newNetwork(s *settings.Settings, n modules.Node, own credentials, log *slog.Logger, r prometheus.Registerer) (*network, error) {
 	w := &network{node: n, contracts: admin.ContractsOf(s.Program), log: log}
 	var err error
 	if w.metrics, err = wire.NewMetrics(r); err != nil {
@@ -68,13 +69,13 @@ func newNetwork(s *Settings, n modules.Node, own credentials, log *slog.Logger, 
 	}
 	p := cluster.Params{
 		Trust: w.door,
-		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.advertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
+		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
 		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.clusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
 	for _, m := range s.Placement().All {
-		if s.runs(m.Name) {
+		if s.Runs(m.Name) {
 			placed := placedModule(m)
 			placed.Shared = n.Server != nil && n.Server(m.Name) != nil
 			p.Modules = append(p.Modules, placed)

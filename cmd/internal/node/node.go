@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -42,7 +43,7 @@ const (
 
 // assemble makes the one graph of a process. Constructors only validate and allocate, so this opens no file and no
 // port; extra options decide whether the graph is run or only looked at.
-func assemble(s *Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) (*fx.App, error) {
+func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) (*fx.App, error) {
 	placed, err := s.Placement().Options()
 	if err != nil {
 		return nil, err
@@ -63,16 +64,16 @@ func assemble(s *Settings, n modules.Node, log *slog.Logger, extra ...fx.Option)
 }
 
 // identity is what the modules may know of the process.
-func identity(s *Settings, f *folder.Folder) (modules.Node, error) {
+func identity(s *settings.Settings, f *folder.Folder) (modules.Node, error) {
 	boot, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
 	}
-	roots, err := rootsOf(s)
+	roots, err := settings.RootsOf(s)
 	if err != nil {
 		return modules.Node{}, err
 	}
-	server, err := databaseOf(s)
+	server, err := settings.DatabaseOf(s)
 	if err != nil {
 		return modules.Node{}, err
 	}
@@ -132,7 +133,7 @@ type nodeParams struct {
 	fx.In
 
 	Lifecycle fx.Lifecycle
-	Settings  *Settings
+	Settings  *settings.Settings
 	Folder    *folder.Folder
 	Node      modules.Node
 	Log       *slog.Logger

@@ -17,6 +17,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
 	"holon/transport/contract"
@@ -36,7 +37,7 @@ func BenchmarkNodePulse(b *testing.B) {
 // calledNode is a node that is not started and has counted something of all that it counts.
 func calledNode(tb testing.TB) *node {
 	tb.Helper()
-	s, err := LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(tb, err)
 	n := &node{started: time.Now()}
 	_, err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.in.Calls, &n.in.Host, &n.in.API, &n.in.Routes))

@@ -12,6 +12,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/transport/trust"
 )
 
@@ -27,7 +28,7 @@ const (
 // renewer keeps the credentials of a running node valid, and warns of join tokens that are about to end.
 type renewer struct {
 	credentials credentials
-	settings    *Settings
+	settings    *settings.Settings
 	folder      *folder.Folder
 	cluster     *cluster.Cluster
 	// outdated reports whether the cluster has a newer authority than this node.

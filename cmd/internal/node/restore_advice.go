@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
@@ -36,7 +37,7 @@ func AdviseRestore(err error, dir string, stores []string) error {
 }
 
 // adviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
-func adviseMoved(err error, s *Settings) error {
+func adviseMoved(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
 		return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/status"
 )
@@ -29,8 +30,8 @@ func (n *node) reloadRoutes() (any, error) {
 	}
 	n.reloading.Lock() // one of two is the last, and all of it
 	defer n.reloading.Unlock()
-	s, err := LoadFrom(n.in.Settings.Program, n.in.Settings.sources)
-	if err == nil && n.in.Settings.fromFile() && !s.fromFile() {
+	s, err := settings.LoadFrom(n.in.Settings.Program, n.in.Settings.Sources)
+	if err == nil && n.in.Settings.FromFile() && !s.FromFile() {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
 	}
 	if err == nil {

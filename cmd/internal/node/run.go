@@ -18,11 +18,12 @@ import (
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 )
 
 // RunNode runs a node until a signal, until ctx ends, or until it fails.
-func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error) {
+func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (err error) {
 	log, level, err := telemetry.NewLogger(e, s.Config.Log)
 	if err != nil {
 		return err
@@ -35,7 +36,7 @@ func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error
 	log = slog.New(telemetry.Audited{Handler: log.Handler(), Audit: kept})
 	hashes := 0
 	if slices.Contains(s.Placed, "user") {
-		hashes = hashesOf(s)
+		hashes = settings.HashesOf(s)
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
 	folder.WarnOfNetwork(log, s.Config.Data.Dir)
@@ -59,7 +60,7 @@ func RunNode(ctx context.Context, s *Settings, e program.Environment) (err error
 
 // life is what a node starts from, and starts from again where it waits for room on the disk.
 type life struct {
-	settings *Settings
+	settings *settings.Settings
 	outside  program.Environment
 	log      *slog.Logger
 	audit    *telemetry.Audit
@@ -90,7 +91,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.audit.Close()) }()
-	if err := noteSettings(f, s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
+	if err := settings.NoteSettings(f, s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
 		return false, err
 	}
 	given, err := l.sockets.copy()
@@ -108,7 +109,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 	}
 	if stopped, err := startApp(ctx, app, n, l.signals); stopped || err != nil {
 		refused = n.refused.modules()
-		return stopped, AdviseRestore(adviseMoved(adviseDatabase(n.explainReplaced(ctx, err), s), s), s.Config.Data.Dir, n.storesHere())
+		return stopped, AdviseRestore(adviseMoved(settings.AdviseDatabase(n.explainReplaced(ctx, err), s), s), s.Config.Data.Dir, n.storesHere())
 	}
 	if err := l.sockets.close(); err != nil {
 		log.Warn("inherited sockets not closed", "err", err) // the node has its own copies
@@ -151,7 +152,7 @@ func (l *life) wire(ctx context.Context, f *folder.Folder, given sockets) (n *no
 	if err != nil {
 		return nil, nil, err
 	}
-	warnOfDatabase(l.settings, l.log)
+	settings.WarnOfDatabase(l.settings, l.log)
 	own, err := (&loader{settings: l.settings, log: l.log, signals: l.signals}).load(ctx, f)
 	if err != nil {
 		return nil, nil, err

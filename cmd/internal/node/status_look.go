@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/storage"
@@ -36,7 +37,7 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	out.Trust = n.in.Credentials.status(n.in.Settings.Config.InsecureNetwork)
 	out.TokenWarnings = n.renewer.tokenWarnings()
 	if n.in.API != nil {
-		out.Limits = LimitsOf(n.limits, n.in.Settings)
+		out.Limits = settings.LimitsOf(n.limits, n.in.Settings)
 	}
 	if n.in.Routes != nil {
 		s := n.in.Routes.Status()

@@ -14,6 +14,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/trust"
 )
@@ -78,7 +79,7 @@ func TestFormerNames(t *testing.T) {
 			require.NoError(t, f.Write("token.id", []byte(id)))
 		}
 	}
-	s := &Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
+	s := &settings.Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
 	require.Equal(t, []string{"earlier", "noted"}, formerNames(s, false))
 	s.Token = token
 	require.Equal(t, []string{"noted"}, formerNames(s, false))

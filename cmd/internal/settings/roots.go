@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"crypto/x509"
@@ -9,9 +9,9 @@ import (
 	"holon/cmd/internal/exit"
 )
 
-// rootsOf are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the
+// RootsOf are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the
 // system's alone.
-func rootsOf(s *Settings) (*x509.CertPool, error) {
+func RootsOf(s *Settings) (*x509.CertPool, error) {
 	file := s.Config.CAFile
 	if file == "" {
 		return nil, nil

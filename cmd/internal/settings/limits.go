@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ func LimitsOf(edge web.Limits, s *Settings) []admin.NodeLimit {
 	const refused = "holon_events_refused_total"
 	add("delivery.max_backlog", strconv.Itoa(s.Config.Delivery.MaxBacklog), "503 event_backlog_full", refused)
 	add("data.min_free", s.Config.Data.MinFree.String(), "507 storage_full", refused)
-	add("user.hashes", strconv.Itoa(hashesOf(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
+	add("user.hashes", strconv.Itoa(HashesOf(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
 	if u, ok := s.Sections["user"].(*userfx.Settings); ok && u.Guesses > 0 {
 		add("user.guesses", strconv.Itoa(u.Guesses)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
 	}
@@ -44,8 +44,8 @@ func LimitsOf(edge web.Limits, s *Settings) []admin.NodeLimit {
 	return out
 }
 
-// hashesOf is how many passwords are hashed at once.
-func hashesOf(s *Settings) int {
+// HashesOf is how many passwords are hashed at once.
+func HashesOf(s *Settings) int {
 	u, ok := s.Sections["user"].(*userfx.Settings)
 	if ok && u.Hashes > 0 {
 		return u.Hashes

@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"slices"
@@ -23,8 +23,8 @@ type Settings struct {
 	// Placed are the modules to run here, sorted; sections the modules' own settings by name.
 	Placed   []string
 	Sections map[string]any
-	// sources are where all of it was read from.
-	sources configs.Sources
+	// Sources are where all of it was read from.
+	Sources configs.Sources
 	// NewStores are placed modules whose store may be another than the data dir remembers, this time.
 	NewStores []string
 	// Token lets the node join a cluster at its first start.
@@ -55,7 +55,7 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 }
 
 func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
-	out := &Settings{Program: p, Sections: make(map[string]any), sources: s}
+	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	var sections []configs.Section
 	for _, m := range p.Modules {
 		if m.Settings == nil {
@@ -78,15 +78,15 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 }
 
 // TokenOfEnvironment returns the token that a variable has or names the file of, "" for none.
-func (s *Settings) TokenOfEnvironment() (string, error) { return s.sources.Secret(TokenVariable) }
+func (s *Settings) TokenOfEnvironment() (string, error) { return s.Sources.Secret(TokenVariable) }
 
-// fromFile reports whether a file has set anything.
-func (s *Settings) fromFile() bool {
+// FromFile reports whether a file has set anything.
+func (s *Settings) FromFile() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
-// runs reports whether this node is to run a module.
-func (s *Settings) runs(module string) bool { return slices.Contains(s.Placed, module) }
+// Runs reports whether this node is to run a module.
+func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, module) }
 
 // Placement is what the settings say about modules.
 func (s *Settings) Placement() modules.Placement {

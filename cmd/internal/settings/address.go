@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 	"holon/configs"
 )
 
-const listenAdvice = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
+const ListenAdvice = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
 // FindAddress fills in gossip.addr, node.addr and advertise where they depend on the machine. It may ask DNS, so only what starts a node or
 // shows its settings calls it.
@@ -61,7 +61,7 @@ func (s *Settings) listenAsTold(ctx context.Context, m address.Machine, seeds []
 	case errors.Is(err, address.ErrNotYet):
 		return fmt.Errorf("listen is %s: %w", listen, err)
 	case err != nil:
-		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen is %s (%s), but %v", s.Config.Listen, s.Origin("listen"), err), Next: listenAdvice}
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen is %s (%s), but %v", s.Config.Listen, s.Origin("listen"), err), Next: ListenAdvice}
 	}
 	s.ListenOn(cmp.Or(wildcard, s.Found.Addr), s.Found.Addr)
 	return nil
@@ -90,7 +90,7 @@ func (s *Settings) leaveLoopback(ctx context.Context, m address.Machine, seeds [
 	case errors.Is(err, address.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed address.Seed) bool { return len(seed.Addrs) > 0 }):
 		// The names may turn out to be loopback, and nothing else could work here.
 	case !slices.ContainsFunc(seeds, func(seed address.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
-		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: listenAdvice}
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenAdvice}
 	}
 	return nil
 }
@@ -131,8 +131,8 @@ func (s *Settings) loopbackSetting() string {
 	return ""
 }
 
-// advertisedGossip is where other nodes are to send gossip, as cluster.Params takes it.
-func (s *Settings) advertisedGossip() string {
+// AdvertisedGossip is where other nodes are to send gossip, as cluster.Params takes it.
+func (s *Settings) AdvertisedGossip() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {
 		return c.Advertise

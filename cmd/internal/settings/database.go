@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"errors"
@@ -15,8 +15,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// databaseOf returns where the settings have modules keep their data, nil where all have files.
-func databaseOf(s *Settings) (func(module string) *storage.Server, error) {
+// DatabaseOf returns where the settings have modules keep their data, nil where all have files.
+func DatabaseOf(s *Settings) (func(module string) *storage.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil
 	}
@@ -55,8 +55,8 @@ func PrefixFlag(s *Settings) string {
 	return " --database-prefix " + s.Config.DatabasePrefix
 }
 
-// warnOfDatabase tells of what others could read or change on the way to the server.
-func warnOfDatabase(s *Settings, log *slog.Logger) {
+// WarnOfDatabase tells of what others could read or change on the way to the server.
+func WarnOfDatabase(s *Settings, log *slog.Logger) {
 	if s.Config.Database == "" {
 		return
 	}
@@ -72,8 +72,8 @@ func warnOfDatabase(s *Settings, log *slog.Logger) {
 	}
 }
 
-// adviseDatabase says what to type when the node cannot use the database.
-func adviseDatabase(err error, s *Settings) error {
+// AdviseDatabase says what to type when the node cannot use the database.
+func AdviseDatabase(err error, s *Settings) error {
 	address := text.Quoted(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+

@@ -1,4 +1,4 @@
-package node
+package settings
 
 import (
 	"encoding/json"
@@ -24,8 +24,8 @@ const (
 	settingsFormat = 1
 )
 
-// noteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
-func noteSettings(f *folder.Folder, dataDir string, known []string, release string) error {
+// NoteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
+func NoteSettings(f *folder.Folder, dataDir string, known []string, release string) error {
 	n := settingsNote{Mark: formats.Mark{Format: settingsFormat, Release: release}, Settings: laterSettings(dataDir, known)}
 	for _, name := range known {
 		n.Settings[name] = release
