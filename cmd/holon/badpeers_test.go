@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/credentials"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 	"holon/transport/wire"
@@ -64,7 +64,7 @@ func TestBadPeers(t *testing.T) {
 		if err != nil {
 			m.fail("%v", err)
 		}
-		authority, err := node.ReadAuthority(first + "/holon-data")
+		authority, err := credentials.ReadAuthority(first + "/holon-data")
 		if err != nil {
 			m.fail("%v", err)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -135,7 +135,7 @@ func leftContext(t *testing.T) context.Context {
 // askers are a process for each module and place from where nodes are called.
 func askers(t *testing.T, dataDir string) []asker {
 	t.Helper()
-	authority, err := node.ReadAuthority(dataDir)
+	authority, err := credentials.ReadAuthority(dataDir)
 	require.NoError(t, err)
 	var here, elsewhere net.Dialer
 	var out []asker

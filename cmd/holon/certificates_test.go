@@ -13,8 +13,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/command"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -24,17 +24,17 @@ func TestBundles(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	ca, to := filepath.Join(t.TempDir(), "ca"), t.TempDir()
-	require.Contains(t, holon(t, "cluster", "init", "--data-dir", ca), "its authority is "+node.AuthorityPath(ca))
+	require.Contains(t, holon(t, "cluster", "init", "--data-dir", ca), "its authority is "+credentials.AuthorityPath(ca))
 	made := holon(t, "cluster", "bundle", "n7=order,user", "gw=all", "--data-dir", ca, "--to", to)
 	require.Contains(t, made, filepath.Join(to, "n7.pem")+"  for order, user until ")
-	seen := holon(t, "cluster", "inspect", filepath.Join(to, "n7.pem"), node.AuthorityPath(ca))
+	seen := holon(t, "cluster", "inspect", filepath.Join(to, "n7.pem"), credentials.AuthorityPath(ca))
 	require.Contains(t, seen, "n7")
 	require.Contains(t, seen, "order, user")
 	require.Contains(t, seen, "(authority)")
 
 	dir := t.TempDir()
 	n := start(t, dir, "--name", "n7", "-m", "order,user", "--bundle", filepath.Join(to, "n7.pem"))
-	require.NoFileExists(t, node.AuthorityPath(dir), "the key is elsewhere")
+	require.NoFileExists(t, credentials.AuthorityPath(dir), "the key is elsewhere")
 	n.stop()
 	for says, args := range map[string][]string{
 		"the certificate is for node n7, and this one is n8": {"--name", "n8", "-m", "order"},
@@ -60,7 +60,7 @@ func TestOldCertificates(t *testing.T) {
 	alone := func(name, module, lasts string) (n *process, until func() time.Duration) {
 		dir := t.TempDir()
 		holon(t, "cluster", "bundle", name+"="+module, "--ttl", lasts, "--data-dir", ca, "--to", dir)
-		path := filepath.Join(dir, admin.NodesDir, name, node.BundleFile)
+		path := filepath.Join(dir, admin.NodesDir, name, credentials.BundleFile)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.Rename(filepath.Join(dir, name+".pem"), path))
 		return start(t, dir, "--name", name, "-m", module), func() time.Duration {
@@ -105,11 +105,11 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	require.NoError(t, os.MkdirAll(folder, 0o700))
 	text, err := trust.EncodeKey(key)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(folder, node.JoiningFile), text, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, credentials.JoiningFile), text, 0o600))
 	args := []string{"-m", "order", "--join", first.gossip(), "--token", made.Token}
 	second := start(t, dir, append(args, "--name", "b")...)
-	require.FileExists(t, filepath.Join(folder, node.BundleFile))
-	require.NoFileExists(t, filepath.Join(folder, node.JoiningFile))
+	require.FileExists(t, filepath.Join(folder, credentials.BundleFile))
+	require.NoFileExists(t, filepath.Join(folder, credentials.JoiningFile))
 
 	dir = t.TempDir()
 	for range 2 { // it keeps its key, which changes nothing for a token that somebody else has used

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/credentials"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -157,7 +157,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
-	authority, err := node.FoundAuthority(t.TempDir(), false)
+	authority, err := credentials.FoundAuthority(t.TempDir(), false)
 	require.NoError(t, err)
 	bundle := filepath.Join(dir, "n1.pem")
 	issue := func(lasts time.Duration) *trust.Bundle {

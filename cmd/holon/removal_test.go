@@ -19,9 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/command"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
-	"holon/cmd/internal/node"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -37,7 +37,7 @@ func withBundles(t *testing.T, bundles ...string) string {
 
 func authorityText(t *testing.T, dir string) string {
 	t.Helper()
-	text, err := os.ReadFile(node.AuthorityPath(dir))
+	text, err := os.ReadFile(credentials.AuthorityPath(dir))
 	require.NoError(t, err)
 	return string(text)
 }
@@ -80,10 +80,10 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
-	issued, err := os.ReadFile(filepath.Join(ca, folder.AuthorityDir, node.IssuedFile))
+	issued, err := os.ReadFile(filepath.Join(ca, folder.AuthorityDir, credentials.IssuedFile))
 	require.NoError(t, err)
 	require.Contains(t, string(issued), `"node":"joined"`)
-	require.NoError(t, os.Remove(filepath.Join(ca, folder.AuthorityDir, node.IssuedFile)))
+	require.NoError(t, os.Remove(filepath.Join(ca, folder.AuthorityDir, credentials.IssuedFile)))
 
 	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "first"), "node first cannot be locked out")
 	said := verbIn(t, ca, exit.OK, "cluster", "remove", "joined", "runs")
@@ -145,7 +145,7 @@ func TestRemoveAsRoot(t *testing.T) {
 	const nobody = 65534
 	ca := t.TempDir()
 	verbIn(t, ca, exit.OK, "cluster", "init")
-	for _, path := range []string{ca, filepath.Join(ca, folder.AuthorityDir), node.AuthorityPath(ca)} {
+	for _, path := range []string{ca, filepath.Join(ca, folder.AuthorityDir), credentials.AuthorityPath(ca)} {
 		require.NoError(t, os.Chown(path, nobody, nobody))
 	}
 	for _, args := range [][]string{

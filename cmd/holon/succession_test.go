@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/credentials"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -132,7 +132,7 @@ func TestNewKeysUnderLoad(t *testing.T) {
 		for _, name := range theFive[1:] {
 			dir := filepath.Join(f.folders[name], "holon-data", admin.NodesDir, name)
 			out, code := f.verb(f.folders["a"], "cluster", "bundle", name+"="+theyRun[name], "--ttl", lasts, "--to", dir)
-			if err := os.Rename(filepath.Join(dir, name+".pem"), filepath.Join(dir, node.BundleFile)); err != nil || code != 0 {
+			if err := os.Rename(filepath.Join(dir, name+".pem"), filepath.Join(dir, credentials.BundleFile)); err != nil || code != 0 {
 				f.fail("%s: %s %v", name, out, err)
 			}
 			f.start(name)

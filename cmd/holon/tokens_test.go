@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/command"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -245,6 +245,6 @@ func TestKeyPutBackIntoAnotherCluster(t *testing.T) {
 	p := start(t, dir, "-m", "registry")
 	p.stop()
 	require.NotContains(t, p.output.String(), warning)
-	require.NoError(t, os.Rename(node.AuthorityPath(lost), node.AuthorityPath(dir)))
+	require.NoError(t, os.Rename(credentials.AuthorityPath(lost), credentials.AuthorityPath(dir)))
 	require.Contains(t, start(t, dir, "-m", "registry").output.String(), warning)
 }

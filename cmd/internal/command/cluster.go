@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
@@ -44,19 +44,19 @@ func newClusterInit(e program.Environment) *cobra.Command {
 				return err
 			}
 			dir := s.Config.Data.Dir
-			a, err := node.ReadAuthority(dir)
+			a, err := credentials.ReadAuthority(dir)
 			if err != nil {
 				return err
 			}
 			if a != nil {
 				return exit.Errorf("holon cluster bundle NAME=MODULES", "%s has an authority already", dir)
 			}
-			a, err = node.FoundAuthority(dir, false)
+			a, err = credentials.FoundAuthority(dir, false)
 			if err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "cluster %s: its authority is %s\nAnyone with this file can add nodes to the cluster. Keep it safe, and keep a copy.\n",
-				a.Cluster(), node.AuthorityPath(dir))
+				a.Cluster(), credentials.AuthorityPath(dir))
 			return err
 		},
 	}
@@ -136,7 +136,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 
 // recordBundle only warns when it fails: the authority may be on a disk that is read-only.
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
-	err := node.RecordIssued(dir, node.Issued{Node: b.Node, How: node.IssuedAsBundle, Until: b.Until})
+	err := credentials.RecordIssued(dir, credentials.Issued{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
 		err = giveToOwner(dir)
 	}
@@ -215,7 +215,7 @@ func named(p program.Program, list string) ([]string, error) {
 
 // signing returns the authority of a data dir for a verb that needs its key.
 func signing(dataDir string) (*trust.Authority, error) {
-	a, err := node.ReadAuthority(dataDir)
+	a, err := credentials.ReadAuthority(dataDir)
 	if errors.Is(err, trust.ErrNoKey) {
 		return nil, exit.Errorf("type it in the data dir where the cluster was started", "the key of the cluster's authority is not in %s", dataDir)
 	}
@@ -240,12 +240,12 @@ type bundleLook struct {
 
 // bundlesIn are the files with certificates of a data dir.
 func bundlesIn(dataDir string) ([]string, error) {
-	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", node.BundleFile))
+	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
 	if err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(node.AuthorityPath(dataDir)); err == nil {
-		found = append(found, node.AuthorityPath(dataDir))
+	if _, err := os.Stat(credentials.AuthorityPath(dataDir)); err == nil {
+		found = append(found, credentials.AuthorityPath(dataDir))
 	}
 	if len(found) == 0 {
 		return nil, exit.Errorf("start a node with: holon run   (or name another data dir with --data-dir)", "%s has no certificates", dataDir)

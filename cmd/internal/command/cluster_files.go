@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
-	"holon/cmd/internal/node"
 	"holon/modules/storage"
 	"holon/transport/formats"
 	"holon/transport/trust"
@@ -38,7 +38,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 	}
 	text, err := next.Encode()
 	if err == nil {
-		err = formats.Replace(node.AuthorityPath(dir), text)
+		err = formats.Replace(credentials.AuthorityPath(dir), text)
 	}
 	if err == nil {
 		err = storage.SyncDir(filepath.Join(dir, folder.AuthorityDir))
@@ -47,7 +47,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		return nil, until, fmt.Errorf("write the authority: %w", err)
 	}
 	for _, name := range removed {
-		err = errors.Join(err, node.RecordIssued(dir, node.Issued{Node: name, How: node.IssuedNoMore}))
+		err = errors.Join(err, credentials.RecordIssued(dir, credentials.Issued{Node: name, How: credentials.IssuedNoMore}))
 	}
 	return next, now.Add(ttl), errors.Join(err, giveToOwner(dir))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
 	"holon/configs"
@@ -93,7 +93,7 @@ func knownNodesOf(ctx context.Context, p program.Program, dir string) (*knownNod
 		k.own = append(k.own, f.Name())
 		delete(k.others, f.Name())
 	}
-	issued, err := node.ReadIssued(dir)
+	issued, err := credentials.ReadIssued(dir)
 	for name := range issued {
 		k.add(name) // also one that ran here before it moved
 	}

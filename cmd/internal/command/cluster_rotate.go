@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/transport/trust"
@@ -71,7 +71,7 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 		return err
 	}
 	if len(removed) > 0 { // or a removed node could come back with the secret of its token
-		if err := node.InvitationsOf(dir).End(time.Now()); err != nil {
+		if err := credentials.InvitationsOf(dir).End(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
 		}
 	}
@@ -79,16 +79,16 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 	if err != nil {
 		return err
 	}
-	issued, err := node.ReadIssued(dir)
+	issued, err := credentials.ReadIssued(dir)
 	if err != nil {
 		return err
 	}
 	var before, bundles []string
 	for _, name := range slices.Sorted(maps.Keys(issued)) {
 		switch one := issued[name]; {
-		case one.How == node.IssuedNoMore && !slices.Contains(removed, name):
+		case one.How == credentials.IssuedNoMore && !slices.Contains(removed, name):
 			before = append(before, name)
-		case one.How == node.IssuedAsBundle && one.Until.After(end):
+		case one.How == credentials.IssuedAsBundle && one.Until.After(end):
 			bundles = append(bundles, name)
 		}
 	}
@@ -109,6 +109,6 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 	if slices.ContainsFunc(slices.Concat(removed, bundles), func(name string) bool { return trust.Subject{Node: name}.Group() != "" }) {
 		out.WriteString("NAME+* stands for all replicas of a group: holon cluster bundle --group NAME=MODULES writes their file.\n")
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, node.AuthorityPath(dir))
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, credentials.AuthorityPath(dir))
 	return err
 }

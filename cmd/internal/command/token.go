@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
@@ -71,7 +71,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			now := time.Now()
 			invitation.Until = now.Add(time.Duration(ttl)).UTC().Truncate(time.Second)
 			token := a.NewToken()
-			if err = node.InvitationsOf(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
+			if err = credentials.InvitationsOf(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
 				err = auditTokens(s.Config.Data.Dir, "token created", token.ID())
 			}
 			if err != nil {

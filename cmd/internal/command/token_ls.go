@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
@@ -32,7 +32,7 @@ type TokenItem struct {
 func tokenListOf(tokens []trust.TokenInfo) TokenList {
 	l := TokenList{Items: []TokenItem{}}
 	for _, t := range tokens {
-		l.Items = append(l.Items, TokenItem{t, node.TokenWarning(t, time.Now())})
+		l.Items = append(l.Items, TokenItem{t, credentials.TokenWarning(t, time.Now())})
 	}
 	return l
 }
@@ -43,7 +43,7 @@ func tokensOf(dir string) ([]trust.TokenInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return node.InvitationsOf(dir).List(a, time.Now())
+	return credentials.InvitationsOf(dir).List(a, time.Now())
 }
 
 // tokensHere returns the data dir of a command, and its tokens.
@@ -161,7 +161,7 @@ func tokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string
 // revoke ends tokens, and returns them as they are then.
 func revoke(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
-		if err := node.InvitationsOf(dir).Revoke(id, time.Now()); err != nil {
+		if err := credentials.InvitationsOf(dir).Revoke(id, time.Now()); err != nil {
 			return nil, fmt.Errorf("revoke token %s: %w", id, err)
 		}
 	}
@@ -175,7 +175,7 @@ func revoke(dir string, ids []string) ([]trust.TokenInfo, error) {
 // auditTokens records what has happened to tokens.
 func auditTokens(dir, what string, ids ...string) error {
 	for _, id := range ids {
-		if err := node.AuditToken(dir, what, id); err != nil {
+		if err := credentials.AuditToken(dir, what, id); err != nil {
 			return fmt.Errorf("%s, but not recorded: %w", what, err)
 		}
 	}

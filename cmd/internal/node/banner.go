@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
@@ -110,7 +111,7 @@ func (n *node) inCluster() string {
 		return fmt.Sprintf("%.8s, with %s", id, text.Counted(v.Peers(), "other node", "other nodes"))
 	case len(s.Config.Join) > 0:
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
-	case n.in.Credentials.secret:
+	case n.in.Credentials.Secret:
 		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, w.Addr())
 	case !text.Loopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)
@@ -155,7 +156,7 @@ func (n *node) scheme() string {
 
 // security says what is open to whom, and how nodes know each other, in lines.
 func (n *node) security(addrs map[string]string) []string {
-	trusted, scheme := n.in.Credentials.status(n.in.Settings.Config.InsecureNetwork), n.scheme()
+	trusted, scheme := n.in.Credentials.Status(n.in.Settings.Config.InsecureNetwork), n.scheme()
 	open := exposed(addrs, scheme, trusted != nil && trusted.Insecure)
 	between := !text.Loopback(addrs["node"]) || !text.Loopback(addrs["gossip"])
 	lines := []string{strings.Join(open, "; ")}
@@ -178,7 +179,7 @@ func (n *node) security(addrs map[string]string) []string {
 	}
 	lines = append(lines, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trusted.Until.Format("2 January 2006"))
 	if trusted.Authority {
-		lines = append(lines, "keep a copy of "+AuthorityPath(dataDir(n))+": it signs the certificates of this cluster")
+		lines = append(lines, "keep a copy of "+credentials.AuthorityPath(dataDir(n))+": it signs the certificates of this cluster")
 	}
 	return lines
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"
@@ -41,7 +42,7 @@ func InspectAll(s *settings.Settings) (found Inspected, err error) {
 // Validate also looks for routes to the ports that a node with these settings opens. It may open others where these are taken,
 // so only who asks for a check is told.
 func Validate(ctx context.Context, s *settings.Settings) error {
-	if err := checkTrust(s); err != nil {
+	if err := credentials.CheckTrust(s); err != nil {
 		return err
 	}
 	if _, err := settings.RootsOf(s); err != nil {

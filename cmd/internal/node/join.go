@@ -66,7 +66,7 @@ func (n *node) join(ctx context.Context) error {
 	if n.in.Settings.Config.InsecureNetwork {
 		n.watching.Go(n.warnInsecure)
 	}
-	n.watching.Go(n.renewer.run)
+	n.watching.Go(n.renewer.Run)
 	return nil
 }
 

@@ -29,7 +29,7 @@ func (n *node) registerMetrics() error {
 	}, []string{"ready"})
 	n.probes.WithLabelValues("true")
 	n.probes.WithLabelValues("false")
-	return errors.Join(to.Register(build), to.Register(n.probes), n.renewer.register(to), to.Register(capacity.Collector(n.databaseUse)))
+	return errors.Join(to.Register(build), to.Register(n.probes), n.renewer.Register(to), to.Register(capacity.Collector(n.databaseUse)))
 }
 
 // databaseUse is that of the pool, which all modules of the node share.

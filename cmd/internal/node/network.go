@@ -13,6 +13,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/settings"
 	"holon/modules"
@@ -54,7 +55,7 @@ func networked() fx.Option {
 }
 
 // newNetwork makes it without opening anything.
-func newNetwork(s *settings.Settings, n modules.Node, own credentials, log *slog.Logger, r prometheus.Registerer) (*network, error) {
+func newNetwork(s *settings.Settings, n modules.Node, own credentials.Credentials, log *slog.Logger, r prometheus.Registerer) (*network, error) {
 	w := &network{node: n, contracts: admin.ContractsOf(s.Program), log: log}
 	var err error
 	if w.metrics, err = wire.NewMetrics(r); err != nil {
@@ -64,13 +65,13 @@ func newNetwork(s *settings.Settings, n modules.Node, own credentials, log *slog
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
-	if w.door, err = own.door(s.Config.InsecureNetwork); err != nil {
+	if w.door, err = own.Door(s.Config.InsecureNetwork); err != nil {
 		return nil, err
 	}
 	p := cluster.Params{
 		Trust: w.door,
 		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.clusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
+		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.ClusterID(s), Probe: w.probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/fx/fxevent"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -110,7 +111,7 @@ type node struct {
 	// consoles are the browsers that may do what a command may.
 	consoles *consoleKeys
 	fellows  admin.Fellows
-	renewer  *renewer
+	renewer  *credentials.Renewer
 	// probes counts the answers of /readyz.
 	probes *prometheus.CounterVec
 	// refused are the modules that another node or other data of the cluster kept from starting here.
@@ -148,7 +149,7 @@ type nodeParams struct {
 	Level     *telemetry.LogLevel
 	Sockets   sockets
 	// Credentials are what the node proves itself with.
-	Credentials credentials
+	Credentials credentials.Credentials
 	Traces      telemetry.Traces
 	// API and Limits exist where the gateway runs.
 	API    *web.API   `optional:"true"`
@@ -167,9 +168,9 @@ type nodeParams struct {
 func newNode(p nodeParams) (_ *node, err error) {
 	n := &node{in: p, consoles: newConsoleKeys(), fault: make(chan error, 1), asked: make(chan struct{}, 1), startEnded: make(chan struct{})}
 	n.drains, n.pulses, n.fellows = &drainDesk{node: n}, &pulseDesk{node: n}, admin.NewFellows(p.Calls.For(contract.Node))
-	n.renewer = &renewer{
-		credentials: p.Credentials, settings: p.Settings, folder: p.Folder, cluster: p.Network.cluster,
-		outdated: p.Network.door.Outdated, review: p.Network.review, log: p.Log,
+	n.renewer = &credentials.Renewer{
+		Credentials: p.Credentials, Settings: p.Settings, Folder: p.Folder, Cluster: p.Network.cluster,
+		Outdated: p.Network.door.Outdated, Review: p.Network.review, Log: p.Log,
 	}
 	p.Board.LeavingBy(n.sendsAway)
 	p.Board.AwaitedBy(n.awaited)

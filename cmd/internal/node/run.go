@@ -15,6 +15,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
@@ -29,7 +30,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 		return err
 	}
 	defer level.Settle()
-	if err := checkTrust(s); err != nil {
+	if err := credentials.CheckTrust(s); err != nil {
 		return err
 	}
 	kept := new(telemetry.Audit)
@@ -77,11 +78,11 @@ type life struct {
 // once starts a node and runs it. It reports whether that was all: the node was ready, or a signal ended its start.
 func (l *life) once(ctx context.Context) (done bool, err error) {
 	s, log := l.settings, l.log
-	name, prefix, err := toldName(s)
+	name, prefix, err := credentials.ToldName(s)
 	if err != nil {
 		return false, err
 	}
-	f, err := claimOwnFolder(s, prefix, name)
+	f, err := credentials.ClaimOwnFolder(s, prefix, name)
 	if err != nil {
 		return false, err
 	}
@@ -100,7 +101,7 @@ func (l *life) once(ctx context.Context) (done bool, err error) {
 	}
 	defer func() { err = errors.Join(err, given.close()) }()
 	n, app, err := l.wire(ctx, f, given)
-	if errors.Is(err, errStopped) {
+	if errors.Is(err, credentials.ErrStopped) {
 		log.Info("stopped while waiting for a certificate")
 		return true, nil
 	}
@@ -153,7 +154,7 @@ func (l *life) wire(ctx context.Context, f *folder.Folder, given sockets) (n *no
 		return nil, nil, err
 	}
 	settings.WarnOfDatabase(l.settings, l.log)
-	own, err := (&loader{settings: l.settings, log: l.log, signals: l.signals}).load(ctx, f)
+	own, err := (&credentials.Loader{Settings: l.settings, Log: l.log, Signals: l.signals}).Load(ctx, f)
 	if err != nil {
 		return nil, nil, err
 	}

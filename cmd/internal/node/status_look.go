@@ -34,8 +34,8 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	if !out.Ready && !n.sendsAway() {
 		out.WaitsFor = n.awaited()
 	}
-	out.Trust = n.in.Credentials.status(n.in.Settings.Config.InsecureNetwork)
-	out.TokenWarnings = n.renewer.tokenWarnings()
+	out.Trust = n.in.Credentials.Status(n.in.Settings.Config.InsecureNetwork)
+	out.TokenWarnings = n.renewer.TokenWarnings()
 	if n.in.API != nil {
 		out.Limits = settings.LimitsOf(n.limits, n.in.Settings)
 	}

@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"fmt"
@@ -11,9 +11,9 @@ import (
 	"holon/transport/trust"
 )
 
-// toldName returns the name that a node is told, by its settings or by its bundle, empty for none. With the bundle of a group, the name
+// ToldName returns the name that a node is told, by its settings or by its bundle, empty for none. With the bundle of a group, the name
 // that the node is told or derives comes after the prefix.
-func toldName(s *settings.Settings) (name, prefix string, err error) {
+func ToldName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
 	}
@@ -36,24 +36,24 @@ func badBundle(err error) error {
 }
 
 // fromBundle returns the credentials of a node whose certificate somebody else writes.
-func (l *loader) fromBundle(node string) (credentials, error) {
-	c := l.settings.Config
-	source, err := trust.File(c.Bundle, l.log)
+func (l *Loader) fromBundle(node string) (Credentials, error) {
+	c := l.Settings.Config
+	source, err := trust.File(c.Bundle, l.Log)
 	if err != nil {
-		return credentials{}, badBundle(err)
+		return Credentials{}, badBundle(err)
 	}
-	keys, err := gossipKeys(l.settings)
+	keys, err := gossipKeys(l.Settings)
 	if err == nil && keys != "" {
-		source, err = trust.WithGossipKeys(source, following(c.Gossip.KeyFile, keys), l.log)
+		source, err = trust.WithGossipKeys(source, following(c.Gossip.KeyFile, keys), l.Log)
 	}
 	if err != nil {
-		return credentials{}, err
+		return Credentials{}, err
 	}
 	b, err := source.Bundle()
 	if err != nil {
-		return credentials{}, err
+		return Credentials{}, err
 	}
-	out := credentials{source: source}
+	out := Credentials{source: source}
 	if b.Group() != "" { // others take the id of the nodes that they join, which may differ from their authority's name
 		out.cluster = b.Cluster
 	}
@@ -80,12 +80,12 @@ func gossipKeys(s *settings.Settings) (string, error) {
 }
 
 // needsBundle is for a node that is to run a module which its bundle does not name.
-func (l *loader) needsBundle(b *trust.Bundle, module string) error {
+func (l *Loader) needsBundle(b *trust.Bundle, module string) error {
 	holder, arg := "node "+b.Node, b.Node
 	if group := b.Group(); group != "" {
 		holder, arg = "group "+group, "--group "+group
 	}
 	return &exit.Error{Code: exit.Config,
 		Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, strings.Join(b.Modules, ", "), module),
-		Next: fmt.Sprintf("run it with -m %s, or get another: holon cluster bundle %s=%s", strings.Join(b.Modules, ","), arg, strings.Join(l.settings.Placed, ","))}
+		Next: fmt.Sprintf("run it with -m %s, or get another: holon cluster bundle %s=%s", strings.Join(b.Modules, ","), arg, strings.Join(l.Settings.Placed, ","))}
 }

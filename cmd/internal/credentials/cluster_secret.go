@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"fmt"
@@ -19,8 +19,8 @@ const (
 	rereadEvery = time.Second
 )
 
-// checkTrust refuses settings for certificates that cannot be used, before anything is written.
-func checkTrust(s *settings.Settings) error {
+// CheckTrust refuses settings for certificates that cannot be used, before anything is written.
+func CheckTrust(s *settings.Settings) error {
 	if err := checkSecret(s); err != nil {
 		return err
 	}
@@ -51,14 +51,14 @@ func checkSecret(s *settings.Settings) error {
 }
 
 // fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
-func (l *loader) fromSecret(node string) (credentials, error) {
-	s := l.settings
+func (l *Loader) fromSecret(node string) (Credentials, error) {
+	s := l.Settings
 	if s.Origin(secretKey).Layer == configs.FromFlag {
-		l.log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
+		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
 	read := following(s.Origin(secretKey).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: s.Placed, Operator: true}, l.log)
-	return credentials{source: source, secret: true}, err
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: s.Placed, Operator: true}, l.Log)
+	return Credentials{source: source, Secret: true}, err
 }
 
 // following returns what gives the present text of a file, which was first when the node started. It goes by the content, as a new

@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"github.com/prometheus/client_golang/prometheus"

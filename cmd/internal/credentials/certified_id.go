@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"cmp"
@@ -30,13 +30,13 @@ func (c certifiedID) Get() (string, error) {
 	return cmp.Or(id, c.certified), err
 }
 
-// clusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
-func (c credentials) clusterID(s *settings.Settings) cluster.IDStore {
+// ClusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
+func (c Credentials) ClusterID(s *settings.Settings) cluster.IDStore {
 	kept := folder.ClusterID{DataDir: s.Config.Data.Dir}
 	switch {
 	case s.Config.InsecureNetwork:
 		return kept
-	case c.secret:
+	case c.Secret:
 		return secretID{}
 	case c.cluster != "" && len(c.cluster) <= maxClusterID:
 		return certifiedID{kept, c.cluster}

@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"context"
@@ -28,12 +28,12 @@ const (
 	renewalPatience = 5 * time.Second
 )
 
-// errStopped says that a signal came while the node waited for its certificate.
-var errStopped = errors.New("stopped by a signal")
+// ErrStopped says that a signal came while the node waited for its certificate.
+var ErrStopped = errors.New("stopped by a signal")
 
 // join gets the node its certificate and keeps it.
-func (l *loader) join(ctx context.Context, f *folder.Folder, token trust.Token) error {
-	s := l.settings
+func (l *Loader) join(ctx context.Context, f *folder.Folder, token trust.Token) error {
+	s := l.Settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
 			Next: "add --join with the address of a node where the token was made"}
@@ -52,18 +52,18 @@ func (l *loader) join(ctx context.Context, f *folder.Folder, token trust.Token) 
 	signalled := make(chan bool)
 	go func() {
 		select {
-		case <-l.signals:
+		case <-l.Signals:
 			cancel()
 			signalled <- true
 		case <-ctx.Done():
 			signalled <- false
 		}
 	}()
-	b, err := askAll(ctx, l.log, s.Config.Join, func(ctx context.Context, addr string) (*trust.Bundle, error) {
+	b, err := askAll(ctx, l.Log, s.Config.Join, func(ctx context.Context, addr string) (*trust.Bundle, error) {
 		return token.Join(ctx, new(net.Dialer).DialContext, addr, id, who, key)
 	})
 	if cancel(); <-signalled {
-		return errStopped // with its key it gets the certificate again, should it just have used the token
+		return ErrStopped // with its key it gets the certificate again, should it just have used the token
 	}
 	if err != nil {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
@@ -81,7 +81,7 @@ func (l *loader) join(ctx context.Context, f *folder.Folder, token trust.Token) 
 	if err := keepBeliefs(s.Config.Data.Dir, b); err != nil {
 		return err
 	}
-	l.log.Info("joined", telemetry.AuditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)
+	l.Log.Info("joined", telemetry.AuditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)
 	return nil
 }
 
@@ -122,24 +122,24 @@ func keepBundle(f *folder.Folder, b *trust.Bundle) error {
 
 // warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
 // joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *loader) warnOfOtherCluster(a *trust.Authority, f *folder.Folder) {
-	id, _ := folder.ClusterID{DataDir: l.settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
+func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *folder.Folder) {
+	id, _ := folder.ClusterID{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
 	peers, _ := cluster.LastPeers(f.Path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
-		l.log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,
+		l.Log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,
 			"hint", "to restore the first node of a cluster, put the copy of its folder "+folder.AuthorityDir+" into an empty data dir")
 	}
 }
 
 // renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
 // for it may be the only node left.
-func (l *loader) renewEnded(ctx context.Context, c credentials, f *folder.Folder) {
+func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *folder.Folder) {
 	b, err := c.source.Bundle()
 	if err != nil || time.Now().Before(b.Until) {
 		return
 	}
-	if err := renew(ctx, l.log, f, b, known(l.settings, f)); err != nil {
-		l.log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
+	if err := renew(ctx, l.Log, f, b, known(l.Settings, f)); err != nil {
+		l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
 	}
 }
 

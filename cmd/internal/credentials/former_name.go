@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"errors"
@@ -17,8 +17,8 @@ import (
 // joinedFile is in the folder of a node that has joined with a token, and has the id of that token.
 const joinedFile = "token.id"
 
-// claimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
-func claimOwnFolder(s *settings.Settings, prefix, name string) (*folder.Folder, error) {
+// ClaimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
+func ClaimOwnFolder(s *settings.Settings, prefix, name string) (*folder.Folder, error) {
 	everything := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
 		for _, former := range formerNames(s, everything) {

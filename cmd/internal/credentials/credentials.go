@@ -1,4 +1,4 @@
-package node
+package credentials
 
 import (
 	"context"
@@ -23,21 +23,21 @@ import (
 // BundleFile is in the folder of a node that was admitted to the cluster of another data dir.
 const BundleFile = "bundle.pem"
 
-// credentials are what a node proves itself with.
-type credentials struct {
+// Credentials are what a node proves itself with.
+type Credentials struct {
 	source trust.Source
 	// porter is there where the cluster's authority is.
 	porter *trust.Porter
 	// own is the file of a certificate that this node has renewed by itself, empty for others.
 	own string
-	// secret says that they come from cluster_secret.
-	secret bool
+	// Secret says that they come from cluster_secret.
+	Secret bool
 	// cluster is the id in a certificate for a group, empty for others.
 	cluster string
 }
 
-// door is what others come in by.
-func (c credentials) door(insecure bool) (*trust.Door, error) {
+// Door is what others come in by.
+func (c Credentials) Door(insecure bool) (*trust.Door, error) {
 	d, err := trust.NewDoor(c.source, insecure)
 	if err == nil && c.porter != nil {
 		d.Staff(c.porter)
@@ -45,27 +45,27 @@ func (c credentials) door(insecure bool) (*trust.Door, error) {
 	return d, err
 }
 
-// status is nil while the certificate cannot be read.
-func (c credentials) status(insecure bool) *admin.TrustStatus {
+// Status is nil while the certificate cannot be read.
+func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	b, err := c.source.Bundle()
 	if err != nil {
 		return nil
 	}
-	return &admin.TrustStatus{Cluster: b.Cluster, Until: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.secret}
+	return &admin.TrustStatus{Cluster: b.Cluster, Until: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.Secret}
 }
 
-// loader finds the credentials of a node that starts.
-type loader struct {
-	settings *settings.Settings
-	log      *slog.Logger
-	// signals end the wait for a certificate.
-	signals <-chan os.Signal
+// Loader finds the credentials of a node that starts.
+type Loader struct {
+	Settings *settings.Settings
+	Log      *slog.Logger
+	// Signals end the wait for a certificate.
+	Signals <-chan os.Signal
 }
 
-// load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
+// Load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
 // token, and the authority of its data dir, which is made for the first node there.
-func (l *loader) load(ctx context.Context, f *folder.Folder) (credentials, error) {
-	s := l.settings
+func (l *Loader) Load(ctx context.Context, f *folder.Folder) (Credentials, error) {
+	s := l.Settings
 	if s.Config.ClusterSecret != "" {
 		return l.fromSecret(f.Name)
 	}
@@ -75,15 +75,15 @@ func (l *loader) load(ctx context.Context, f *folder.Folder) (credentials, error
 	own := filepath.Join(f.Path, BundleFile)
 	there, err := folder.ReadIfThere(own)
 	if err != nil {
-		return credentials{}, err
+		return Credentials{}, err
 	}
 	if len(there) > 0 {
-		source, err := trust.File(own, l.log)
+		source, err := trust.File(own, l.Log)
 		if err == nil {
 			err = l.fits(source, f.Name)
 		}
 		if err == nil || s.Token == "" {
-			c := credentials{source: source, own: own}
+			c := Credentials{source: source, own: own}
 			if err == nil {
 				l.renewEnded(ctx, c, f)
 			}
@@ -91,37 +91,37 @@ func (l *loader) load(ctx context.Context, f *folder.Folder) (credentials, error
 		}
 	}
 	if token, err := l.needed(s.Token); err != nil {
-		return credentials{}, err
+		return Credentials{}, err
 	} else if token != nil {
 		if err := l.join(ctx, f, *token); err != nil {
-			return credentials{}, err
+			return Credentials{}, err
 		}
-		source, err := trust.File(own, l.log)
-		return credentials{source: source, own: own}, err
+		source, err := trust.File(own, l.Log)
+		return Credentials{source: source, own: own}, err
 	}
 	a, err := l.authority(f.Name)
 	if err != nil {
-		return credentials{}, err
+		return Credentials{}, err
 	}
 	l.warnOfOtherCluster(a, f)
 	return l.signer(a, f.Name), nil
 }
 
 // signer returns the credentials of a node whose data dir has the key of the authority.
-func (l *loader) signer(a *trust.Authority, node string) credentials {
-	dir := l.settings.Config.Data.Dir
-	present := presentAuthority(dir, a, l.log)
-	porter := trust.NewPorter(present, InvitationsOf(dir), l.log)
+func (l *Loader) signer(a *trust.Authority, node string) Credentials {
+	dir := l.Settings.Config.Data.Dir
+	present := presentAuthority(dir, a, l.Log)
+	porter := trust.NewPorter(present, InvitationsOf(dir), l.Log)
 	porter.OnAdmit(func(who trust.Subject) {
 		if err := RecordIssued(dir, Issued{Node: who.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
-			l.log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
+			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
-	return credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: l.settings.Placed, Operator: true}), porter: porter}
+	return Credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: l.Settings.Placed, Operator: true}), porter: porter}
 }
 
 // needed returns the token that the node was started with, nil where it has none or is of that cluster already.
-func (l *loader) needed(text string) (*trust.Token, error) {
+func (l *Loader) needed(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // as it says
 	}
@@ -129,7 +129,7 @@ func (l *loader) needed(text string) (*trust.Token, error) {
 	if err != nil {
 		return nil, &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon token create, where the cluster was started"}
 	}
-	a, err := ReadAuthority(l.settings.Config.Data.Dir)
+	a, err := ReadAuthority(l.Settings.Config.Data.Dir)
 	if errors.Is(err, trust.ErrNoKey) || err == nil && (a == nil || !token.Of(a)) {
 		return &token, nil
 	}
@@ -142,8 +142,8 @@ func InvitationsOf(dataDir string) trust.Invitations {
 }
 
 // authority returns that of the data dir, or says what a node needs that cannot have one.
-func (l *loader) authority(node string) (*trust.Authority, error) {
-	s := l.settings
+func (l *Loader) authority(node string) (*trust.Authority, error) {
+	s := l.Settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
 	switch elsewhere, only := joinsElsewhere(s); {
 	case errors.Is(err, trust.ErrNoKey):
@@ -157,9 +157,9 @@ func (l *loader) authority(node string) (*trust.Authority, error) {
 }
 
 // needsToken tells how to get one.
-func (l *loader) needsToken(node, why string, args ...any) error {
+func (l *Loader) needsToken(node, why string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(why, args...),
-		Next: "where the cluster was started: holon token create -m " + strings.Join(l.settings.Placed, ",") + "   (it prints what to type here)\n" +
+		Next: "where the cluster was started: holon token create -m " + strings.Join(l.Settings.Placed, ",") + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
@@ -178,7 +178,7 @@ func joinsElsewhere(s *settings.Settings) (first string, only bool) {
 }
 
 // fits holds a bundle against what the node is to be.
-func (l *loader) fits(source trust.Source, node string) error {
+func (l *Loader) fits(source trust.Source, node string) error {
 	b, err := source.Bundle()
 	if err != nil {
 		return err
@@ -187,16 +187,16 @@ func (l *loader) fits(source trust.Source, node string) error {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
 			Next: "leave --name out, or get a certificate for that name"}
 	}
-	for _, m := range l.settings.Placed {
+	for _, m := range l.Settings.Placed {
 		switch {
 		case slices.Contains(b.Modules, m):
-		case l.settings.Config.Bundle != "":
+		case l.Settings.Config.Bundle != "":
 			return l.needsBundle(b, m)
 		default:
 			return l.needsToken(node, ": the one that it has is for %s", strings.Join(b.Modules, ", "))
 		}
 	}
-	if c := l.settings.Config; !b.Seals() && !text.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {
+	if c := l.Settings.Config; !b.Seals() && !text.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {
 		return &exit.Error{Code: exit.Config, Text: "the bundle has no gossip key, so nodes on other machines ignore the gossip of this node",
 			Next: "put the output of holon cluster secret into a file, the same on all nodes, and name it with --gossip-key-file"}
 	}
