@@ -2,6 +2,7 @@
 //
 //   - contract describes methods, topics and callers, and status is the closed set of errors.
 //   - rpc carries calls between modules, and wire is the connection between two nodes that they travel over.
+//   - mesh puts these two together for one node, so that it calls other nodes and answers them.
 //   - events delivers events.
 //   - balance chooses an instance of a module or service, and versions says which of its versions are meant.
 //   - rendezvous divides work among nodes, wake wakes goroutines, and formats keeps releases from misreading files.

@@ -1,8 +1,8 @@
 package modulestest
 
 import (
-	"context"
 	stdnet "net"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,33 +14,36 @@ import (
 	"holon/modules"
 	"holon/transport/balance"
 	"holon/transport/contract"
-	"holon/transport/rpc"
+	"holon/transport/mesh"
 	"holon/transport/trust"
-	"holon/transport/wire"
 )
 
 // net is a part's way to the others: real sockets, and addresses that are known beforehand instead of gossip.
 type net struct {
-	id string
-	ln stdnet.Listener
-	// where tells the instances of a module.
-	where   func(module string) []string
-	remote  *rpc.Remote
-	server  *wire.Server
-	metrics *wire.Metrics
-	hello   func() wire.Hello
+	name string
+	ln   stdnet.Listener
+	// where has the instance of each module, for all parts.
+	where map[string][]string
 	// door has each part prove that it is its module.
 	door *trust.Door
+	mesh *mesh.Node
 }
 
 // patience is how long a call waits for a module: short, because tests ask for some that nobody serves, and long enough for a connection
 // on a machine that is busy.
 const patience = 500 * time.Millisecond
 
+const (
+	// boot is that of every part.
+	boot = "boot"
+	// gatewayConns is how many connections of the gateway a part takes.
+	gatewayConns = 4096
+)
+
 // apart makes a part for each module, and one without any, from which tests call.
 func (n *Node) apart(c *config) {
 	n.t.Helper()
-	where := make(map[string]string)
+	where := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
 	require.NoError(n.t, err)
 	var nets []*net
@@ -48,18 +51,12 @@ func (n *Node) apart(c *config) {
 		var lc stdnet.ListenConfig
 		ln, err := lc.Listen(n.t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(n.t, err)
-		w := &net{id: "outside~boot", ln: ln, where: func(module string) []string {
-			if at := where[module]; at != "" {
-				return []string{at}
-			}
-			return nil
-		}}
 		who := trust.Subject{Node: "outside", Modules: callers(n.placed), Operator: true}
 		if i < len(n.placed) {
 			who = trust.Subject{Node: n.placed[i].Name, Modules: []string{n.placed[i].Name}}
-			w.id = who.Node + "~boot"
-			where[n.placed[i].Name] = balance.Instance{ID: w.id, Addr: ln.Addr().String()}.String()
+			where[who.Node] = []string{balance.Instance{ID: who.Node + "~" + boot, Addr: ln.Addr().String()}.String()}
 		}
+		w := &net{name: who.Node, ln: ln, where: where}
 		w.door, err = trust.NewDoor(trust.Issued(authority, who), false)
 		require.NoError(n.t, err)
 		nets = append(nets, w)
@@ -95,46 +92,32 @@ func (w *net) option(t *testing.T, c *config, all []modules.Module, r prometheus
 		return fx.Options()
 	}
 	var err error
-	w.metrics, err = wire.NewMetrics(r)
-	require.NoError(t, err)
-	w.remote, err = rpc.NewRemote(rpc.RemoteParams{
-		Self: w.id, Modules: modules.Contracts(all), Log: c.log, Metrics: r, Patience: patience,
-		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(w.where(module)) },
-		Dial: func(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
-			var d stdnet.Dialer
-			return wire.Dial(ctx, wire.DialParams{
-				Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: w.hello, Dial: w.door.Dial(d.DialContext),
-				Limits: wire.DefaultLimits(), Log: c.log, Metrics: w.metrics,
-			})
+	w.mesh, err = mesh.New(mesh.Params{
+		Name: w.name, Boot: boot, Contracts: modules.Contracts(all), Trust: w.door, Wait: patience, Log: c.log, Metrics: r,
+		Cluster:   func() string { return "test" },
+		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(w.where[module]) },
+		Version: func(module string, _ balance.Instance) string {
+			return all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })].HTTP.Version
 		},
 	})
 	require.NoError(t, err)
-	return fx.Supply(w.remote)
+	return fx.Supply(w.mesh, w.mesh.Remote(), w.door)
 }
 
 // attach has the part answer the others.
-func (w *net) attach(t *testing.T, c *config, u *unit, all []modules.Module) {
+func (w *net) attach(t *testing.T, u *unit) {
 	t.Helper()
-	if w == nil {
-		return
+	if w != nil {
+		require.NoError(t, w.mesh.Attach(u.dispatcher, u.adapter, gatewayConns))
 	}
-	self := balance.Instance{ID: w.id}
-	w.hello = func() wire.Hello {
-		return wire.Hello{Node: self.Node(), Boot: self.Boot(), Modules: u.dispatcher.Offered(modules.Contracts(all))}
-	}
-	var err error
-	w.server, err = wire.NewServer(wire.ServerParams{
-		Handler: u.dispatcher.Answer, Hello: w.hello, Secure: w.door.Accept, Limits: wire.DefaultLimits(), Log: c.log, Metrics: w.metrics,
-	})
-	require.NoError(t, err)
 }
 
 func (w *net) listen() error {
 	if w == nil {
 		return nil
 	}
-	w.server.Start(w.ln, func(error) {})
-	w.remote.Start()
+	w.mesh.Listen(w.ln, func(error) {})
+	w.mesh.Remote().Start()
 	return nil
 }
 
@@ -142,6 +125,6 @@ func (w *net) hangUp() error {
 	if w == nil {
 		return nil
 	}
-	w.remote.Stop()
-	return w.server.Close()
+	w.mesh.Remote().Stop()
+	return w.mesh.Close()
 }

@@ -156,10 +156,14 @@ const (
 )
 
 // Withdraw makes a module unavailable, as if no node ran it; Serve brings it back.
-func (n *Node) Withdraw(module string) { n.unit(module).dispatcher.Withdraw(module) }
+func (n *Node) Withdraw(module string) { n.unit(module).host.Withdraw(module) }
 
 // Serve undoes Withdraw.
-func (n *Node) Serve(module string) { n.unit(module).dispatcher.Serve(module) }
+func (n *Node) Serve(module string) {
+	u := n.unit(module)
+	u.dispatcher.Serve(module)
+	u.adapter.Serve(module)
+}
 
 // unit returns the part that runs a module; any, when none does.
 func (n *Node) unit(module string) *unit {

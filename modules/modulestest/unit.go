@@ -9,6 +9,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/transport/adapter"
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/web"
@@ -19,6 +20,7 @@ type unit struct {
 	placed     []string
 	api        *web.API
 	dispatcher *rpc.Dispatcher
+	adapter    *adapter.Adapter
 	host       *modules.Host
 	metrics    *prometheus.Registry
 	// net is its way to the other parts, nil for a part by itself.
@@ -53,12 +55,12 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 
 		API *web.API `optional:"true"`
 	}
-	app := fx.New(fx.NopLogger, graph, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.host),
+	app := fx.New(fx.NopLogger, graph, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host),
 		fx.Supply(c.log, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir},
 			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer)))))
 	require.NoError(t, app.Err())
 	u.api = out.API
-	n.attach(t, c, u, p.All)
+	n.attach(t, u)
 	return u
 }
 

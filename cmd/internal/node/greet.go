@@ -19,7 +19,7 @@ func (w *network) greetAll(ctx context.Context) {
 			continue
 		}
 		all.Go(func() {
-			for !w.probe(ctx, m.Addr, m.Name, m.Boot) {
+			for !w.mesh.Probe(ctx, m.Addr, m.Name, m.Boot) {
 				select {
 				case <-ctx.Done():
 					return

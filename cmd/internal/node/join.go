@@ -25,7 +25,7 @@ func (n *node) startNodePort(ctx context.Context) error {
 		return errors.Join(err, ln.Close())
 	}
 	n.in.Calls.Serve(admin.NodeContract.Module)
-	w.server.Start(ln, n.died("node"))
+	w.mesh.Listen(ln, n.died("node"))
 	return nil
 }
 
@@ -41,7 +41,7 @@ func (n *node) advertised(at net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (n *node) closeNodePort(context.Context) error { return n.in.Network.close() }
+func (n *node) closeNodePort(context.Context) error { return n.in.Network.mesh.Close() }
 
 // join begins to gossip. Who else is there is found out in the background, and for as long as the node runs.
 func (n *node) join(ctx context.Context) error {

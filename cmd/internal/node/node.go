@@ -183,7 +183,7 @@ func newNode(p nodeParams) (_ *node, err error) {
 	if err := n.registerMetrics(); err != nil {
 		return nil, fmt.Errorf("register metrics of the node: %w", err)
 	}
-	if err := p.Network.attach(p.Calls, p.Handlers); err != nil {
+	if err := p.Network.mesh.Attach(p.Calls, p.Handlers, p.Network.gatewayConns); err != nil {
 		return nil, err
 	}
 	if p.API != nil {

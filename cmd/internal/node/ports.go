@@ -137,7 +137,7 @@ func (n *node) drain(ctx context.Context) error {
 		err = cutOff(n.in.Log, n.public.Shutdown(clients), "clients")
 		cancel()
 	}
-	return errors.Join(err, n.in.Network.drain(ctx))
+	return errors.Join(err, n.in.Network.mesh.Drain(ctx))
 }
 
 // cutOff tells of requests that went on for longer than a stop waits. That is no fault: a download may take an hour.
@@ -196,13 +196,7 @@ func stateFor(fault error) cluster.State {
 }
 
 // callsIn are the calls and requests of other nodes in flight.
-func (n *node) callsIn() int {
-	calls := n.in.Network.server.InFlight()
-	if n.in.Network.port != nil {
-		calls += n.in.Network.port.InFlight()
-	}
-	return calls
-}
+func (n *node) callsIn() int { return n.in.Network.mesh.InFlight() }
 
 // announceStopping has /readyz and /health?ready=true say so, and every answer tell its client to come back on another
 // connection; it gives a load balancer the time to notice, while everything still works.

@@ -20,6 +20,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/user"
 	"holon/transport/adapter"
+	"holon/transport/mesh"
 	"holon/transport/rpc"
 	"holon/transport/trust"
 	"holon/transport/web"
@@ -136,6 +137,7 @@ type edgeParams struct {
 	Tracer   trace.TracerProvider `optional:"true"`
 	Registry registry.Service     `optional:"true"`
 	Cluster  *cluster.Cluster     `optional:"true"`
+	Mesh     *mesh.Node           `optional:"true"`
 	Trust    *trust.Door          `optional:"true"`
 }
 
@@ -145,7 +147,7 @@ func newEdge(p edgeParams) (*web.API, *Routes, error) {
 		Surfaces: p.Surfaces.All, Gatekeeper: p.Gatekeeper, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
 		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), Trusted: s.trusted(),
 		MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
-		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Handlers: p.Handlers, Trust: p.Trust,
+		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, Trust: p.Trust,
 	})
 	return public, &Routes{Routes: r, keys: p.Keys}, err
 }

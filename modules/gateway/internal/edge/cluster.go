@@ -2,13 +2,13 @@ package edge
 
 import (
 	"net/url"
-	"sync"
 	"sync/atomic"
 
 	"holon/cluster"
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/mesh"
 )
 
 // gateways counts those that are alive; each view is counted once.
@@ -48,45 +48,32 @@ func Others(c *cluster.Cluster) func() ([]string, bool) {
 	}
 }
 
-// placing keeps a door's handlers on other nodes as the cluster has them.
+// placing tells a door where handler modules run on other nodes.
 type placing struct {
-	cluster *cluster.Cluster
-	door    *proxy.Door
-	names   []string
-	stop    func()
-	group   sync.WaitGroup
+	// mesh is nil where a node is by itself.
+	mesh  *mesh.Node
+	door  *proxy.Door
+	names []string
+	stops []func()
 }
 
 func (p *placing) start() {
-	if p.cluster == nil || len(p.names) == 0 {
+	if p.mesh == nil {
 		return
 	}
-	views, stop := p.cluster.Watch()
-	p.stop = stop
-	p.place(p.cluster.View())
-	p.group.Go(func() {
-		for v := range views {
-			p.place(v)
-		}
-	})
-}
-
-// end is called once.
-func (p *placing) end() {
-	if p.stop != nil {
-		p.stop()
-	}
-	p.group.Wait()
-}
-
-func (p *placing) place(v *cluster.View) {
 	for _, name := range p.names {
-		var at []routes.Target
-		for _, in := range v.Instances(name) {
-			if in.Node != v.Self.Name {
-				at = append(at, routes.Target{ID: in.Node + "~" + in.Boot, At: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, Last: in.State != cluster.Ready})
+		p.stops = append(p.stops, p.mesh.Follow(name, func(instances []mesh.Instance) {
+			var at []routes.Target
+			for _, in := range instances {
+				at = append(at, routes.Target{ID: in.ID, At: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, Last: in.Draining})
 			}
-		}
-		p.door.Place(name, at)
+			p.door.Place(name, at)
+		}))
+	}
+}
+
+func (p *placing) end() {
+	for _, stop := range p.stops {
+		stop()
 	}
 }

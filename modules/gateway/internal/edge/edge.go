@@ -19,6 +19,7 @@ import (
 	"holon/modules/registry"
 	"holon/transport/adapter"
 	"holon/transport/capacity"
+	"holon/transport/mesh"
 	"holon/transport/trust"
 	"holon/transport/web"
 )
@@ -48,8 +49,9 @@ type Params struct {
 	Tracer trace.TracerProvider
 	// Registry is nil in a binary without that module; then no service leases.
 	Registry registry.Service
-	// Cluster is nil where a node is by itself.
+	// Cluster and Mesh are nil where a node is by itself.
 	Cluster  *cluster.Cluster
+	Mesh     *mesh.Node
 	Handlers *adapter.Adapter
 	// Trust proves who other nodes are, nil where there are none.
 	Trust *trust.Door
@@ -88,7 +90,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	r := &Routes{
 		api: public, pulse: beat, door: door, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
 		follow:  &following{service: p.Registry, door: door, log: p.Log},
-		placing: &placing{cluster: p.Cluster, door: door},
+		placing: &placing{mesh: p.Mesh, door: door},
 		majors:  make(map[string]int), handlers: handlerRoutes(p.Modules, p.Limits.RequestTimeout, p.MaxUpload),
 	}
 	for _, own := range r.handlers {

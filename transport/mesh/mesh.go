@@ -1,0 +1,169 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/go-kit/kit/sd"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/adapter"
+	"holon/transport/balance"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/trust"
+	"holon/transport/wire"
+)
+
+// Params are what a Node needs.
+type Params struct {
+	// Name and Boot identify this process to its peers; Release is the version of its program.
+	Name, Boot, Release string
+	// Contracts are those of all modules that this node may call or offer.
+	Contracts []contract.Contract
+	// Cluster returns the id of this node's cluster, "" while it has none.
+	Cluster func() string
+	// Instancer tells where a module runs, and Version which version of an http.Handler module an instance has.
+	Instancer func(module string) sd.Instancer
+	Version   func(module string, in balance.Instance) string
+	// Trust proves who is at the other end of a connection.
+	Trust *trust.Door
+	// Wait is how long a call waits for an instance at most; 0 means 4 s.
+	Wait    time.Duration
+	Log     *slog.Logger
+	Metrics prometheus.Registerer
+}
+
+// Node is one process's end of the connections between nodes. Call New, Attach and Listen in this order, and in the end Drain,
+// if there is time, and Close.
+type Node struct {
+	params  Params
+	metrics *wire.Metrics
+	remote  *rpc.Remote
+
+	// These are set by Attach; port stays nil on a node that takes no requests of gateways.
+	dispatcher *rpc.Dispatcher
+	server     *wire.Server
+	port       *adapter.Port
+}
+
+// New returns a Node without opening anything.
+func New(p Params) (*Node, error) {
+	n := &Node{params: p}
+	var err error
+	if n.metrics, err = wire.NewMetrics(p.Metrics); err != nil {
+		return nil, fmt.Errorf("register metrics of connections: %w", err)
+	}
+	n.remote, err = rpc.NewRemote(rpc.RemoteParams{
+		Self: n.id(), Instancer: p.Instancer, Modules: p.Contracts, Patience: p.Wait, Dial: n.dial, Log: p.Log, Metrics: p.Metrics,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// Remote makes the calls to other nodes. Give it to the dispatcher, and Start and Stop it.
+func (n *Node) Remote() *rpc.Remote { return n.remote }
+
+// Attach has the dispatcher answer what other nodes ask, and the adapter what their gateways do, on at most gatewayConns
+// connections. With 0 the node takes no requests of gateways.
+func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (err error) {
+	n.dispatcher = d
+	p := wire.ServerParams{
+		Handler: d.Answer, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.check, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+	}
+	if gatewayConns > 0 {
+		n.port = adapter.NewPort(a, n.id(), gatewayConns, n.params.Log)
+		p.Other = n.port.Take
+	}
+	n.server, err = wire.NewServer(p)
+	return err
+}
+
+// Listen accepts the connections of other nodes on ln, and closes it in the end. It calls died when accepting fails for good.
+func (n *Node) Listen(ln net.Listener, died func(error)) { n.server.Start(ln, died) }
+
+// InFlight returns how many calls and requests of other nodes are running.
+func (n *Node) InFlight() int {
+	calls := n.server.InFlight()
+	if n.port != nil {
+		calls += n.port.InFlight()
+	}
+	return calls
+}
+
+// Review ends the connections of nodes that are not trusted any more.
+func (n *Node) Review() {
+	n.server.Review(n.params.Trust.Trusts)
+	if n.port != nil {
+		n.port.Review(n.params.Trust.Trusts)
+	}
+}
+
+// Drain takes no more of other nodes and finishes what is in flight, until ctx ends. Calls that are left then are an error.
+// Requests of gateways are only logged: a download may take an hour.
+func (n *Node) Drain(ctx context.Context) error {
+	var port sync.WaitGroup
+	defer port.Wait()
+	if n.port != nil {
+		port.Go(func() {
+			if n.port.Drain(ctx) != nil {
+				n.params.Log.Warn("requests were cut off before they ended", "of", "gateways on other nodes")
+			}
+		})
+	}
+	return n.server.Drain(ctx)
+}
+
+// Close ends all connections of other nodes.
+func (n *Node) Close() error {
+	err := n.server.Close()
+	if n.port != nil {
+		err = errors.Join(err, n.port.Close())
+	}
+	return err
+}
+
+// Probe reports whether that very process answers at an address. Somebody else may have the address by now.
+func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
+	conn, err := n.dial(ctx, balance.Instance{ID: node + "~" + boot, Addr: addr})
+	if err != nil {
+		return false
+	}
+	_ = conn.Close() // it has said what was to be known
+	return true
+}
+
+// id is this process as an instance.
+func (n *Node) id() string { return n.params.Name + "~" + n.params.Boot }
+
+// hello is what this node says of itself when a connection opens.
+func (n *Node) hello() wire.Hello {
+	p := &n.params
+	return wire.Hello{Cluster: p.Cluster(), Node: p.Name, Boot: p.Boot, Modules: n.dispatcher.Offered(p.Contracts), Release: p.Release}
+}
+
+// check refuses nodes of another cluster. One that has not joined any yet may ask.
+func (n *Node) check(h wire.Hello) error {
+	own := n.params.Cluster()
+	if own != "" && h.Cluster != "" && !trust.SameCluster(h.Cluster, own) {
+		return status.New(status.PermissionDenied, "other_cluster", "node %s belongs to cluster %.8s, this one to %.8s", h.Node, h.Cluster, own)
+	}
+	return nil
+}
+
+// dial connects to an instance.
+func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
+	var d net.Dialer
+	return wire.Dial(ctx, wire.DialParams{
+		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.hello, Check: n.check,
+		Dial: n.params.Trust.Dial(d.DialContext), Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+	})
+}
