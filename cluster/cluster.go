@@ -98,7 +98,8 @@ func (c *Cluster) View() *View { return c.feed.view() }
 // newest view and misses those before. The channel is closed when it is ended and when the cluster is left.
 func (c *Cluster) Watch() (<-chan *View, func()) { return c.feed.watch() }
 
-// Instancer returns the instances of a module for go-kit, as strings of the form node~boot@addr;state.
+// Instancer returns the instances of a module for go-kit, as strings of the form node~boot@addr;state. A module that restarts in a
+// running node stays among them, as draining: callers then find out by themselves that it is back, however late gossip says so.
 func (c *Cluster) Instancer(module string) sd.Instancer {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -88,7 +88,7 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 }
 
 func (i *instancer) strings(v *View) []string {
-	found := v.Instances(i.module)
+	found := v.instances(i.module, true)
 	out := make([]string, len(found))
 	for n, instance := range found {
 		out[n] = instance.String()

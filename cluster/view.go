@@ -78,16 +78,19 @@ func (v *View) Peers() int { return max(len(v.Nodes)-1, 0) }
 
 // Instances returns where a module can be called, by node name: starting ones are left out, stale ones are among them. A module that
 // has a home is called there and nowhere else, one whose data a server keeps wherever it is.
-func (v *View) Instances(module string) []Instance {
+func (v *View) Instances(module string) []Instance { return v.instances(module, false) }
+
+// instances is Instances, and with restarting also those whose module is Starting on a node that has started.
+func (v *View) instances(module string, restarting bool) []Instance {
 	var found []Instance
 	home, has := v.homes[module]
 	for _, nodes := range [...][]Node{v.Nodes, v.Stale} {
 		for _, n := range nodes {
-			m, _ := n.Module(module)
+			m, placed := n.Module(module)
 			if has && n.Name != home && !m.Shared {
 				continue
 			}
-			if s := n.serves(module); s != Starting {
+			if s := n.serves(module); s != Starting || restarting && placed && n.State != Starting {
 				found = append(found, Instance{Node: n.Name, Boot: n.Boot, Addr: n.Addr, Version: m.Version, State: s})
 			}
 		}
