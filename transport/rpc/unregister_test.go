@@ -165,3 +165,25 @@ func TestRefusalsEjectNobody(t *testing.T) {
 	}
 	require.Empty(t, n.logged(t), "an ejection is logged")
 }
+
+// TestCallsWaitForAModuleOfTheirOwnNode has the only instance restart beside its caller.
+func TestCallsWaitForAModuleOfTheirOwnNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newCaller(t, &discovery{})
+		call := n.serves(t, says("first"))
+		require.NoError(t, n.Unregister(t.Context(), "hello"))
+		replies := make(chan string, 1)
+		go func() {
+			reply, _ := call(t.Context(), greetRequest{}) // a failed call has no text
+			replies <- reply.Text
+		}()
+		synctest.Wait()
+		require.Empty(t, replies)
+		require.NoError(t, n.Unregister(t.Context(), "hello"), "a call that waits is not running")
+		n.serves(t, says("second"))
+		synctest.Wait()
+		require.Len(t, replies, 1, "it goes on at once")
+		require.Equal(t, "second", <-replies)
+	})
+}

@@ -17,10 +17,15 @@ import (
 // fail answers in the place of the upstream. What that said is not passed on.
 func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, errHere) {
-		if e := errandOf(r.Context()); h.serveHere(w.(*watched), e.in, e, e.body) {
+		e := errandOf(r.Context())
+		if h.serveHere(w.(*watched), e.in, e, e.body) {
 			return
 		}
-		err = &errNobody{} // it has just stopped to take requests
+		if !h.service.live() { // it has just stopped again, and is waited for again
+			h.proxy.ServeHTTP(w, e.in)
+			return
+		}
+		err = &errNobody{} // it has no room for more requests
 	}
 	nobody, isNobody := errors.AsType[*errNobody](err)
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)

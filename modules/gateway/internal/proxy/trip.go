@@ -165,8 +165,12 @@ func (t *trip) answered(e *balance.Entry, resp *http.Response) (again bool) {
 // longestPatience is how long a module is waited for that runs nowhere: it may be about to start again.
 const longestPatience = 4 * time.Second
 
-// knockEvery is how often a request that waits looks whether the instances it knows can be reached again.
-const knockEvery = 50 * time.Millisecond
+// knockEvery is how often a request that waits looks whether the module is back, in this process or on the instances it knows.
+// One that is chosen last costs a new connection each time, and is asked every knockLast.
+const (
+	knockEvery = 50 * time.Millisecond
+	knockLast  = 250 * time.Millisecond
+)
 
 // await returns true when there may be an instance to choose, false when nobody is waited for any longer.
 func (t *trip) await(ctx context.Context, changed <-chan struct{}, until time.Time) bool {
@@ -174,19 +178,19 @@ func (t *trip) await(ctx context.Context, changed <-chan struct{}, until time.Ti
 	if t.patience == 0 || left <= 0 || ctx.Err() != nil {
 		return false
 	}
-	if len(t.tried) > 0 {
-		left = min(left, knockEvery)
+	pause := knockEvery
+	if slices.ContainsFunc(t.tried, func(e *balance.Entry) bool { return e.Instance().Draining }) {
+		pause = knockLast
 	}
-	timer := time.NewTimer(left)
+	timer := time.NewTimer(min(left, pause))
 	defer timer.Stop()
 	select {
 	case <-changed:
-		return true
 	case <-timer.C:
-		return len(t.tried) > 0
 	case <-ctx.Done():
 		return false
 	}
+	return true
 }
 
 // address has a request find a handler of ours on another node. Of a body that can be sent only once, nothing is sent before
