@@ -10,86 +10,250 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/modules/internal/runmetrics"
+	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
 	"holon/transport/adapter"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/status"
 )
 
 // Host starts and stops the modules placed on a node. Its steps are called in order by the node's boot; each undoes
-// its half-work when it fails.
+// its half-work when it fails. StartModules and StopModules take the same steps for some modules while the others run.
+// The caller starts or stops one thing at a time; the methods that only look may be called at any time.
 type Host struct {
-	modules    []string
-	stores     []*storage.DB
-	runners    []running
-	outboxes   []*events.Outbox
-	intakes    []*events.Intake
-	office     *events.Office
-	dispatcher *rpc.Dispatcher
-	adapter    *adapter.Adapter
-	board      *Board
-	log        *slog.Logger
-	started    []running
-	probes     []*probe
-	books      []*schedule.Book
+	node    *services
+	layout  *layout
+	factory *factory
+	// agree is that of SettleStores, for later runs.
+	agree agreement
+
+	mu sync.Mutex
+	// all has the latest run of each module, also of one that has stopped. A new run replaces the slice and the office.
+	all    instances
+	office *events.Office
+	// stopped has the modules that StopModules has ended, with the error of a start that failed since.
+	stopped  map[string]error
+	draining bool
 }
 
-// storesCache is how many bytes of memory the databases of a node take together to keep pages of their files.
-const storesCache = 56 << 20
-
-func (p Placement) newHost(parts placed, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger) (*Host, error) {
-	h := &Host{
-		modules: slices.Sorted(slices.Values(p.Placed)), stores: parts.Stores, runners: parts.Runners,
-		outboxes: parts.Outboxes, intakes: parts.Intakes, office: events.NewOffice(parts.Outboxes, p.subscribers()),
-		dispatcher: d, adapter: a, board: b, log: log, books: parts.Books,
+func newHost(
+	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger,
+	registry prometheus.Registerer,
+) (*Host, error) {
+	metrics, err := runmetrics.New(registry)
+	if err != nil {
+		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
-	// The graph hands groups over in random order.
-	slices.SortFunc(h.stores, func(x, y *storage.DB) int { return strings.Compare(x.Module(), y.Module()) })
-	slices.SortFunc(h.outboxes, func(x, y *events.Outbox) int { return strings.Compare(x.Module(), y.Module()) })
-	slices.SortFunc(h.intakes, func(x, y *events.Intake) int { return strings.Compare(x.Module(), y.Module()) })
-	slices.SortFunc(h.runners, func(x, y running) int { return strings.Compare(x.module, y.module) })
-	for _, s := range h.stores {
-		s.LimitCache(storesCache / int64(len(h.stores)))
-		h.probes = append(h.probes, &probe{store: s})
+	s := &services{dispatcher: d, adapter: a, local: local, board: b, log: log}
+	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, stopped: make(map[string]error)}
+	wiring.Set(values, h)
+	all, err := h.factory.first(shared)
+	if err != nil {
+		return nil, err
 	}
+	h.all, h.office = all, events.NewOffice(all.outboxes(), l.place.subscribers())
 	b.watch(h.faults)
-	handlers := make(map[string][]rpc.Handler, len(parts.Offers))
-	for _, o := range parts.Offers {
-		handlers[o.module] = o.handlers
-	}
-	var errs []error
-	for _, own := range parts.Handlers {
-		m, err := find(p.All, own.module)
-		if err == nil {
-			err = a.Register(own.module, own.handler, m.HTTP.Health)
-		}
-		errs = append(errs, err)
-	}
-	for _, name := range h.modules {
-		m, err := find(p.All, name)
-		if err == nil {
-			err = errors.Join(d.Register(m.Contract, handlers[name]...), receive(d, local, m), checkPlaced(m, h.outboxes, h.intakes))
-		}
-		errs = append(errs, err)
-		b.Set(name, Starting)
-	}
-	return h, errors.Join(errs...)
+	l.warn(log)
+	return h, nil
+}
+
+func (h *Host) instances() instances {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.all
 }
 
 // ClaimStores locks the modules' databases: a node whose data another has learns it at once.
-func (h *Host) ClaimStores(ctx context.Context) error {
-	for _, s := range h.stores {
-		if err := s.Claim(ctx); err != nil {
-			return errors.Join(err, h.CloseStores(context.WithoutCancel(ctx)))
+func (h *Host) ClaimStores(ctx context.Context) error { return h.instances().claimStores(ctx) }
+
+// OpenStores locks, opens and migrates the modules' databases.
+func (h *Host) OpenStores(ctx context.Context) error { return h.instances().openStores(ctx) }
+
+// SettleStores makes this node the home of its modules: agree settles each with the others. Nil agrees with nobody.
+func (h *Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error {
+	h.agree = agree
+	return h.instances().settleStores(ctx, agree)
+}
+
+// CloseStores finishes what is being written and closes the databases.
+func (h *Host) CloseStores(ctx context.Context) error { return h.instances().closeStores(ctx) }
+
+// Start runs each module's OnStart hooks, starts its Runner and opens it to calls, after the modules that it needs.
+func (h *Host) Start(ctx context.Context) error { return h.instances().start(ctx) }
+
+// Shutdown undoes Start in reverse order. Each module has its StopTimeout; the error names those that took longer or whose hooks failed.
+func (h *Host) Shutdown(ctx context.Context) error {
+	all := h.instances()
+	for _, i := range all {
+		h.node.adapter.Withdraw(i.name)
+	}
+	handlers, cancel := context.WithTimeout(ctx, handlersPatience)
+	defer cancel()
+	if err := h.node.adapter.Stop(handlers); err != nil {
+		h.node.log.Warn("a handler still runs although its client has disconnected", "err", err)
+	}
+	return all.stop(ctx, handlersPatience)
+}
+
+// Stop is Shutdown for a caller that wants the error logged.
+func (h *Host) Stop() {
+	if err := h.Shutdown(context.Background()); err != nil {
+		h.node.log.Error("a module did not stop cleanly", "err", err)
+	}
+}
+
+// StopTimeout is the longest that Shutdown can take.
+func (h *Host) StopTimeout() time.Duration {
+	sum := handlersPatience
+	for _, i := range h.instances() {
+		sum += handlersPatience + i.stopTimeout()
+	}
+	return sum
+}
+
+// StartRouters opens the modules to events.
+func (h *Host) StartRouters(ctx context.Context) error { return h.instances().startRouters(ctx) }
+
+// StopRouters closes the modules to events and waits for the handlers at work.
+func (h *Host) StopRouters() { h.instances().stopRouters() }
+
+// StartRelays begins to deliver the modules' events.
+func (h *Host) StartRelays(ctx context.Context) error { return h.instances().startRelays(ctx) }
+
+// StopRelays hands no more events over and waits for the answers to those under way.
+func (h *Host) StopRelays() { h.instances().stopRelays() }
+
+// PauseRelays hands no more events over until ResumeRelays. What is under way is finished. Other nodes that share a module's
+// database take over this node's events.
+func (h *Host) PauseRelays() { h.setDraining(true) }
+
+// ResumeRelays hands over again, at once.
+func (h *Host) ResumeRelays() { h.setDraining(false) }
+
+func (h *Host) setDraining(on bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.draining = on
+	for _, o := range h.all.outboxes() {
+		o.SetDraining(on)
+	}
+}
+
+// Withdraw closes a module to calls at once, when another node has taken its place.
+func (h *Host) Withdraw(module string) {
+	h.node.dispatcher.Withdraw(module)
+	h.node.adapter.Withdraw(module)
+}
+
+// StopModules ends the runs of these modules and closes their databases. Calls to them wait for the next run or go to another node, and
+// their events wait. The modules are stopped also when it returns an error.
+func (h *Host) StopModules(ctx context.Context, names ...string) error {
+	some, err := h.choose(names)
+	if err != nil {
+		return err
+	}
+	h.note(some, nil)
+	return some.down(ctx)
+}
+
+// StartModules starts modules that do not run. One that has run before is wired anew. If one fails, all of them are stopped.
+func (h *Host) StartModules(ctx context.Context, names ...string) error {
+	some, err := h.choose(names)
+	if err != nil {
+		return err
+	}
+	for _, i := range some {
+		if i.running {
+			return status.New(status.Conflict, "module_running", "module %s runs already", i.name)
 		}
+	}
+	for at, i := range some {
+		if some[at], err = h.renew(ctx, i); err != nil {
+			err = errors.Join(err, some[:at+1].down(ctx))
+			h.note(some[:at+1], err)
+			return err
+		}
+	}
+	if err := some.up(ctx, h.agree); err != nil {
+		h.note(some, err)
+		return err
+	}
+	for _, i := range some {
+		h.Events().Wake(i.name)
 	}
 	return nil
 }
 
+// CanRestart returns nil if StartModules can follow StopModules for a module, and otherwise why not.
+func (h *Host) CanRestart(module string) error {
+	some, err := h.choose([]string{module})
+	if err == nil && !some[0].part.ownApp {
+		return status.New(status.Conflict, "module_not_restartable", "module %s restarts only with its node: %s", module, some[0].part.why)
+	}
+	return err
+}
+
+// choose returns the runs of these modules, in the order of a start.
+func (h *Host) choose(names []string) (instances, error) {
+	for _, name := range names {
+		if placed := h.layout.place.Placed; !slices.Contains(placed, name) {
+			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, strings.Join(placed, ", "))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(h.instances()), func(i *instance) bool { return !slices.Contains(names, i.name) }), nil
+}
+
+// note records that modules are stopped, and why.
+func (h *Host) note(some instances, why error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, i := range some {
+		h.stopped[i.name] = why
+	}
+}
+
+// renew replaces a run that has stopped. It returns the module's latest run, also with an error.
+func (h *Host) renew(ctx context.Context, old *instance) (*instance, error) {
+	if _, stopped := h.stopped[old.name]; !stopped {
+		return old, nil
+	}
+	// A store that was busy at the stop is still locked.
+	if err := errors.Join(h.CanRestart(old.name), instances{old}.down(ctx)); err != nil {
+		return old, err
+	}
+	i, err := h.factory.next(old.part)
+	if i == nil {
+		return old, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, o := range i.Outboxes {
+		o.SetDraining(h.draining)
+	}
+	h.all = slices.Clone(h.all)
+	h.all[slices.Index(h.all, old)] = i
+	h.office = events.NewOffice(h.all.outboxes(), h.layout.place.subscribers())
+	delete(h.stopped, i.name)
+	return i, err
+}
+
+// StopRequest is a module's call of fx.Shutdowner.
+type StopRequest struct {
+	Module   string
+	ExitCode int
+}
+
+// StopRequests gets a value when a module asks its node to stop.
+func (h *Host) StopRequests() <-chan StopRequest { return h.layout.stops }
+
 // Opening says which module's database is being opened and how far that is, both empty for none.
 func (h *Host) Opening() (module, progress string) {
-	for _, s := range h.stores {
+	for _, s := range h.Stores() {
 		if progress := s.Progress(); progress != "" {
 			return s.Module(), progress
 		}
@@ -97,138 +261,20 @@ func (h *Host) Opening() (module, progress string) {
 	return "", ""
 }
 
-// OpenStores locks, opens and migrates the modules' databases.
-func (h *Host) OpenStores(ctx context.Context) error {
-	for _, step := range []func(*storage.DB, context.Context) error{(*storage.DB).Vet, (*storage.DB).Open} {
-		for _, s := range h.stores {
-			if err := step(s, ctx); err != nil {
-				return errors.Join(err, h.CloseStores(context.WithoutCancel(ctx)))
-			}
-		}
-	}
-	return nil
+// Stores returns the databases of this node, sorted by module. That of a stopped module is closed, and its next run has another.
+func (h *Host) Stores() []*storage.DB { return h.instances().stores() }
+
+// Events is the desk of this node. There is a new one whenever a module starts again.
+func (h *Host) Events() *events.Office {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.office
 }
-
-// SettleStores makes this node the home of its modules: agree settles each with the others. Nil agrees with nobody.
-func (h *Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error {
-	if agree == nil {
-		agree = func(ctx context.Context, d *storage.DB) error {
-			return d.Settle(ctx, time.Now(), "")
-		}
-	}
-	errs := make([]error, len(h.stores))
-	var all sync.WaitGroup // at once: each may have to wait for a home before it
-	for i, s := range h.stores {
-		all.Go(func() {
-			if errs[i] = agree(ctx, s); errs[i] == nil {
-				s.Accepted()
-			}
-		})
-	}
-	all.Wait()
-	return errors.Join(errs...)
-}
-
-// Withdraw closes a module to calls at once, when another node has taken its place.
-func (h *Host) Withdraw(module string) {
-	h.dispatcher.Withdraw(module)
-	h.adapter.Withdraw(module)
-}
-
-// CloseStores finishes what is being written and closes the databases.
-func (h *Host) CloseStores(ctx context.Context) error {
-	var errs []error
-	for _, s := range slices.Backward(h.stores) {
-		if err := s.Close(ctx); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// Start begins the modules' own work and opens them to calls.
-func (h *Host) Start(ctx context.Context) error {
-	for _, r := range h.runners {
-		if err := r.Start(ctx); err != nil {
-			h.Stop()
-			return fmt.Errorf("start module %s: %w", r.module, err)
-		}
-		h.started = append(h.started, r)
-	}
-	for _, name := range h.modules {
-		h.dispatcher.Serve(name)
-		h.adapter.Serve(name)
-		h.board.Set(name, Ready)
-		h.log.Debug("module ready", "module", name)
-	}
-	return nil
-}
-
-// handlersPatience is how long handlers have whose requests are over.
-const handlersPatience = 500 * time.Millisecond
-
-// Stop closes the modules to calls and ends their work.
-func (h *Host) Stop() {
-	for _, name := range h.modules {
-		h.board.Set(name, Stopping)
-		h.Withdraw(name)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), handlersPatience)
-	defer cancel()
-	if err := h.adapter.Stop(ctx); err != nil {
-		h.log.Warn("a handler still runs although its client has disconnected", "err", err)
-	}
-	for _, r := range slices.Backward(h.started) {
-		r.Stop()
-	}
-	h.started = nil
-}
-
-// StartRouters opens the modules to events.
-func (h *Host) StartRouters(ctx context.Context) error {
-	for _, in := range h.intakes {
-		if err := in.Start(ctx); err != nil {
-			h.StopRouters()
-			return err
-		}
-	}
-	return nil
-}
-
-// StopRouters closes the modules to events and waits for the handlers at work.
-func (h *Host) StopRouters() {
-	for _, in := range h.intakes {
-		in.Stop()
-	}
-}
-
-// StartRelays begins to deliver the modules' events.
-func (h *Host) StartRelays(ctx context.Context) error {
-	for _, o := range h.outboxes {
-		if err := o.Start(ctx); err != nil {
-			h.StopRelays()
-			return err
-		}
-	}
-	return nil
-}
-
-// StopRelays hands no more events over and waits for the answers to those under way.
-func (h *Host) StopRelays() {
-	var outboxes sync.WaitGroup // at once: each waits for handlers that others keep at work
-	for _, o := range h.outboxes {
-		outboxes.Go(o.Stop)
-	}
-	outboxes.Wait()
-}
-
-// Events is the desk of this node.
-func (h *Host) Events() *events.Office { return h.office }
 
 // Schedules returns those of this node's modules, sorted by name.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
-	for _, b := range h.books {
+	for _, b := range gather(h.instances(), (*instance).books) {
 		some, err := b.States(ctx)
 		if err != nil {
 			return nil, err
@@ -241,8 +287,5 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 
 // RunSchedule has a schedule run now, and reports whether this node has one of that name.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(h.books, func(b *schedule.Book) bool { return b.Run(name) })
+	return slices.ContainsFunc(gather(h.instances(), (*instance).books), func(b *schedule.Book) bool { return b.Run(name) })
 }
-
-// Stores returns the databases of this node, sorted by module.
-func (h *Host) Stores() []*storage.DB { return h.stores }

@@ -52,6 +52,8 @@ type Module struct {
 	HTTP *HTTP
 	// Offer holds everything else: storage, rules, handlers.
 	Offer fx.Option
+	// StopTimeout is how long the module's Runner and its OnStop hooks may take together when the module stops; 0 means 10 s.
+	StopTimeout time.Duration
 }
 
 // Node is what a module may know of the process it runs in.
@@ -72,7 +74,7 @@ type Node struct {
 }
 
 // Runner is work that a module does by itself. Start returns within a second and leaves nothing behind when it fails;
-// its context ends with the start. Stop returns when the work has ended.
+// its context ends with the start. Stop returns when the work has ended, within the module's StopTimeout.
 type Runner interface {
 	Start(ctx context.Context) error
 	Stop()
@@ -159,7 +161,6 @@ func Schedules(constructor any) fx.Option {
 			// A clock that has jumped ahead makes nothing due before it is trusted.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		fx.Provide(fx.Annotate(func(b *schedule.Book) *schedule.Book { return b }, fx.ResultTags(`group:"schedules"`))),
 		fx.Provide(fx.Annotate(func(name partName, b *schedule.Book) running {
 			return running{module: string(name), Runner: b}
 		}, fx.ResultTags(`group:"runners"`))),
@@ -191,7 +192,36 @@ type placed struct {
 	Outboxes []*events.Outbox `group:"outboxes"`
 	Intakes  []*events.Intake `group:"intakes"`
 	Handlers []adapted        `group:"handlers"`
-	Books    []*schedule.Book `group:"schedules"`
+}
+
+// byModule sorts the parts of a graph that several modules share.
+func (p placed) byModule() map[string]*placed {
+	all := make(map[string]*placed)
+	of := func(module string) *placed {
+		if all[module] == nil {
+			all[module] = new(placed)
+		}
+		return all[module]
+	}
+	for _, x := range p.Stores {
+		of(x.Module()).Stores = append(of(x.Module()).Stores, x)
+	}
+	for _, x := range p.Offers {
+		of(x.module).Offers = append(of(x.module).Offers, x)
+	}
+	for _, x := range p.Runners {
+		of(x.module).Runners = append(of(x.module).Runners, x)
+	}
+	for _, x := range p.Outboxes {
+		of(x.Module()).Outboxes = append(of(x.Module()).Outboxes, x)
+	}
+	for _, x := range p.Intakes {
+		of(x.Module()).Intakes = append(of(x.Module()).Intakes, x)
+	}
+	for _, x := range p.Handlers {
+		of(x.module).Handlers = append(of(x.module).Handlers, x)
+	}
+	return all
 }
 
 // partName is the module whose part a scope is.

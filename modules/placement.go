@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -33,32 +34,36 @@ type Placement struct {
 	Delivery events.Settings
 }
 
-// Options turns a placement into the graph of a node: an Offer for every placed module and, with the gateway among
-// them, every Surface. It expects a Node, a *slog.Logger and a prometheus.Registerer from outside.
+// Wire makes the graph of a node, and runs no hook. The options are the node's own: they supply a Node and a prometheus.Registerer, and take
+// the *Host, which gives each run of a module an fx.App of its own. Errors name the module and the remedy.
+func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
+	l, err := p.layout()
+	if err != nil {
+		return err
+	}
+	own := fx.Options(p.kernel(l), fx.Supply(log), fx.Options(node...))
+	l.isolate(wiring.Read(own))
+	if err := fx.New(wiring.Logger(log), l.nodeParts(), own).Err(); err != nil {
+		log.Debug("wiring failed", "err", err)
+		return l.explain(l.inNode(), wiring.Cause(err))
+	}
+	return nil
+}
+
+// Options turns a placement into one graph, for a program that makes its own fx.App: an Offer for every placed module and, with the gateway
+// among them, every Surface. It expects a Node, a *slog.Logger and a prometheus.Registerer from outside. All modules share that app and its
+// hooks, and none can be restarted.
 func (p Placement) Options() (fx.Option, error) {
-	if err := check(p.All); err != nil {
+	l, err := p.layout()
+	if err != nil {
 		return nil, err
 	}
-	options := []fx.Option{fx.Provide(p.newDispatcher, newAdapter, NewBoard, p.newHost), delivering(), fx.Supply(p)}
-	for _, name := range p.Placed {
-		m, err := find(p.All, name)
-		if err != nil {
-			return nil, err
-		}
-		part, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
-		if err != nil {
-			return nil, err
-		}
-		options = append(options, part)
-	}
-	if slices.Contains(p.Placed, gateway) {
-		surfaces, err := p.surfaces()
-		if err != nil {
-			return nil, err
-		}
-		options = append(options, surfaces...)
-	}
-	return fx.Options(options...), nil
+	return fx.Options(p.kernel(l), l.nodeParts()), nil
+}
+
+// kernel is what all modules of a node share.
+func (p Placement) kernel(l *layout) fx.Option {
+	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewBoard, newHost), delivering(), fx.Supply(p, l))
 }
 
 // settingsOf gives a part of a module the module's settings, as this node has them.
@@ -116,28 +121,18 @@ func Contracts(all []Module) []contract.Contract {
 	return out
 }
 
-func (p Placement) surfaces() ([]fx.Option, error) {
-	var options []fx.Option
-	for _, m := range p.All {
-		if m.Surface == nil {
-			continue
-		}
-		var own []string
-		if m.Client != nil {
-			own = []string{m.Name}
-		}
-		part, err := Part(p.All, m.Name+".surface", contract.Gateway, own, surface(m.Surface), p.settingsOf(m))
-		if err != nil {
-			return nil, err
-		}
-		options = append(options, part)
-	}
-	return options, nil
-}
-
 // Part is a scope of the graph in which the clients of the needed modules stand ready, bound to the caller. The
 // kernel makes the modules' parts; the binary makes one for its operator's verbs.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
+	wire, err := scope(all, name, caller, needs, options...)
+	if err != nil {
+		return nil, err
+	}
+	return wire(), nil
+}
+
+// scope is Part for a caller that adds more options later.
+func scope(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (func(more ...fx.Option) fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
@@ -147,14 +142,14 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	for _, need := range needs {
 		m, err := find(all, need)
 		if err != nil {
-			return nil, fmt.Errorf("part %q: %w", name, err)
+			return nil, fmt.Errorf("module %q has %q in its Needs: %w", module, need, err)
 		}
 		if m.Client == nil {
-			return nil, fmt.Errorf("part %q needs module %q, which has no client", name, need)
+			return nil, fmt.Errorf("module %q has %q in its Needs, but that module has no client: remove it there", module, need)
 		}
 		scope = append(scope, fx.Provide(m.Client, fx.Private))
 	}
-	return fx.Module(name, append(scope, options...)...), nil
+	return func(more ...fx.Option) fx.Option { return fx.Module(name, slices.Concat(scope, options, more)...) }, nil
 }
 
 // Names returns the modules' names, sorted.
@@ -218,6 +213,8 @@ func check(all []Module) error {
 			return fmt.Errorf("two modules are named %q", m.Name)
 		case m.Contract.Module != "" && m.Contract.Module != m.Name:
 			return fmt.Errorf("module %q declares the contract of %q", m.Name, m.Contract.Module)
+		case m.StopTimeout < 0:
+			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
 			return fmt.Errorf("module %q offers nothing", m.Name)
 		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):

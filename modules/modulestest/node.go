@@ -2,6 +2,7 @@ package modulestest
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -98,36 +100,49 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	return n
 }
 
-// start starts the parts step by step, all of them.
+// start has all parts listen, and starts each after those that it needs.
 func (n *Node) start() {
-	for _, step := range []func(*unit) error{
-		(*unit).listen,
-		func(u *unit) error { return u.host.OpenStores(n.t.Context()) },
-		func(u *unit) error { return u.host.SettleStores(n.t.Context(), nil) },
-		func(u *unit) error { return u.host.Start(n.t.Context()) },
-		func(u *unit) error { return u.host.StartRouters(n.t.Context()) },
-		func(u *unit) error { return u.host.StartRelays(n.t.Context()) },
-	} {
-		for _, u := range n.units {
-			require.NoError(n.t, step(u))
-		}
+	for _, u := range n.units {
+		require.NoError(n.t, u.listen())
+	}
+	for _, u := range n.inOrder() {
+		require.NoError(n.t, u.start(n.t.Context()))
 	}
 }
 
 // Stop ends the node; it may be called early and again.
 func (n *Node) Stop() {
-	ctx := context.WithoutCancel(n.t.Context())
-	for _, step := range []func(*unit) error{
-		func(u *unit) error { u.host.StopRelays(); return nil },
-		func(u *unit) error { u.host.StopRouters(); return nil },
-		func(u *unit) error { u.host.Stop(); return nil },
-		(*unit).hangUp,
-		func(u *unit) error { return u.host.CloseStores(ctx) },
-	} {
-		for _, u := range n.units {
-			require.NoError(n.t, step(u))
-		}
+	var errs []error
+	for _, u := range slices.Backward(n.inOrder()) {
+		errs = append(errs, u.stop())
 	}
+	for _, u := range n.units {
+		errs = append(errs, u.hangUp())
+	}
+	require.NoError(n.t, errors.Join(errs...))
+}
+
+// inOrder returns the parts that run modules, in the order of a start.
+func (n *Node) inOrder() (units []*unit) {
+	if len(n.units) <= 1 {
+		return n.units
+	}
+	for _, name := range wiring.Order(modules.Names(n.placed), func(name string) []string {
+		m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })]
+		return slices.Concat(m.Needs, m.Uses)
+	}) {
+		units = append(units, n.unit(name))
+	}
+	return units
+}
+
+// Restart stops a module and starts a new run of it on the same data, as holon restart does.
+func (n *Node) Restart(t *testing.T, module string) {
+	t.Helper()
+	host := n.unit(module).host
+	require.NoError(t, host.CanRestart(module))
+	require.NoError(t, host.StopModules(t.Context(), module))
+	require.NoError(t, host.StartModules(t.Context(), module))
 }
 
 // Events is the desk of a node that has all its modules together.

@@ -1,7 +1,9 @@
 package modulestest
 
 import (
+	"context"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,6 +27,8 @@ type unit struct {
 	metrics    *prometheus.Registry
 	// net is its way to the other parts, nil for a part by itself.
 	net *net
+	// stop ends its modules, unless one of them has asked for that before.
+	stop func() error
 }
 
 // newUnit wires a part. It has the settings of all modules, as the gateway serves the routes of all.
@@ -47,21 +51,38 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		}
 		p.Settings[m.Name] = s
 	}
-	graph, err := p.Options()
-	require.NoError(t, err)
-	u := &unit{placed: placed, net: n, metrics: prometheus.NewRegistry()}
+	u := &unit{placed: placed, net: n, metrics: prometheus.NewRegistry(), stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
 		API *web.API `optional:"true"`
 	}
-	app := fx.New(fx.NopLogger, graph, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host),
-		fx.Supply(c.log, modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir},
-			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer)))))
-	require.NoError(t, app.Err())
+	require.NoError(t, p.Wire(c.log, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host),
+		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir},
+			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer))))))
 	u.api = out.API
 	n.attach(t, u)
 	return u
+}
+
+// start starts the modules, and stops them when one calls fx.Shutdowner.
+func (u *unit) start(ctx context.Context) error {
+	if err := u.host.StartModules(ctx, u.placed...); err != nil {
+		return err
+	}
+	over, stopped := make(chan struct{}), make(chan error)
+	go func() {
+		select {
+		case <-over:
+		case <-u.host.StopRequests():
+		}
+		stopped <- u.host.StopModules(context.WithoutCancel(ctx), u.placed...)
+	}()
+	u.stop = sync.OnceValue(func() error {
+		close(over)
+		return <-stopped
+	})
+	return nil
 }
 
 func (u *unit) listen() error { return u.net.listen() }

@@ -1,0 +1,117 @@
+package modules
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/wiring"
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
+	"holon/modules/storage/schedule"
+	"holon/transport/events"
+	"holon/transport/rpc"
+)
+
+// results are the types that the constructors of the kernel's options return, with the option.
+var results = map[wiring.Key]string{
+	wiring.KeyOf[Runner]():                "modules.Run",
+	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
+	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
+	wiring.KeyOf[events.Present]():        "modules.Presents",
+	wiring.KeyOf[[]schedule.Schedule]():   "modules.Schedules",
+}
+
+// stored are the values that Storage provides.
+var stored = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
+
+// explain turns what fx found wrong in the graph of some parts into errors that name the module and the remedy.
+func (l *layout) explain(parts []*part, cause error) error {
+	var texts []string
+	for _, p := range parts {
+		for _, k := range p.use.Missing(cause) {
+			texts = append(texts, l.missing(p, k))
+		}
+		for _, k := range p.use.Twice(cause) {
+			texts = append(texts, p.twice(k))
+		}
+	}
+	if texts == nil {
+		texts = clashes(parts, cause)
+	}
+	switch {
+	case texts != nil:
+		return errors.New(strings.Join(slices.Compact(texts), "\n"))
+	case len(parts) == 1 && parts[0].ownApp:
+		return fmt.Errorf("%s: %w", parts[0].title, cause)
+	default:
+		return cause
+	}
+}
+
+func (l *layout) missing(p *part, k wiring.Key) string {
+	takes := fmt.Sprintf("%s takes %v", p.title, k)
+	if slices.Contains(l.surfaces, p) {
+		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings, and calls a method for anything else"
+	}
+	if option, ok := results[k]; ok {
+		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, k)
+	}
+	if slices.Contains(stored, k) {
+		return p.title + " uses a database or events but has no storage: add modules.Storage to its Offer"
+	}
+	var owners []string
+	for _, m := range l.place.All {
+		switch {
+		case m.Client != nil && slices.Contains(wiring.Read(fx.Provide(m.Client)).Provides, k):
+			return fmt.Sprintf("%s: add %q to its Needs", takes, m.Name)
+		case m.Settings != nil && reflect.TypeOf(m.Settings()) == k.Type:
+			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
+		case slices.Contains(wiring.Read(m.Offer).Provides, k):
+			owners = append(owners, m.Name)
+		}
+	}
+	if owners != nil {
+		return fmt.Sprintf("%s, which belongs to module %s: provide one in its own Offer, or call a method of the owner's contract",
+			takes, strings.Join(owners, " and module "))
+	}
+	for _, own := range p.use.Provides {
+		if own.Type != nil && k.Type.Kind() == reflect.Interface && own.Type.Implements(k.Type) {
+			return fmt.Sprintf("%s but provides %v: return the interface, or use fx.Annotate with fx.As", takes, own)
+		}
+		if own.Type != nil && (own.Type == reflect.PointerTo(k.Type) || k.Type == reflect.PointerTo(own.Type)) {
+			return fmt.Sprintf("%s but provides %v: use the same type in both places", takes, own)
+		}
+	}
+	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
+}
+
+func (p *part) twice(k wiring.Key) string {
+	switch option, ok := results[k]; {
+	case k == wiring.KeyOf[Runner]():
+		return p.title + " has modules.Run twice: keep one, and start the other work from it or from an fx.Hook"
+	case ok:
+		return fmt.Sprintf("%s has %s twice: merge them into one", p.title, option)
+	case slices.Contains(stored, k):
+		return p.title + " has modules.Storage twice: a module has one database"
+	default:
+		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, k)
+	}
+}
+
+// clashes names the types that two parts of the node's graph both provide, if that is the cause.
+func clashes(parts []*part, cause error) (texts []string) {
+	for i, p := range parts {
+		for _, other := range parts[:i] {
+			for _, k := range (wiring.Use{Provides: slices.Concat(other.use.Public, p.use.Public)}).Twice(cause) {
+				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
+					other.title, p.title, k, other.owner, other.why, p.owner, p.why))
+			}
+		}
+	}
+	return texts
+}

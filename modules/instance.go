@@ -1,0 +1,154 @@
+package modules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/runmetrics"
+	"holon/modules/storage/schedule"
+	"holon/transport/rpc"
+)
+
+// defaultStopTimeout is that of a module that sets none.
+const defaultStopTimeout = 10 * time.Second
+
+// instance is one run of a module: its objects from their wiring until its store is closed. The next run gets new ones.
+type instance struct {
+	placed
+	*services
+
+	name string
+	// part is nil for what a program has added to the graph with Part, which has no contract.
+	part *part
+	// app has the hooks, and metrics what the run has registered. Each is nil where it is the node's.
+	app     *fx.App
+	metrics *runmetrics.Run
+	probes  []*probe
+
+	// registered says that the dispatcher and the adapter have the handlers, hooked that the OnStart hooks have run, and running that
+	// the start is complete.
+	registered, hooked, running bool
+	started                     []running
+}
+
+// register hands the handlers to the dispatcher and the adapter, which call them only while the module serves.
+func (i *instance) register() error {
+	if i.registered || i.part == nil {
+		return nil
+	}
+	i.registered = true
+	m := i.part.module
+	var handlers []rpc.Handler
+	for _, o := range i.Offers {
+		handlers = append(handlers, o.handlers...)
+	}
+	errs := []error{i.dispatcher.Register(m.Contract, handlers...), receive(i.dispatcher, i.local, m), checkPlaced(m, i.Outboxes, i.Intakes)}
+	for _, own := range i.Handlers {
+		errs = append(errs, i.adapter.Register(own.module, own.handler, m.HTTP.Health))
+	}
+	return errors.Join(errs...)
+}
+
+// unregister closes the module to calls and requests, and waits for those that run, at most for the given time.
+func (i *instance) unregister(ctx context.Context, wait time.Duration) {
+	if !i.registered {
+		return
+	}
+	i.registered = false
+	i.board.Set(i.name, Stopping)
+	i.adapter.Withdraw(i.name)
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	if err := errors.Join(i.dispatcher.Unregister(ctx, i.name), i.adapter.Unregister(ctx, i.name)); err != nil {
+		i.log.Warn("the module stops although a handler still runs", "module", i.name, "err", err)
+	}
+}
+
+// start runs the hooks, starts the runners and opens the module to calls. After a failure, stop undoes what was done.
+func (i *instance) start(ctx context.Context) error {
+	if err := i.register(); err != nil {
+		return err
+	}
+	if i.app != nil {
+		if err := i.app.Start(ctx); err != nil {
+			i.hooked = ctx.Err() != nil // fx has undone the earlier hooks only if it had time left
+			return fmt.Errorf("start module %s: OnStart hook: %w", i.name, err)
+		}
+		i.hooked = true
+	}
+	for _, r := range i.Runners {
+		if err := r.Start(ctx); err != nil {
+			return fmt.Errorf("start module %s: %w", i.name, err)
+		}
+		i.started = append(i.started, r)
+	}
+	if i.running = true; i.part != nil {
+		i.dispatcher.Serve(i.name)
+		i.adapter.Serve(i.name)
+		i.board.Set(i.name, Ready)
+		i.log.Debug("module ready", "module", i.name)
+	}
+	return nil
+}
+
+func (i *instance) stopTimeout() time.Duration {
+	if i.part != nil && i.part.module.StopTimeout > 0 {
+		return i.part.module.StopTimeout
+	}
+	return defaultStopTimeout
+}
+
+// stop undoes start, after waiting for running calls. It leaves behind a runner or a hook that outlasts the module's StopTimeout.
+func (i *instance) stop(ctx context.Context, wait time.Duration) error {
+	i.unregister(ctx, wait)
+	ctx, cancel := context.WithTimeout(ctx, i.stopTimeout())
+	defer cancel()
+	runners, hooked := i.started, i.hooked
+	i.started, i.hooked, i.running = nil, false, false
+	if runners == nil && !hooked {
+		return nil
+	}
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for _, r := range slices.Backward(runners) {
+			r.Stop()
+		}
+	}()
+	select {
+	case <-stopped:
+	case <-ctx.Done():
+		return i.tooSlow("its Runner")
+	}
+	if !hooked {
+		return nil
+	}
+	switch err := i.app.Stop(ctx); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return i.tooSlow("an OnStop hook")
+	default:
+		return fmt.Errorf("module %s: OnStop hook: %w", i.name, err)
+	}
+}
+
+func (i *instance) tooSlow(what string) error {
+	return fmt.Errorf("module %s did not stop within %s: %s has not returned; have it end sooner, or raise the module's StopTimeout",
+		i.name, i.stopTimeout(), what)
+}
+
+// books returns the runners that are schedules.
+func (i *instance) books() (books []*schedule.Book) {
+	for _, r := range i.Runners {
+		if b, ok := r.Runner.(*schedule.Book); ok {
+			books = append(books, b)
+		}
+	}
+	return books
+}

@@ -1,0 +1,139 @@
+// Package runmetrics removes the metrics of a module's run from the node's registry when the run ends, so that the next run can register
+// them again.
+package runmetrics
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Node has the collectors of all runs of a node.
+type Node struct {
+	registry prometheus.Registerer
+
+	mu sync.Mutex
+	// users counts the runs that have a collector, by its id. Runs share one through prometheus.AlreadyRegisteredError.
+	users map[string]int
+	runs  []*Run
+}
+
+// New registers one collector, for those that a registry cannot unregister: the ones that describe nothing.
+func New(registry prometheus.Registerer) (*Node, error) {
+	n := &Node{registry: registry, users: make(map[string]int)}
+	return n, registry.Register(n)
+}
+
+// Describe sends nothing, like the collectors that n stands for.
+func (*Node) Describe(chan<- *prometheus.Desc) {}
+
+// Collect asks the collectors that describe nothing.
+func (n *Node) Collect(to chan<- prometheus.Metric) {
+	var all []prometheus.Collector
+	n.mu.Lock()
+	for _, r := range n.runs {
+		all = append(all, r.unchecked...)
+	}
+	n.mu.Unlock()
+	for _, c := range all {
+		c.Collect(to)
+	}
+}
+
+// Run is the prometheus.Registerer of one run. Node.mu guards its fields.
+type Run struct {
+	node      *Node
+	checked   map[string]prometheus.Collector
+	unchecked []prometheus.Collector
+	ended     bool
+}
+
+// Begin returns the registerer of a new run.
+func (n *Node) Begin() *Run {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	r := &Run{node: n, checked: make(map[string]prometheus.Collector)}
+	n.runs = append(n.runs, r)
+	return r
+}
+
+// Register adds a collector until the run ends. What a run registers after its end is not exported.
+func (r *Run) Register(c prometheus.Collector) error {
+	id, n := idOf(c), r.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case r.ended:
+		return nil
+	case id == "":
+		r.unchecked = append(r.unchecked, c)
+		return nil
+	}
+	err := n.registry.Register(c)
+	_, exists := errors.AsType[prometheus.AlreadyRegisteredError](err)
+	if r.checked[id] == nil && (err == nil || exists && n.users[id] > 0) {
+		r.checked[id] = c
+		n.users[id]++
+	}
+	return err
+}
+
+// MustRegister panics where Register fails.
+func (r *Run) MustRegister(all ...prometheus.Collector) {
+	for _, c := range all {
+		if err := r.Register(c); err != nil {
+			panic(err)
+		}
+	}
+}
+
+// Unregister removes a collector of this run, and reports whether it was one.
+func (r *Run) Unregister(c prometheus.Collector) bool {
+	id := idOf(c)
+	r.node.mu.Lock()
+	defer r.node.mu.Unlock()
+	return r.release(id)
+}
+
+// End removes all collectors of the run. A second call does nothing.
+func (r *Run) End() {
+	n := r.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id := range r.checked {
+		r.release(id)
+	}
+	r.ended, r.unchecked = true, nil
+	n.runs = slices.DeleteFunc(n.runs, func(other *Run) bool { return other == r })
+}
+
+func (r *Run) release(id string) bool {
+	c, n := r.checked[id], r.node
+	if c == nil {
+		return false
+	}
+	delete(r.checked, id)
+	if n.users[id]--; n.users[id] == 0 {
+		delete(n.users, id)
+		n.registry.Unregister(c)
+	}
+	return true
+}
+
+// idOf identifies a collector as a registry does, by what it describes.
+func idOf(c prometheus.Collector) string {
+	described := make(chan *prometheus.Desc, 16)
+	go func() {
+		defer close(described)
+		c.Describe(described)
+	}()
+	var all []string
+	for d := range described {
+		all = append(all, d.String())
+	}
+	slices.Sort(all)
+	return strings.Join(slices.Compact(all), "\n")
+}

@@ -1,0 +1,46 @@
+package wiring
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"go.uber.org/dig"
+)
+
+// Cause returns what is wrong, without the chain of constructors that led there.
+func Cause(err error) error {
+	cause := dig.RootCause(err)
+	if _, own := errors.AsType[dig.Error](cause); own {
+		return errors.New(cause.Error()) // or the graph around this one would cut off what the caller adds
+	}
+	return cause
+}
+
+// Missing returns those of the open keys that a cause names as missing.
+func (u Use) Missing(cause error) []Key {
+	text, ok := strings.CutPrefix(cause.Error(), "missing type")
+	if !ok {
+		return nil
+	}
+	_, text, _ = strings.Cut(text, ": ")
+	var names []string
+	for entry := range strings.SplitSeq(text, "; ") {
+		name, _, _ := strings.Cut(entry, " (did you mean")
+		names = append(names, name)
+	}
+	return slices.DeleteFunc(u.Open(), func(k Key) bool { return !slices.Contains(names, k.String()) })
+}
+
+// Twice returns the keys that the options provide more than once, if that is the cause.
+func (u Use) Twice(cause error) (twice []Key) {
+	if !strings.HasPrefix(cause.Error(), "already provided") {
+		return nil
+	}
+	for i, k := range u.Provides {
+		if k.Group == "" && slices.Contains(u.Provides[:i], k) {
+			twice = append(twice, k)
+		}
+	}
+	return twice
+}

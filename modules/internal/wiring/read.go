@@ -1,0 +1,231 @@
+package wiring
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.uber.org/fx"
+)
+
+// Key is what fx finds a value by: a type with an optional name, or a value group.
+type Key struct {
+	Type        reflect.Type
+	Name, Group string
+}
+
+// KeyOf is the key of a type without a name.
+func KeyOf[T any]() Key { return Key{Type: reflect.TypeFor[T]()} }
+
+// String writes a type as fx does in its errors.
+func (k Key) String() string {
+	switch {
+	case k.Group != "":
+		return fmt.Sprintf("the value group %q", k.Group)
+	case k.Name != "":
+		return fmt.Sprintf("%v[name=%q]", k.Type, k.Name)
+	default:
+		return k.Type.String()
+	}
+}
+
+// Use is what the constructors, decorators and invoked functions of some options take and provide, in the order of the options.
+type Use struct {
+	Takes, Provides []Key
+	// Public is the part of Provides that is not marked fx.Private.
+	Public []Key
+}
+
+// Open returns what the options take and do not provide. A value group is always open, because others may add to it.
+func (u Use) Open() (open []Key) {
+	for _, k := range u.Takes {
+		if (k.Group != "" || !slices.Contains(u.Provides, k)) && !slices.Contains(open, k) {
+			open = append(open, k)
+		}
+	}
+	return open
+}
+
+// Read looks into options. Fx reports what a function takes only by running it, and an optional value or a group that another app has
+// would go missing without an error. So Read uses the names of fx's private types; TestRead has every form of option.
+func Read(options ...fx.Option) Use {
+	var u Use
+	u.options(reflect.ValueOf(options))
+	return u
+}
+
+func (u *Use) options(list reflect.Value) {
+	for _, o := range elements(list) {
+		switch o.Type().Name() {
+		case "optionGroup":
+			u.options(o)
+		case "moduleOption":
+			u.options(o.FieldByName("options"))
+		case "provideOption":
+			targets := elements(o.FieldByName("Targets"))
+			u.provide(targets, slices.ContainsFunc(targets, func(t reflect.Value) bool { return t.Type() == reflect.TypeOf(fx.Private) }))
+		case "supplyOption":
+			u.provide(elements(o.FieldByName("Targets")), o.FieldByName("Private").Bool())
+		case "invokeOption", "decorateOption":
+			for _, target := range elements(o.FieldByName("Targets")) {
+				takes, _ := signature(target)
+				u.Takes = append(u.Takes, takes...)
+			}
+		}
+	}
+}
+
+func (u *Use) provide(targets []reflect.Value, private bool) {
+	for _, target := range targets {
+		takes, results := signature(target)
+		u.Takes, u.Provides = append(u.Takes, takes...), append(u.Provides, results...)
+		if !private {
+			u.Public = append(u.Public, results...)
+		}
+	}
+}
+
+// elements returns what a slice of interfaces holds, without the nils.
+func elements(list reflect.Value) (held []reflect.Value) {
+	for i := range list.Len() {
+		if e := list.Index(i); !e.IsNil() {
+			held = append(held, e.Elem())
+		}
+	}
+	return held
+}
+
+// signature reads a function, an fx.Annotated or the result of fx.Annotate. Anything else has no keys, and fx refuses it.
+func signature(target reflect.Value) (takes, results []Key) {
+	if !target.IsValid() {
+		return nil, nil
+	}
+	switch t := target.Type(); {
+	case t.Kind() == reflect.Func:
+		return annotations{}.signature(t)
+	case t == reflect.TypeFor[fx.Annotated]():
+		takes, results = signature(target.FieldByName("Target").Elem())
+		for i, k := range results {
+			results[i] = key(k.Type, target.FieldByName("Name").String(), target.FieldByName("Group").String())
+		}
+		return takes, results
+	case t.Name() == "annotated" && target.FieldByName("Target").Elem().Kind() == reflect.Func:
+		return annotationsOf(target).signature(target.FieldByName("Target").Elem().Type())
+	default:
+		return nil, nil
+	}
+}
+
+// annotations are what fx.Annotate changes of a function's signature.
+type annotations struct {
+	paramTags, resultTags reflect.Value
+	from                  []reflect.Type
+	// as has the types of each fx.As, with nil for fx.Self.
+	as [][]reflect.Type
+	// hooks are what the functions of fx.OnStart and fx.OnStop take.
+	hooks []Key
+}
+
+func annotationsOf(annotated reflect.Value) annotations {
+	a := annotations{paramTags: annotated.FieldByName("ParamTags"), resultTags: annotated.FieldByName("ResultTags")}
+	for _, one := range elements(annotated.FieldByName("Annotations")) {
+		switch one = reflect.Indirect(one); one.Type().Name() {
+		case "fromAnnotation":
+			a.from = pointees(one.FieldByName("targets"))
+		case "asAnnotation":
+			a.as = append(a.as, pointees(one.FieldByName("targets")))
+		case "lifecycleHookAnnotation":
+			takes, _ := signature(one.FieldByName("Target").Elem())
+			a.hooks = append(a.hooks, takes...)
+		}
+	}
+	return a
+}
+
+// pointees returns T for each new(T) of a list, and nil for fx.Self.
+func pointees(list reflect.Value) (types []reflect.Type) {
+	for _, p := range elements(list) {
+		if p.Type() == reflect.TypeOf(fx.Self()) {
+			types = append(types, nil)
+		} else {
+			types = append(types, p.Type().Elem())
+		}
+	}
+	return types
+}
+
+func (a annotations) signature(fn reflect.Type) (takes, results []Key) {
+	for i := range fn.NumIn() {
+		t, tag := fn.In(i), tagAt(a.paramTags, i)
+		if i < len(a.from) {
+			t = a.from[i]
+		}
+		if variadic := fn.IsVariadic() && i == fn.NumIn()-1; !variadic || tag != "" {
+			takes = append(takes, keys(t, tag, reflect.TypeFor[fx.In]())...)
+		}
+	}
+	for i := range fn.NumOut() {
+		if fn.Out(i) != reflect.TypeFor[error]() {
+			for _, t := range a.resultTypes(i, fn.Out(i)) {
+				results = append(results, keys(t, tagAt(a.resultTags, i), reflect.TypeFor[fx.Out]())...)
+			}
+		}
+	}
+	return append(takes, a.hooks...), results
+}
+
+// resultTypes are the types that result i is provided as.
+func (a annotations) resultTypes(i int, own reflect.Type) (types []reflect.Type) {
+	for _, as := range a.as {
+		if i < len(as) && as[i] != nil {
+			types = append(types, as[i])
+		} else {
+			types = append(types, own)
+		}
+	}
+	if types == nil {
+		return []reflect.Type{own}
+	}
+	return types
+}
+
+func tagAt(tags reflect.Value, i int) reflect.StructTag {
+	if !tags.IsValid() || i >= tags.Len() {
+		return ""
+	}
+	return reflect.StructTag(tags.Index(i).String())
+}
+
+// keys returns the key of a type, or those of its fields if it embeds the marker, which is fx.In or fx.Out.
+func keys(t reflect.Type, tag reflect.StructTag, marker reflect.Type) (found []Key) {
+	if !embeds(t, marker) {
+		return []Key{key(t, tag.Get("name"), tag.Get("group"))}
+	}
+	for f := range t.Fields() {
+		if f.Type != marker && f.IsExported() {
+			found = append(found, keys(f.Type, f.Tag, marker)...)
+		}
+	}
+	return found
+}
+
+func embeds(t, marker reflect.Type) bool {
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	for f := range t.Fields() {
+		if f.Anonymous && (f.Type == marker || embeds(f.Type, marker)) {
+			return true
+		}
+	}
+	return false
+}
+
+// key leaves out the type of a group: one side has a slice, and the other an element or a slice.
+func key(t reflect.Type, name, group string) Key {
+	if group, _, _ = strings.Cut(group, ","); group != "" {
+		return Key{Group: group}
+	}
+	return Key{Type: t, Name: name}
+}

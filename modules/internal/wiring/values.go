@@ -1,0 +1,63 @@
+package wiring
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+
+	"go.uber.org/fx"
+)
+
+// Values are objects of one app that are handed to others.
+type Values map[Key]reflect.Value
+
+// builtIn are the values that each app has of its own.
+var builtIn = []Key{KeyOf[fx.Lifecycle](), KeyOf[fx.Shutdowner](), KeyOf[fx.DotGraph]()}
+
+// Collect provides Values with those of the keys that the app has. It leaves out names, groups and zero values.
+func Collect(wanted []Key) fx.Option {
+	var asked []Key
+	fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
+	for _, k := range wanted {
+		if k.Name == "" && k.Group == "" && !slices.Contains(builtIn, k) && !slices.Contains(asked, k) {
+			asked = append(asked, k)
+			fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", len(fields)), Type: k.Type, Tag: `optional:"true"`})
+		}
+	}
+	constructor := reflect.FuncOf([]reflect.Type{reflect.StructOf(fields)}, []reflect.Type{reflect.TypeFor[Values]()}, false)
+	return fx.Provide(reflect.MakeFunc(constructor, func(in []reflect.Value) []reflect.Value {
+		values := make(Values, len(asked))
+		for i, k := range asked {
+			if v := in[0].Field(i + 1); !v.IsZero() {
+				values[k] = v
+			}
+		}
+		return []reflect.Value{reflect.ValueOf(values)}
+	}).Interface())
+}
+
+// Set adds a value under the type T, or replaces it.
+func Set[T any](values Values, value T) { values[KeyOf[T]()] = reflect.ValueOf(&value).Elem() }
+
+// Get returns the value of the type T, and whether there is one.
+func Get[T any](values Values) (value T, ok bool) {
+	if v, has := values[KeyOf[T]()]; has {
+		return reflect.TypeAssert[T](v)
+	}
+	return value, false
+}
+
+// Provide gives another app the values of these keys, as far as there are any.
+func (v Values) Provide(wanted []Key) fx.Option {
+	var types []reflect.Type
+	var results []reflect.Value
+	for _, k := range wanted {
+		if value, ok := v[k]; ok {
+			types, results = append(types, k.Type), append(results, value)
+		}
+	}
+	if types == nil {
+		return fx.Options()
+	}
+	return fx.Provide(reflect.MakeFunc(reflect.FuncOf(nil, types, false), func([]reflect.Value) []reflect.Value { return results }).Interface())
+}

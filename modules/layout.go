@@ -1,0 +1,193 @@
+package modules
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/wiring"
+	"holon/transport/contract"
+)
+
+// layout says in which graph each part of a placement is wired: the node's, or one for each run of its module.
+type layout struct {
+	place Placement
+	// offers are those of the placed modules; surfaces are those of all modules where the gateway is placed.
+	offers, surfaces []*part
+	// shared are the values that one module takes from another.
+	shared []sharing
+	// stops gets what modules ask of fx.Shutdowner.
+	stops chan StopRequest
+}
+
+// part is an Offer or a Surface, ready to be wired.
+type part struct {
+	module Module
+	// title names the part in errors, and owner is the module that it starts and stops with.
+	title, owner string
+	// wire makes the part with more options in its scope.
+	wire func(more ...fx.Option) fx.Option
+	use  wiring.Use
+	// ownApp says that each run has an fx.App of its own. If not, why is the reason, and hooks has the part's lifecycle.
+	ownApp bool
+	why    string
+	hooks  *fx.App
+	// scope is what the kernel adds to the part.
+	scope []fx.Option
+}
+
+// sharing is a value that a part takes from another module's Offer, which works only while both are on one node.
+type sharing struct {
+	key      wiring.Key
+	from, to *part
+}
+
+// layout puts all parts into the node's graph.
+func (p Placement) layout() (*layout, error) {
+	if err := check(p.All); err != nil {
+		return nil, err
+	}
+	l := &layout{place: p, stops: make(chan StopRequest, 1)}
+	for _, name := range p.Placed {
+		m, err := find(p.All, name)
+		if err != nil {
+			return nil, err
+		}
+		wire, err := scope(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+		if err != nil {
+			return nil, err
+		}
+		l.offers = append(l.offers, &part{module: m, title: "module " + m.Name, owner: m.Name, wire: wire, why: "the program wires it with Placement.Options"})
+	}
+	for _, m := range p.All {
+		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
+			continue
+		}
+		var own []string
+		if m.Client != nil {
+			own = []string{m.Name}
+		}
+		wire, err := scope(p.All, m.Name+".surface", contract.Gateway, own, surface(m.Surface), p.settingsOf(m))
+		if err != nil {
+			return nil, err
+		}
+		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, wire: wire})
+	}
+	return l, nil
+}
+
+// isolate gives each module an app of its own, except the gateway and those that share a value with the node or with another module.
+func (l *layout) isolate(node wiring.Use) {
+	parts := slices.Concat(l.offers, l.surfaces)
+	for _, p := range parts {
+		p.use = wiring.Read(p.wire())
+		p.ownApp, p.why = p.owner != gateway, "it is part of the node itself"
+	}
+	for _, k := range node.Open() {
+		if k.Group == "" { // the host takes its groups from each app
+			for _, from := range l.providers(k) {
+				from.pin(fmt.Sprintf("the node itself uses its %v", k))
+			}
+		}
+	}
+	for _, to := range parts {
+		for _, k := range to.use.Open() {
+			for _, from := range l.providers(k) {
+				if from != to && from.owner != to.owner && !slices.Contains(node.Public, k) {
+					l.shared = append(l.shared, sharing{k, from, to})
+					from.pin(fmt.Sprintf("%s takes its %v", to.title, k))
+					to.pin(fmt.Sprintf("it takes %v from %s", k, from.title))
+				}
+			}
+		}
+	}
+	for _, p := range l.offers {
+		l.giveLifecycle(p)
+	}
+}
+
+// pin keeps a part in the node's graph.
+func (p *part) pin(why string) {
+	if p.ownApp {
+		p.ownApp, p.why = false, why
+	}
+}
+
+// providers returns the offers that give a key to others. A type that several provide is for each one's own use, unless one is the gateway.
+func (l *layout) providers(k wiring.Key) []*part {
+	found := l.exporters(k)
+	if k.Group == "" && len(found) > 1 {
+		return slices.DeleteFunc(found, func(p *part) bool { return p.owner != gateway })
+	}
+	return found
+}
+
+// exporters returns the offers that provide a key without fx.Private.
+func (l *layout) exporters(k wiring.Key) []*part {
+	return slices.DeleteFunc(slices.Clone(l.offers), func(p *part) bool { return !slices.Contains(p.use.Public, k) })
+}
+
+// giveLifecycle has the hooks and the fx.Shutdowner of a module work alike in both graphs. Those of a Surface are the gateway's.
+func (l *layout) giveLifecycle(p *part) {
+	p.scope = []fx.Option{fx.Decorate(func() fx.Shutdowner {
+		return wiring.Shutdowner(func(code int) {
+			select {
+			case l.stops <- StopRequest{Module: p.owner, ExitCode: code}:
+			default: // the first request counts
+			}
+		})
+	})}
+	if !p.ownApp {
+		var lifecycle fx.Lifecycle
+		p.hooks = fx.New(fx.NopLogger, fx.Populate(&lifecycle))
+		p.scope = append(p.scope, fx.Decorate(func() fx.Lifecycle { return lifecycle }))
+	}
+	for _, s := range l.surfaces {
+		if s.owner == p.owner {
+			s.scope = p.scope
+		}
+	}
+}
+
+// inNode returns the parts of the node's graph.
+func (l *layout) inNode() []*part {
+	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return p.ownApp })
+}
+
+// nodeParts installs them, and collects what the other parts take from the node.
+func (l *layout) nodeParts() fx.Option {
+	var options []fx.Option
+	var wanted []wiring.Key
+	for _, p := range slices.Concat(l.offers, l.surfaces) {
+		if p.ownApp {
+			wanted = append(wanted, p.use.Open()...)
+		} else {
+			options = append(options, p.wire(p.scope...))
+		}
+	}
+	wanted = slices.DeleteFunc(wanted, func(k wiring.Key) bool { return k == wiring.KeyOf[*Host]() }) // it is made of these values
+	return fx.Options(append(options, wiring.Collect(wanted))...)
+}
+
+// dependencies are the modules that start before one and stop after it: those that it calls, and those whose values it takes.
+func (l *layout) dependencies(module string) (names []string) {
+	if m, err := find(l.place.All, module); err == nil {
+		names = l.place.clients(m)
+	}
+	for _, s := range l.shared {
+		if s.to.owner == module {
+			names = append(names, s.from.owner)
+		}
+	}
+	return names
+}
+
+// warn logs each shared value.
+func (l *layout) warn(log *slog.Logger) {
+	for _, s := range l.shared {
+		log.Warn(fmt.Sprintf("%s takes %v from %s: this fails on separate nodes, and neither module can be restarted", s.to.title, s.key, s.from.title),
+			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
+	}
+}

@@ -1,0 +1,217 @@
+package modules_test
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/modules/storage"
+	"holon/transport/capacity"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+// notebook is the table of a toy with a database.
+type notebook struct {
+	q *storage.Queries[storage.DBTX]
+}
+
+// withNotebook gives a toy a database and its *notebook.
+func withNotebook() fx.Option {
+	return fx.Options(modules.Storage(func() (fs.FS, error) { return notes, nil }), fx.Provide(func(db *storage.DB) *notebook {
+		return &notebook{storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })}
+	}))
+}
+
+func (n *notebook) write(ctx context.Context, text string) error {
+	return n.q.Write(ctx, func(ctx context.Context, on storage.DBTX) error {
+		_, err := on.ExecContext(ctx, "INSERT INTO notes (id) VALUES (?)", text)
+		return err
+	})
+}
+
+func (n *notebook) read(t *testing.T) (all string) {
+	t.Helper()
+	require.NoError(t, n.q.Read(t.Context(), func(ctx context.Context, on storage.DBTX) error {
+		return on.QueryRowContext(ctx, "SELECT group_concat(id, ', ') FROM notes").Scan(&all)
+	}))
+	return all
+}
+
+// stopper is a runner that only stops.
+type stopper func()
+
+func (stopper) Start(context.Context) error { return nil }
+func (s stopper) Stop()                     { s() }
+
+// hosted wires a node of the modules as the binary does, and stops it when the test ends.
+func hosted(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.Host, *prometheus.Registry, error) {
+	t.Helper()
+	var h *modules.Host
+	dir, registry := t.TempDir(), prometheus.NewRegistry()
+	err := modules.Placement{All: all, Placed: modules.Names(all)}.Wire(log, fx.Populate(&h),
+		fx.Supply(modules.Node{Name: "n1", Boot: "boot", DataDir: dir, Dir: dir}, fx.Annotate(registry, fx.As(new(prometheus.Registerer)))))
+	if err == nil {
+		t.Cleanup(func() { require.NoError(t, h.StopModules(context.WithoutCancel(t.Context()), modules.Names(all)...)) })
+	}
+	return h, registry, err
+}
+
+// started is hosted, with all modules running.
+func started(t *testing.T, all ...modules.Module) (*modules.Host, *prometheus.Registry) {
+	t.Helper()
+	h, registry, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+	require.NoError(t, err)
+	require.NoError(t, h.StartModules(t.Context(), modules.Names(all)...))
+	return h, registry
+}
+
+func TestHooksUseTheStoreAndNeededModules(t *testing.T) {
+	t.Parallel()
+	for _, mode := range modulestest.Modes() {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			var book *notebook
+			hook := func(what string, b *notebook, needed *pinger) func(context.Context) error {
+				return func(ctx context.Context) error {
+					reply, err := needed.ping(ctx, ping{})
+					return errors.Join(err, b.write(ctx, what+" with "+reply.From))
+				}
+			}
+			a := toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle, b *notebook, needed *pinger) {
+				book = b
+				l.Append(fx.Hook{OnStart: hook("start", b, needed), OnStop: hook("stop", b, needed)})
+			}), modules.Run(func(b *notebook) modules.Runner {
+				return stopper(func() { _ = b.write(context.Background(), "runner") }) // the notes show whether it worked
+			}))
+			a.Needs = []string{"z"}
+			n := modulestest.Start(t, mode, []modules.Module{a, toy("z", []contract.Caller{"a"})})
+			first := book
+			n.Restart(t, "a")
+			require.NotSame(t, first, book, "each run has its own objects")
+			n.Stop()
+			modulestest.Start(t, mode, []modules.Module{a, toy("z", []contract.Caller{"a"})}, modulestest.Dir(n.Dir))
+			require.Equal(t, "start with z, runner, stop with z, start with z, runner, stop with z, start with z", book.read(t))
+		})
+	}
+}
+
+func TestShutdownerStopsTheTestNode(t *testing.T) {
+	t.Parallel()
+	var shutdowner fx.Shutdowner
+	stopped := make(chan struct{})
+	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{toy("a", nil, fx.Populate(&shutdowner),
+		modules.Run(func() modules.Runner { return stopper(func() { close(stopped) }) }))})
+	require.NoError(t, shutdowner.Shutdown())
+	<-stopped
+}
+
+func TestSlowStopNamesTheModuleAndSparesTheOthers(t *testing.T) {
+	t.Parallel()
+	release := make(chan struct{})
+	defer close(release)
+	runner := toy("b", nil, modules.Run(func() modules.Runner { return stopper(func() { <-release }) }))
+	hook := toy("c", nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() { <-release })) }))
+	runner.StopTimeout, hook.StopTimeout = 20*time.Millisecond, 30*time.Millisecond
+	failing := toy("d", nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() error { return errors.New("no flush") })) }))
+	last := errors.New("the hook of a has not run")
+	h, _ := started(t, runner, hook, failing, toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle, b *notebook) {
+		l.Append(fx.StopHook(func(ctx context.Context) { last = b.write(ctx, "stop") }))
+	})))
+
+	err := h.Shutdown(t.Context())
+	require.ErrorContains(t, err, "module b did not stop within 20ms: its Runner has not returned")
+	require.ErrorContains(t, err, "module c did not stop within 30ms: an OnStop hook has not returned")
+	require.ErrorContains(t, err, "module d: OnStop hook: no flush")
+	require.NoError(t, last)
+}
+
+func TestFailedRestartCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	for want, fail := range map[string]func(fx.Lifecycle) error{
+		"module a: no luck":        func(fx.Lifecycle) error { return errors.New("no luck") },
+		`module a: panic: "twice"`: func(fx.Lifecycle) error { panic("twice") },
+		"start module a: OnStart hook: no luck": func(l fx.Lifecycle) error {
+			l.Append(fx.StartHook(func() error { return errors.New("no luck") }))
+			return nil
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			runs := 0
+			var link rpc.Link
+			h, registry := started(t, toy("b", nil, fx.Populate(&link)), toy("a", []contract.Caller{"b"}, withNotebook(),
+				fx.Invoke(func(l fx.Lifecycle, _ *notebook) error {
+					if runs++; runs == 2 {
+						return fail(l)
+					}
+					return nil
+				})))
+			ask := rpc.Bind(link, method("a", "b"))
+			modulestest.Refused(t, h.StartModules(t.Context(), "a"), status.Conflict, "module_running")
+			modulestest.Refused(t, h.StopModules(t.Context(), "x"), status.NotFound, "module_not_here")
+
+			require.NoError(t, h.StopModules(t.Context(), "a"))
+			require.ErrorContains(t, h.StartModules(t.Context(), "a"), want)
+			faults := h.Check(t.Context())
+			require.Len(t, faults, 1)
+			require.ErrorContains(t, faults["a"], "the module is stopped: "+want)
+			_, err := ask(t.Context(), ping{})
+			modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
+
+			require.NoError(t, h.StartModules(t.Context(), "a"))
+			require.Empty(t, h.Check(t.Context()))
+			_, err = ask(t.Context(), ping{})
+			require.NoError(t, err)
+			_, err = registry.Gather()
+			require.NoError(t, err)
+		})
+	}
+}
+
+func TestMetricsEndWithTheRun(t *testing.T) {
+	t.Parallel()
+	var runs atomic.Int64
+	counting := func(name string) modules.Module {
+		return toy(name, nil, fx.Invoke(func(r prometheus.Registerer) {
+			run := int(runs.Add(1))
+			r.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: name + "_own"}),
+				capacity.Collector(func() []capacity.Use { return []capacity.Use{{Resource: name, Used: run, Limit: 9}} }))
+			common := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "common_total"}, []string{"module"})
+			if there, ok := errors.AsType[prometheus.AlreadyRegisteredError](r.Register(common)); ok {
+				common = there.ExistingCollector.(*prometheus.CounterVec)
+			}
+			common.WithLabelValues(name).Inc()
+		}))
+	}
+	h, registry := started(t, counting("a"), counting("b"))
+	series := func(names ...string) (n int) {
+		families, err := registry.Gather()
+		require.NoError(t, err)
+		for _, f := range families {
+			if slices.Contains(names, f.GetName()) {
+				n += len(f.GetMetric())
+			}
+		}
+		return n
+	}
+	require.NoError(t, h.StopModules(t.Context(), "a"))
+	require.Equal(t, []int{0, 1, 1, 2}, []int{series("a_own"), series("b_own"), series("holon_capacity_used"), series("common_total")},
+		"b still counts in the collector that a registered")
+	require.NoError(t, h.StartModules(t.Context(), "a"))
+	require.Equal(t, []int{1, 2}, []int{series("a_own"), series("holon_capacity_used")})
+	require.NoError(t, h.StopModules(t.Context(), "a", "b"))
+	require.Zero(t, series("a_own", "b_own", "holon_capacity_used", "common_total"))
+}
