@@ -14,15 +14,15 @@ import (
 
 // agreeOnServer refuses a module's data when other nodes have other data of that module: in a file where this node has a server, on a
 // server where it has a file, or in another database. It refuses another program's data unless a node of the cluster has that too.
-func (n *node) agreeOnServer(ctx context.Context, d *storage.DB) error {
+func (c *Claims) agreeOnServer(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
-		if err := n.in.Network.cluster.Meet(ctx); err != nil {
+		if err := c.Cluster.Meet(ctx); err != nil {
 			return err
 		}
 	}
 	// A node that has just joined may not reach the others yet, so it asks for a while before it takes itself for a stranger.
 	for over := time.Now().Add(strangerAfter); ; {
-		err := n.compareStores(ctx, d)
+		err := c.compareStores(ctx, d)
 		if _, stranger := errors.AsType[*storage.OtherProgramError](err); !stranger || time.Now().After(over) {
 			return err
 		}
@@ -37,11 +37,11 @@ func (n *node) agreeOnServer(ctx context.Context, d *storage.DB) error {
 const strangerAfter = 3 * time.Second
 
 // compareStores asks the other nodes once what they have of a module.
-func (n *node) compareStores(ctx context.Context, d *storage.DB) error {
+func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 	shared := false
-	for _, at := range n.in.Network.cluster.View().Nodes {
+	for _, at := range c.Cluster.View().Nodes {
 		m, has := at.Module(d.Module())
-		if !has || at.Name == n.in.Node.Name || m.State == cluster.Starting {
+		if !has || at.Name == c.Node || m.State == cluster.Starting {
 			continue
 		}
 		if m.Shared != d.Shared() {
@@ -51,7 +51,7 @@ func (n *node) compareStores(ctx context.Context, d *storage.DB) error {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
-		status, err := n.fellows.Status(ctx, at.Name, admin.StatusRequest{})
+		status, err := c.Fellows.Status(ctx, at.Name, admin.StatusRequest{})
 		cancel()
 		if err != nil {
 			continue // it is going, or others will tell

@@ -14,15 +14,31 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
+	"holon/modules"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
 	"holon/transport/status"
 )
 
-// backupDesk takes backups of a node and knows of the last one.
-type backupDesk struct {
-	n      *node
+// Params are what backups of a running node need.
+type Params struct {
+	Node   modules.Node
+	Folder *folder.Folder
+	// Stores returns the node's present stores.
+	Stores func() []*storage.DB
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+	// MinFree is how many bytes a backup leaves free on its disk.
+	MinFree int64
+	Log     *slog.Logger
+}
+
+// Manager takes backups of a node and knows of the last one.
+type Manager struct {
+	Params
+
 	last   atomic.Pointer[admin.LastBackup]
 	failed prometheus.Counter
 	// fault is why there was no backup when one was tried last, nil after a good one.
@@ -35,11 +51,12 @@ type backupDesk struct {
 	end     chan struct{}
 }
 
-func newBackupDesk(n *node, r prometheus.Registerer) (*backupDesk, error) {
-	d := &backupDesk{n: n, end: make(chan struct{}), failed: prometheus.NewCounter(prometheus.CounterOpts{
+// NewManager reads the record of the last backup and registers the metrics.
+func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
+	d := &Manager{Params: p, end: make(chan struct{}), failed: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
 	})}
-	d.last.Store(n.lastBackup())
+	d.last.Store(d.lastBackup())
 	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
 	}, func() float64 {
@@ -51,14 +68,18 @@ func newBackupDesk(n *node, r prometheus.Registerer) (*backupDesk, error) {
 	return d, errors.Join(r.Register(d.failed), r.Register(taken))
 }
 
+// Last returns the last backup, and why the last attempt failed. Each is nil where there is none.
+func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
+	return d.last.Load(), d.fault.Load()
+}
+
 // take is the verb.
-func (d *backupDesk) take(ctx context.Context, o admin.BackupOrder) (any, error) {
-	in := d.n.in
-	stores := slices.DeleteFunc(slices.Clone(in.Host.Stores()), (*storage.DB).Shared)
+func (d *Manager) take(ctx context.Context, o admin.BackupOrder) (any, error) {
+	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
 	switch {
 	case !filepath.IsAbs(o.To):
 		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", o.To)
-	case len(stores) == 0 && len(in.Host.Stores()) > 0:
+	case len(stores) == 0 && len(d.Stores()) > 0:
 		return nil, status.New(status.Invalid, "", "a database server keeps the data of this node's modules: back it up there, with pg_dump")
 	case len(stores) == 0:
 		return nil, status.New(status.Invalid, "", "this node runs no module that keeps data")
@@ -69,8 +90,8 @@ func (d *backupDesk) take(ctx context.Context, o admin.BackupOrder) (any, error)
 	}
 	defer done()
 	m, err := backup.Take(ctx, backup.Params{
-		Stores: stores, To: o.To, Node: in.Node.Name, Version: in.Node.Version, Reserve: int64(in.Settings.Config.Data.MinFree),
-		Summary: eventlog.Summary, Log: in.Log,
+		Stores: stores, To: o.To, Node: d.Node.Name, Version: d.Node.Version, Reserve: d.MinFree,
+		Summary: eventlog.Summary, Log: d.Log,
 	})
 	if err != nil {
 		return nil, d.note(ctx, o.To, err)
@@ -78,10 +99,10 @@ func (d *backupDesk) take(ctx context.Context, o admin.BackupOrder) (any, error)
 	d.fault.Store(nil)
 	last := &admin.LastBackup{Dir: o.To, TakenAt: m.TakenAt, Modules: m.Modules()}
 	d.last.Store(last)
-	if err := writeLastBackup(last, in.Folder); err != nil {
-		in.Log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
+	if err := writeLastBackup(last, d.Folder); err != nil {
+		d.Log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
 	}
-	return admin.BackupTaken{Dir: o.To, SameDisk: sameDisk(o.To, in.Node.DataDir), Manifest: m}, nil
+	return admin.BackupTaken{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
 }
 
 // sameDisk reports whether two folders are on one file system, as far as that can be seen.
@@ -91,7 +112,7 @@ func sameDisk(a, b string) bool {
 }
 
 // note counts, logs and remembers that a backup which was begun came to nothing, and returns what its asker is told.
-func (d *backupDesk) note(ctx context.Context, to string, err error) error {
+func (d *Manager) note(ctx context.Context, to string, err error) error {
 	refused := backupRefused(err)
 	if refused.Code == status.Invalid { // it was never begun
 		return refused
@@ -103,16 +124,16 @@ func (d *backupDesk) note(ctx context.Context, to string, err error) error {
 		level, f.Damaged = slog.LevelError, damaged.Module
 	}
 	d.fault.Store(f)
-	d.n.in.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
+	d.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
 	return refused
 }
 
 // begin lets a backup begin, and has it end with the request or with the node, whichever ends first. What a backup has
 // written is removed then, which the node waits for.
-func (d *backupDesk) begin(ctx context.Context) (context.Context, func(), error) {
+func (d *Manager) begin(ctx context.Context) (context.Context, func(), error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped || !d.n.ready.Load() {
+	if d.stopped || !d.Ready() {
 		return nil, nil, status.New(status.Unavailable, "", "the node is starting or stopping")
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -128,14 +149,14 @@ func (d *backupDesk) begin(ctx context.Context) (context.Context, func(), error)
 }
 
 // stop ends backups that are under way, and waits until they have removed what they wrote.
-func (d *backupDesk) stop(ctx context.Context) error {
+func (d *Manager) stop() {
 	d.mu.Lock()
 	if !d.stopped {
 		d.stopped = true
 		close(d.end)
 	}
 	d.mu.Unlock()
-	return stopping(d.under.Wait)(ctx)
+	d.under.Wait()
 }
 
 // backupRefused gives whoever asked for a backup the reason that there is none: they own the node.

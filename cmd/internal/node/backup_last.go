@@ -32,14 +32,14 @@ func readLastBackup(folder string) *admin.LastBackup {
 }
 
 // lastBackup returns the last backup of this node, running or stopped, nil for none.
-func (n *node) lastBackup() *admin.LastBackup {
+func (d *Manager) lastBackup() *admin.LastBackup {
 	var files []string
-	for _, d := range n.in.Host.Stores() {
-		if !d.Shared() {
-			files = append(files, d.Module())
+	for _, db := range d.Stores() {
+		if !db.Shared() {
+			files = append(files, db.Module())
 		}
 	}
-	own, stopped := readLastBackup(n.in.Folder.Path), readLastBackup(n.in.Node.DataDir)
+	own, stopped := readLastBackup(d.Folder.Path), readLastBackup(d.Node.DataDir)
 	if len(files) > 0 && holdsAll(stopped, files) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
 		return stopped
 	}

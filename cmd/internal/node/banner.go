@@ -11,24 +11,39 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
+	"holon/modules"
 	"holon/modules/storage"
 )
 
+// banner holds what a node says about itself when it is ready.
+type banner struct {
+	settings *settings.Settings
+	node     modules.Node
+	cluster  *cluster.Cluster
+	stores   []*storage.DB
+	// scheme is that of the public port, and awaited what the node still needs of others.
+	scheme, awaited string
+	took            time.Duration
+	credentials     credentials.Credentials
+}
+
 // tellReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
 // one line of it.
-func (n *node) tellReady(e program.Environment) {
-	s, log := n.in.Settings, n.in.Log
+func (b banner) tellReady(e program.Environment, log *slog.Logger) {
+	s := b.settings
 	if telemetry.TextLog(e.Err, s.Config.Log) {
-		writeBanner(&text.Visible{To: e.Err, Colours: true, Program: e.Program.Name}, n, telemetry.Colour(e.Err, e.Env))
+		b.writeBanner(&text.Visible{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.Colour(e.Err, e.Env))
 	}
-	log.Info("node ready", "node", n.in.Node.Name, "took", n.took.Round(time.Millisecond).String(),
-		"modules", s.Placed, slog.Group("addresses", attrs(n.in.Node.Ports.All())...), "data_dir", n.in.Node.DataDir, "config", s.File)
-	for _, text := range exposed(n.in.Node.Ports.All(), n.scheme(), s.Config.InsecureNetwork) {
+	log.Info("node ready", "node", b.node.Name, "took", b.took.Round(time.Millisecond).String(),
+		"modules", s.Placed, slog.Group("addresses", attrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
+	for _, text := range exposed(b.node.Ports.All(), b.scheme, s.Config.InsecureNetwork) {
 		log.Warn("reachable by others", "what", text)
 	}
 	for _, w := range s.Warnings {
@@ -46,26 +61,26 @@ func attrs(m map[string]string) []any {
 }
 
 // writeBanner tells, once, where everything is. Logs follow.
-func writeBanner(w io.Writer, n *node, colour bool) {
+func (b banner) writeBanner(w io.Writer, colour bool) {
 	bold := func(s string) string {
 		if !colour {
 			return s
 		}
 		return "\x1b[1m" + s + "\x1b[0m"
 	}
-	addrs := n.in.Node.Ports.All()
-	fmt.Fprintf(w, "\n  %s  ready in %s\n\n", bold(n.in.Settings.Program.Name+" "+n.in.Node.Version), n.took.Round(time.Millisecond))
+	addrs := b.node.Ports.All()
+	fmt.Fprintf(w, "\n  %s  ready in %s\n\n", bold(b.settings.Program.Name+" "+b.node.Version), b.took.Round(time.Millisecond))
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(t, "  %s\t%s\n", name, fmt.Sprintf(format, args...))
 	}
 	api := addressesOf(addrs, "http")
 	for _, at := range api {
-		row("API", "%s", text.Link(n.scheme(), at))
+		row("API", "%s", text.Link(b.scheme, at))
 	}
 	browsable := slices.IndexFunc(api, func(at string) bool { return !text.IsPath(at) })
 	if browsable >= 0 {
-		row("API docs", "%s/docs", text.Link(n.scheme(), api[browsable]))
+		row("API docs", "%s/docs", text.Link(b.scheme, api[browsable]))
 	}
 	if !text.IsPath(addrs["admin"]) {
 		row("Console", "%s", text.Link("http", addrs["admin"])+admin.ConsolePath)
@@ -74,35 +89,35 @@ func writeBanner(w io.Writer, n *node, colour bool) {
 	if at, ok := addrs["health"]; ok {
 		row("Health", "%s   (/livez /readyz /metrics)", text.Link("http", at))
 	}
-	files, servers := dataAt(n)
+	files, servers := b.dataAt()
 	for i, text := range servers {
 		row([]string{"Database", ""}[min(i, 1)], "%s", text)
 	}
-	row("Data", "%s   (%s)", dataDir(n), files)
-	for i, text := range n.security(addrs) {
+	row("Data", "%s   (%s)", b.dataDir(), files)
+	for i, text := range b.security(addrs) {
 		row([]string{"Security", ""}[min(i, 1)], "%s", text)
 	}
-	row("Node", "%s   (calls on %s, gossip on %s)", n.in.Node.Name, addrs["node"], addrs["gossip"])
-	if found := n.in.Settings.Found; found.Addr.IsValid() {
+	row("Node", "%s   (calls on %s, gossip on %s)", b.node.Name, addrs["node"], addrs["gossip"])
+	if found := b.settings.Found; found.Addr.IsValid() {
 		row("Address", "%s   (%s)", found.Addr, found.Why)
 	}
-	row("Modules", "%s", strings.Join(n.in.Settings.Placed, " "))
-	row("Cluster", "%s", n.inCluster())
-	if what := n.awaited(); what != "" {
+	row("Modules", "%s", strings.Join(b.settings.Placed, " "))
+	row("Cluster", "%s", b.inCluster())
+	if what := b.awaited; what != "" {
 		row("Waits for", "%s   (/readyz answers 503 until then)", what)
 	}
 	if browsable >= 0 {
-		row("Try", "curl -s %s/health", text.Link(n.scheme(), api[browsable]))
+		row("Try", "curl -s %s/health", text.Link(b.scheme, api[browsable]))
 	}
 	_ = t.Flush() // a terminal that is gone
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
 }
 
 // inCluster says what is known of other nodes.
-func (n *node) inCluster() string {
-	w := n.in.Network.cluster
+func (b banner) inCluster() string {
+	w := b.cluster
 	v := w.View()
-	id, s := v.Cluster, n.in.Settings
+	id, s := v.Cluster, b.settings
 	if s.Config.Cluster != "" {
 		id = s.Config.Cluster
 	}
@@ -111,7 +126,7 @@ func (n *node) inCluster() string {
 		return fmt.Sprintf("%.8s, with %s", id, text.Counted(v.Peers(), "other node", "other nodes"))
 	case len(s.Config.Join) > 0:
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
-	case n.in.Credentials.Secret:
+	case b.credentials.Secret:
 		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, w.Addr())
 	case !text.Loopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)
@@ -121,9 +136,9 @@ func (n *node) inCluster() string {
 }
 
 // dataAt says what the data dir holds, and which modules' data is on a server.
-func dataAt(n *node) (files string, servers []string) {
+func (b banner) dataAt() (files string, servers []string) {
 	at := make(map[string][]string)
-	for _, d := range n.in.Host.Stores() {
+	for _, d := range b.stores {
 		if s := d.Stats().Server; s != nil {
 			at[s.At] = append(at[s.At], d.Module())
 		}
@@ -131,32 +146,24 @@ func dataAt(n *node) (files string, servers []string) {
 	for _, where := range slices.Sorted(maps.Keys(at)) {
 		servers = append(servers, fmt.Sprintf("%s   (PostgreSQL, data of %s)", where, strings.Join(at[where], ", ")))
 	}
-	if len(servers) > 0 && !slices.ContainsFunc(n.in.Host.Stores(), func(d *storage.DB) bool { return !d.Shared() }) {
+	if len(servers) > 0 && !slices.ContainsFunc(b.stores, func(d *storage.DB) bool { return !d.Shared() }) {
 		return "this node's own files", servers
 	}
 	return "SQLite, every answer on disk first", servers
 }
 
 // dataDir is the folder as a person would type it.
-func dataDir(n *node) string {
-	dir := n.in.Node.DataDir
+func (b banner) dataDir() string {
+	dir := b.node.DataDir
 	if filepath.IsAbs(dir) || strings.HasPrefix(dir, ".") {
 		return dir
 	}
 	return "./" + dir
 }
 
-// scheme is that of the public port.
-func (n *node) scheme() string {
-	if n.in.TLS != nil {
-		return "https"
-	}
-	return "http"
-}
-
 // security says what is open to whom, and how nodes know each other, in lines.
-func (n *node) security(addrs map[string]string) []string {
-	trusted, scheme := n.in.Credentials.Status(n.in.Settings.Config.InsecureNetwork), n.scheme()
+func (b banner) security(addrs map[string]string) []string {
+	trusted, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
 	open := exposed(addrs, scheme, trusted != nil && trusted.Insecure)
 	between := !text.Loopback(addrs["node"]) || !text.Loopback(addrs["gossip"])
 	lines := []string{strings.Join(open, "; ")}
@@ -179,7 +186,7 @@ func (n *node) security(addrs map[string]string) []string {
 	}
 	lines = append(lines, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trusted.Until.Format("2 January 2006"))
 	if trusted.Authority {
-		lines = append(lines, "keep a copy of "+credentials.AuthorityPath(dataDir(n))+": it signs the certificates of this cluster")
+		lines = append(lines, "keep a copy of "+credentials.AuthorityPath(b.dataDir())+": it signs the certificates of this cluster")
 	}
 	return lines
 }
@@ -204,15 +211,4 @@ func exposed(addrs map[string]string, scheme string, insecure bool) (open []stri
 		open = append(open, "anyone who reaches "+at+" controls this node (--insecure-network)")
 	}
 	return open
-}
-
-// addressesOf are those of one port, of which service managers hand over several.
-func addressesOf(addrs map[string]string, what string) (all []string) {
-	for {
-		at, ok := addrs[numbered(what, len(all))]
-		if !ok {
-			return all
-		}
-		all = append(all, at)
-	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -27,97 +29,151 @@ func nothing(context.Context) error { return nil }
 
 // stopping gives up on a stop that takes more than its time: the steps below it matter more.
 func stopping(stop func()) func(context.Context) error {
-	return func(ctx context.Context) error {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			stop()
-		}()
-		select {
-		case <-done:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	return func(ctx context.Context) error { return within(ctx, func() error { stop(); return nil }) }
+}
+
+// within waits for do until the context ends.
+func within(ctx context.Context, do func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- do() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
-func (n *node) start(ctx context.Context) error {
-	n.startBegan.Store(true)
-	defer close(n.startEnded)
-	n.started = time.Now()
-	for _, s := range n.steps() {
+// setup runs the steps that come before the node has a state to report. They have no time limit, and their stop may be nil.
+type setup struct{ done []step }
+
+func (p *setup) start(ctx context.Context, steps []step) error {
+	for _, s := range steps {
+		if err := s.start(ctx); err != nil {
+			return err
+		}
+		p.done = append(p.done, s)
+	}
+	return nil
+}
+
+func (p *setup) stop(ctx context.Context) (err error) {
+	for _, s := range slices.Backward(p.done) {
+		if s.stop != nil {
+			err = errors.Join(err, s.stop(ctx))
+		}
+	}
+	return err
+}
+
+// boot starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
+type boot struct {
+	state   *State
+	signals <-chan os.Signal
+	// faults cancel the start.
+	faults <-chan error
+	// stopTimeout limits the whole stop.
+	stopTimeout time.Duration
+	log         *slog.Logger
+
+	running []step
+}
+
+// start runs the steps, or gives up the start when a signal says so; then it reports stopped. A start that fails undoes itself.
+func (b *boot) start(ctx context.Context, steps []step) (stopped bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	started := make(chan error, 1)
+	go func() {
+		err := b.startAll(ctx, steps)
+		if err != nil && ctx.Err() != nil {
+			err = ctx.Err() // an interrupted step may report the interruption in any form
+		}
+		started <- err
+	}()
+	var fault error
+	select {
+	case err := <-started:
+		return false, err
+	case fault = <-b.faults:
+	case sig := <-b.signals:
+		b.log.Info("start cancelled; a second signal stops at once", "signal", sig.String())
+	}
+	cancel()
+	if err = unlessTwice(started, b.signals); err == nil || errors.Is(err, context.Canceled) {
+		err = b.stop(ctx) // a start that won the race is undone; one that was given up has undone itself
+	}
+	return fault == nil, errors.Join(fault, err)
+}
+
+// stop stops the node in order, or not at all when another signal says so.
+func (b *boot) stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.stopTimeout)
+	defer cancel()
+	stopped := make(chan error, 1)
+	go func() { stopped <- within(ctx, func() error { return b.stopAll(ctx) }) }()
+	if err := unlessTwice(stopped, b.signals); err != nil {
+		return fmt.Errorf("unclean stop: %w", err)
+	}
+	return nil
+}
+
+func (b *boot) startAll(ctx context.Context, steps []step) error {
+	b.state.Begin()
+	for _, s := range steps {
 		err := ctx.Err()
 		if err == nil {
-			n.at("starting", s)
-			err = while(func() error { return s.start(ctx) }, n.tellStart, slower)
+			b.state.SetStage("starting: " + s.name)
+			err = while(func() error { return s.start(ctx) }, b.tellStart, slower)
 		}
 		if _, told := errors.AsType[*exit.Error](err); err != nil && !told { // such an error says enough by itself
 			err = fmt.Errorf("start the %s: %w", s.name, err)
 		}
 		if err != nil {
-			return errors.Join(err, n.stop(context.WithoutCancel(ctx)))
+			return errors.Join(err, b.stopAll(context.WithoutCancel(ctx)))
 		}
-		n.running = append(n.running, s)
-		n.in.Log.Debug("started", "step", s.name, "took", time.Since(n.started).Round(time.Microsecond))
+		b.running = append(b.running, s)
+		b.log.Debug("started", "step", s.name, "took", b.state.Uptime().Round(time.Microsecond))
 	}
 	return nil
 }
 
-// stop undoes the steps that were started, all of them, whatever one of them says.
-func (n *node) stop(ctx context.Context) error {
+// stopAll undoes the steps that were started, all of them, whatever one of them says.
+func (b *boot) stopAll(ctx context.Context) error {
 	var errs []error
-	for _, s := range slices.Backward(n.running) {
-		if err := n.undo(ctx, s); err != nil {
+	for _, s := range slices.Backward(b.running) {
+		if err := b.undo(ctx, s); err != nil {
 			errs = append(errs, fmt.Errorf("stop the %s: %w", s.name, err))
 		}
 	}
-	n.running = nil
+	b.running = nil
 	return errors.Join(errs...)
 }
 
 // undo stops one step within its budget, and counts the seconds down while it lasts: whoever watches a process stop wants
 // to know what for, and how long yet.
-func (n *node) undo(ctx context.Context, s step) error {
+func (b *boot) undo(ctx context.Context, s step) error {
 	ctx, cancel := context.WithTimeout(ctx, s.budget)
 	defer cancel()
 	started := time.Now()
-	n.at("stopping", s)
+	b.state.SetStage("stopping: " + s.name)
 	err := while(func() error { return s.stop(ctx) }, func() {
 		left := max(s.budget-time.Since(started), 0).Round(time.Second)
 		attrs := []any{"for", s.name, "left", left.String()}
 		if s.waiting != nil {
 			attrs = append(attrs, s.waiting()...)
 		}
-		n.in.Log.Info("stopping: waiting", attrs...)
+		b.log.Info("stopping: waiting", attrs...)
 	}, steadily)
-	n.in.Log.Debug("stopped", "step", s.name, "took", time.Since(started).Round(time.Microsecond))
+	b.log.Debug("stopped", "step", s.name, "took", time.Since(started).Round(time.Microsecond))
 	return err
 }
 
-// at notes what the node does now.
-func (n *node) at(what string, s step) {
-	what += ": " + s.name
-	n.doing.Store(&what)
-}
-
-// stage is what a node does that is not ready, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
-func (n *node) stage() string {
-	text := "starting"
-	if doing := n.doing.Load(); doing != nil {
-		text = *doing
-	}
-	if module, progress := n.in.Host.Opening(); module != "" {
-		text += " of " + module + ", " + progress
-	}
-	return text
-}
-
 // tellStart says what a start waits for that takes its time, to whoever watches and to the service manager.
-func (n *node) tellStart() {
-	text := n.stage()
-	n.in.Log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", time.Since(n.started).Round(time.Second).String())
-	tellManager(n.in.Log, "STATUS="+text)
+func (b *boot) tellStart() {
+	text := b.state.stage()
+	b.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", b.state.Uptime().Round(time.Second).String())
+	tellManager(b.log, "STATUS="+text)
 }
 
 // while has something said, each time after a pause, until do has returned. The pause depends on how often it was said.
@@ -144,3 +200,24 @@ func while(do func() error, say func(), pause func(said int) time.Duration) erro
 // steadily is for a stop, which ends within a minute, and slower for a start, which may take hours.
 func steadily(int) time.Duration    { return time.Second }
 func slower(said int) time.Duration { return min(time.Second<<min(said, 6), time.Minute) }
+
+// OnceWithin is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
+// from whatever passes it on.
+const OnceWithin = 500 * time.Millisecond
+
+// unlessTwice waits for what is being done, or for a second signal.
+func unlessTwice(done <-chan error, signals <-chan os.Signal) error {
+	first := time.After(OnceWithin)
+	for counting := false; ; {
+		select {
+		case err := <-done:
+			return err
+		case <-first:
+			counting = true
+		case <-signals:
+			if counting {
+				return exit.Errorf("", "stopped at once by a second signal; all confirmed data is safe")
+			}
+		}
+	}
+}

@@ -22,29 +22,29 @@ func worsen(c *admin.Candidate, verdict, why string) {
 	}
 }
 
-func (n *node) listCandidates(r *http.Request) (any, error) {
+func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	var module string
 	if err := admin.ReadQuery(r.URL.Query(), map[string]*string{"module": &module}); err != nil {
 		return nil, err
 	}
-	p := n.in.Settings.Program
+	p := h.Settings.Program
 	at := slices.IndexFunc(modules.Contracts(p.Modules), func(c contract.Contract) bool { return c.Module == module })
 	if at < 0 {
 		return nil, status.New(status.NotFound, "", "unknown module %q; this node knows %s", module, strings.Join(p.Names(), ", "))
 	}
 	c := modules.Contracts(p.Modules)[at]
 	out := admin.CandidateList{
-		Node: n.in.Node.Name, Gateway: n.in.API != nil, Module: module, Major: c.Major, Candidates: []admin.Candidate{},
+		Node: h.Node, Gateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.Candidate{},
 	}
-	here := n.in.Settings.Runs(module) && n.ready.Load()
-	states := n.in.Network.remote.States(module)
-	v := n.in.Network.cluster.View()
+	here := h.Settings.Runs(module) && h.Ready()
+	states := h.Instances(module)
+	v := h.Cluster.View()
 	add := func(at cluster.Node, lost bool) {
 		i := slices.IndexFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name == module })
 		if i < 0 {
 			return
 		}
-		one := judge(at, at.Modules[i], at.Name == n.in.Node.Name, here, c, states)
+		one := judge(at, at.Modules[i], at.Name == h.Node, here, c, states)
 		if lost {
 			one.State = admin.StateLost
 			worsen(&one, one.Verdict, "it was lost together with all other nodes, and may still be running")

@@ -7,21 +7,32 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/modules"
 	"holon/modules/registry"
+	"holon/modules/registry/registryfx"
 	"holon/transport/status"
 )
 
-func (n *node) readCatalogue(r *http.Request) (any, error) {
-	if n.in.Operator.registry == nil {
+// RegistryHandler shows the catalogue of services and releases leases.
+type RegistryHandler struct {
+	// Client is nil where the program has no registry, Local where this node runs none.
+	Client  registry.Service
+	Local   *registryfx.Desk
+	Modules []modules.Module
+	State   *State
+}
+
+func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
+	if h.Client == nil {
 		return nil, absent("registry")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
 	defer cancel()
 	services := []registry.Listing{}
 	for ask, more := (registry.ListRequest{}), true; more; {
-		page, err := n.in.Operator.registry.List(ctx, ask)
-		if err != nil && !n.ready.Load() {
-			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", n.stage())
+		page, err := h.Client.List(ctx, ask)
+		if err != nil && !h.State.Ready() {
+			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", h.State.stage())
 		}
 		if err != nil {
 			return nil, err
@@ -31,22 +42,22 @@ func (n *node) readCatalogue(r *http.Request) (any, error) {
 			ask.After = services[len(services)-1].Name
 		}
 	}
-	graph, err := n.in.Operator.registry.Graph(ctx, registry.GraphRequest{})
+	graph, err := h.Client.Graph(ctx, registry.GraphRequest{})
 	return admin.Catalogue{Services: services, Graph: graph.Services}, err
 }
 
 // releaseVerb ends the leases that the guards of all registry nodes keep.
-func (n *node) releaseVerb(ctx context.Context, _ []byte) (any, error) {
-	if n.in.Registry == nil {
+func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error) {
+	if h.Local == nil {
 		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")
 	}
-	return n.in.Registry.Release(ctx), nil
+	return h.Local.Release(ctx), nil
 }
 
 // neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.
-func (n *node) neededBy(ctx context.Context) map[string][]string {
+func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
 	out := make(map[string][]string)
-	if known := n.in.Operator.registry; known != nil {
+	if known := h.Client; known != nil {
 		if graph, err := known.Graph(ctx, registry.GraphRequest{}); err == nil {
 			for _, v := range graph.Services {
 				out[v.Name] = v.NeededBy
@@ -55,7 +66,7 @@ func (n *node) neededBy(ctx context.Context) map[string][]string {
 		}
 	}
 	by := make(map[string]map[string]bool)
-	for _, m := range n.in.Settings.Program.Modules {
+	for _, m := range h.Modules {
 		for _, need := range m.Needs {
 			if by[need] == nil {
 				by[need] = make(map[string]bool)

@@ -11,18 +11,34 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/settings"
+	"holon/transport/rpc"
 	"holon/transport/status"
 )
 
+// ClusterHandler reports on the nodes of the cluster: who is there, how each is, and which ones would get a call.
+type ClusterHandler struct {
+	// Node is the node's name.
+	Node     string
+	Settings *settings.Settings
+	Cluster  *cluster.Cluster
+	Fellows  admin.Fellows
+	// Instances returns what calls have shown of a module's instances on other nodes.
+	Instances func(module string) []rpc.State
+	// Ready and Status are those of this node.
+	Ready  func() bool
+	Status func(context.Context) admin.NodeStatus
+}
+
 // listStatuses asks every node of the view how it is, all at once.
-func (n *node) listStatuses(r *http.Request) (any, error) {
+func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), outlookTimeout)
 	defer cancel()
-	v := n.in.Network.cluster.View()
-	out := admin.StatusList{Asked: n.in.Node.Name, Nodes: make([]admin.NodeOutlook, len(v.Nodes)+len(v.Stale))}
+	v := h.Cluster.View()
+	out := admin.StatusList{Asked: h.Node, Nodes: make([]admin.NodeOutlook, len(v.Nodes)+len(v.Stale))}
 	var all sync.WaitGroup
 	for i, at := range append(slices.Clone(v.Nodes), v.Stale...) {
-		all.Go(func() { out.Nodes[i] = n.outlook(ctx, at, i >= len(v.Nodes)) })
+		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
 	}
 	all.Wait()
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeOutlook) int { return strings.Compare(a.Node, b.Node) })
@@ -33,17 +49,17 @@ func (n *node) listStatuses(r *http.Request) (any, error) {
 const outlookTimeout = checkTimeout + time.Second
 
 // outlook is how one node is.
-func (n *node) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeOutlook {
+func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeOutlook {
 	out := admin.NodeOutlook{Node: at.Name, Address: at.Addr, State: at.State.String()}
 	if lost {
 		out.State = admin.StateLost
 	}
 	var s admin.NodeStatus
 	var err error
-	if at.Name == n.in.Node.Name {
-		s = n.status(ctx)
+	if at.Name == h.Node {
+		s = h.Status(ctx)
 	} else {
-		s, err = n.fellows.Status(ctx, at.Name, admin.StatusRequest{})
+		s, err = h.Fellows.Status(ctx, at.Name, admin.StatusRequest{})
 	}
 	switch {
 	case err == nil:

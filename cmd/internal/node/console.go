@@ -14,18 +14,28 @@ import (
 	"strings"
 	"time"
 
+	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/console"
 )
 
+// ConsoleHandler serves the files of the console.
+type ConsoleHandler struct {
+	Program string
+	// Dir has the files while somebody works on them, "" for those of the binary.
+	Dir string
+	// View is the node's view of the cluster.
+	View func() *cluster.View
+}
+
 // mountConsole adds the page that shows the cluster to people. What it shows it asks for by itself, as any other client.
-func (n *node) mountConsole(mux *http.ServeMux) {
+func (c *ConsoleHandler) mountConsole(mux *http.ServeMux) {
 	files := console.Files()
-	if dir := n.in.Settings.DevConsole; dir != "" {
+	if dir := c.Dir; dir != "" {
 		files = os.DirFS(dir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files, n.in.Settings.Program.Name)))
-	mux.Handle("GET "+admin.ConsolePath+"icon.svg", guarded(http.HandlerFunc(n.consoleIcon)))
+	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files, c.Program)))
+	mux.Handle("GET "+admin.ConsolePath+"icon.svg", guarded(http.HandlerFunc(c.consoleIcon)))
 }
 
 // consolePolicy has the page load and ask for nothing but what this port has. Text that clients wrote never becomes markup.
@@ -74,9 +84,9 @@ func consoleFiles(files fs.FS, program string) http.Handler {
 }
 
 // consoleIcon draws the icon in a colour made from the cluster's id, so that the tabs of several clusters can be told apart.
-func (n *node) consoleIcon(w http.ResponseWriter, _ *http.Request) {
+func (c *ConsoleHandler) consoleIcon(w http.ResponseWriter, _ *http.Request) {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(n.in.Network.cluster.View().Cluster)) // a hash takes everything
+	_, _ = h.Write([]byte(c.View().Cluster)) // a hash takes everything
 	w.Header().Set("Content-Type", "image/svg+xml")
 	fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><g fill="none" stroke="hsl(%d 60%% 50%%)" stroke-width="4">`+
 		`<circle cx="16" cy="16" r="13"/><circle cx="16" cy="16" r="4"/></g></svg>`, h.Sum32()%360)

@@ -4,19 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/subtle"
-	"encoding/json"
-	"io"
 	"maps"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/telemetry"
-	"holon/transport/status"
-	"holon/transport/web"
 )
 
 // A browser's command line and history are read by others, so an address only carries a code, and the page keeps the key that it gets
@@ -99,74 +92,4 @@ func (k *consoleKeys) holder(key string) (user string, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.keys.find(key)
-}
-
-// mountConsoleKeys adds the console's way in. A key makes no code, so that no console lives for ever.
-func (n *node) mountConsoleKeys(mux *http.ServeMux) {
-	code := n.verb("console", ordered(n.consoles.code))
-	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(bearer(r), consoleKeyPrefix) {
-			web.WriteProblem(w, r, n.consoleEnded("a console cannot let in another one"))
-			return
-		}
-		code(w, r)
-	})
-	mux.HandleFunc("POST /console/key", n.giveKey)
-}
-
-// giveKey asks for no token: the code is the proof.
-func (n *node) giveKey(w http.ResponseWriter, r *http.Request) {
-	var ask admin.ConsoleKeyRequest
-	if err := json.NewDecoder(io.LimitReader(r.Body, maxOrder)).Decode(&ask); err != nil {
-		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not JSON: %v", err))
-		return
-	}
-	key, ok := n.consoles.key(ask.Code)
-	if !ok {
-		n.in.Log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
-		web.WriteProblem(w, r, n.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
-		return
-	}
-	n.in.Log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.Until)
-	w.Header().Set("Cache-Control", "no-store")
-	writeJSON(w, http.StatusOK, key)
-}
-
-// consoleEnded refuses a console, and says how to open one that may change something.
-func (n *node) consoleEnded(why string) error {
-	return status.New(status.Unauthenticated, "console_key", "%s", why).
-		With(status.DetailHint, "in a terminal on this machine: "+n.in.Settings.Program.Name+" console")
-}
-
-func consoleOf(user string) string { return "console of " + user }
-
-func bearer(r *http.Request) string {
-	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	return token
-}
-
-// trusted reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
-// that is as they say themselves.
-func (n *node) trusted(r *http.Request) (by string, ok bool) {
-	token := bearer(r)
-	if subtle.ConstantTimeCompare([]byte(token), []byte(n.in.Folder.Token)) == 1 {
-		return r.UserAgent(), true
-	}
-	if user, ok := n.consoles.holder(token); ok {
-		return consoleOf(user), true
-	}
-	return r.UserAgent(), false
-}
-
-// untrusted is the refusal of a command, for who sent it.
-func (n *node) untrusted(r *http.Request) error {
-	switch {
-	case strings.HasPrefix(bearer(r), consoleKeyPrefix):
-		return n.consoleEnded("this console may no longer change anything: its 12 hours are over, or the node has started again")
-	case r.Header.Get("Sec-Fetch-Site") != "": // a browser, which has no token to send
-		return n.consoleEnded("this console may only look")
-	default:
-		return status.New(status.Unauthenticated, "", "commands that change something need the token in the node's folder").
-			With(status.DetailHint, "type it on the node's machine with --data-dir "+absolute(n.in.Node.DataDir)+", as a user who may read that folder")
-	}
 }

@@ -19,19 +19,17 @@ import (
 // stand the same paths as on that node's own admin port, with the same protection.
 
 // mountDesks adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
-func (n *node) mountDesks(mux *http.ServeMux) {
-	mux.HandleFunc("GET /requests", told(n.listRequests))
-	mux.HandleFunc("GET /routes", told(n.listRoutes))
-	mux.HandleFunc("POST /routes/reload", n.verb("routes reload", n.reloadVerb))
-	mux.HandleFunc("GET /log-level", n.showLevel)
-	mux.HandleFunc("POST /log-level", n.verb("log-level", ordered(n.changeLevel)))
-	mayRead := func(r *http.Request) bool { _, ok := n.trusted(r); return ok }
-	n.mountEvents(mux, &eventDesk{office: n.in.Host.Events(), trusts: mayRead, open: n.ready.Load, log: n.in.Log,
-		withheld: "payloads are shown only to users who can read the token in " + absolute(n.in.Folder.Path)})
+func (a *API) mountDesks(mux *http.ServeMux) {
+	mux.HandleFunc("GET /requests", told(a.Gateway.listRequests))
+	mux.HandleFunc("GET /routes", told(a.Gateway.listRoutes))
+	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
+	mux.HandleFunc("GET /log-level", a.Level.showLevel)
+	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
+	a.Events.mountEvents(mux)
 }
 
 // ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
-func (n *node) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (admin.DeskReply, error) {
+func (a *API) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (admin.DeskReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.DeskReply{}, status.New(status.PermissionDenied, "", "this may only be read")
 	}
@@ -42,16 +40,16 @@ func (n *node) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (
 	}
 	req.Header.Set("User-Agent", r.By)
 	if trusted {
-		req.Header.Set("Authorization", "Bearer "+n.in.Folder.Token)
+		req.Header.Set("Authorization", "Bearer "+a.Auth.folder.Token)
 	}
 	mux := http.NewServeMux()
-	n.mountDesks(mux)
+	a.mountDesks(mux)
 	if _, known := mux.Handler(req); known == "" {
 		return admin.DeskReply{}, status.New(status.NotFound, "", "nodes answer each other for /requests, /routes, /events and /log-level, not for %s %.64q", r.Method, r.Path)
 	}
-	a := &deskAnswer{header: make(http.Header), code: http.StatusOK}
-	mux.ServeHTTP(a, req)
-	return admin.DeskReply{Status: a.code, Type: a.header.Get("Content-Type"), Body: a.body.Bytes()}, nil
+	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
+	mux.ServeHTTP(answer, req)
+	return admin.DeskReply{Status: answer.code, Type: answer.header.Get("Content-Type"), Body: answer.body.Bytes()}, nil
 }
 
 // deskAnswer keeps an answer on its way to another node.
@@ -69,16 +67,16 @@ func (a *deskAnswer) Write(p []byte) (int, error) { return a.body.Write(p) }
 const orderTimeout = 10 * time.Minute
 
 // serveDesk passes a request on to the node that its path names.
-func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
-	by, trusted := n.trusted(r)
+func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
+	by, trusted := a.Auth.trusted(r)
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet // net/http leaves the body out
 	}
 	changes := method != http.MethodGet
 	if changes && !trusted {
-		n.in.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
-		web.WriteProblem(w, r, n.untrusted(r))
+		a.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
+		web.WriteProblem(w, r, a.Auth.untrusted(r))
 		return
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
@@ -89,18 +87,18 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("node")
 	ask := admin.DeskRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, By: by}
 	var reply admin.DeskReply
-	if name == n.in.Node.Name {
-		reply, err = n.ownDesk(r.Context(), ask, trusted)
+	if name == a.Node {
+		reply, err = a.ownDesk(r.Context(), ask, trusted)
 	} else {
-		ask.By += ", by way of node " + n.in.Node.Name
-		reply, err = n.askDesk(r.Context(), name, ask, trusted)
+		ask.By += ", by way of node " + a.Node
+		reply, err = a.askDesk(r.Context(), name, ask, trusted)
 	}
 	if err != nil {
 		web.WriteProblem(w, r, aboutNode(err))
 		return
 	}
-	if changes && reply.Status == http.StatusOK && name != n.in.Node.Name { // whose log has it too
-		n.in.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
+	if changes && reply.Status == http.StatusOK && name != a.Node { // whose log has it too
+		a.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
 	}
 	w.Header().Set("Content-Type", reply.Type)
 	w.WriteHeader(reply.Status)
@@ -108,7 +106,7 @@ func (n *node) serveDesk(w http.ResponseWriter, r *http.Request) {
 }
 
 // askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
-func (n *node) askDesk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (reply admin.DeskReply, err error) {
+func (a *API) askDesk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (reply admin.DeskReply, err error) {
 	patience := maxWait + admin.FellowTimeout // a tail waits for news
 	if ask.Method != http.MethodGet {
 		patience = orderTimeout
@@ -116,10 +114,22 @@ func (n *node) askDesk(ctx context.Context, name string, ask admin.DeskRequest, 
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if trusted {
-		reply, err = n.fellows.Command(ctx, name, ask)
+		reply, err = a.Fellows.Command(ctx, name, ask)
 		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
 			return reply, err
 		}
 	}
-	return n.fellows.Desk(ctx, name, ask)
+	return a.Fellows.Desk(ctx, name, ask)
+}
+
+// aboutNode adds to the failure of a call to another node where its state can be seen.
+func aboutNode(err error) error {
+	if err == nil {
+		return nil
+	}
+	e := status.From(err)
+	if e.Details[status.DetailHint] == "" {
+		e = e.With(status.DetailHint, "holon members lists the nodes and how they are")
+	}
+	return e
 }

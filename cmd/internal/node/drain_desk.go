@@ -2,114 +2,66 @@ package node
 
 import (
 	"context"
-	"errors"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/telemetry"
-	"holon/transport/status"
+	"holon/modules"
 )
 
-// drainDesk has the node step back: it is chosen last, not ready for load balancers, and hands no events over, while it
-// goes on serving whoever comes.
-type drainDesk struct {
-	node *node
-
-	mu    sync.Mutex // held while the state changes, so that two verbs at once leave one of both states and no mixture
-	began atomic.Pointer[time.Time]
+// DrainHandler drains a node: it still serves requests, but is chosen last, fails /readyz and delivers no events.
+type DrainHandler struct {
+	Node   modules.Node
+	Placed []string
+	State  *State
+	// View is the node's view of the cluster.
+	View    func() *cluster.View
+	Fellows admin.Fellows
+	// Modules and Registry say what waits here, and who needs a module.
+	Modules  *ModuleReporter
+	Registry *RegistryHandler
+	// Requests counts the running requests of clients, Calls those of other nodes.
+	Requests, Calls func() int
+	// Exit stops the node as a signal does.
+	Exit func()
 }
 
-// since is when the node began to drain, zero where it does not.
-func (d *drainDesk) since() time.Time {
-	if began := d.began.Load(); began != nil {
-		return *began
-	}
-	return time.Time{}
-}
-
-// announceWithin bounds how long a verb waits for the others to be told; they hear of it later all the same.
-const announceWithin = 2 * time.Second
-
-func (d *drainDesk) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
+func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 	if !r.DryRun {
-		if err := d.turn(ctx, cluster.Draining); err != nil {
+		if err := d.State.turn(ctx, cluster.Draining); err != nil {
 			return admin.DrainReply{}, err
 		}
 	}
 	reply := d.report(ctx)
 	if r.Exit && !r.DryRun {
-		d.node.leaveNow()
+		d.Exit()
 	}
 	return reply, nil
 }
 
-func (d *drainDesk) undrain(ctx context.Context) (admin.UndrainReply, error) {
-	was := !d.since().IsZero()
-	return admin.UndrainReply{Node: d.node.in.Node.Name, Was: was}, d.turn(ctx, cluster.Ready)
-}
-
-// turn changes the node's state and tells everybody.
-func (d *drainDesk) turn(ctx context.Context, s cluster.State) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	n, c := d.node, d.node.in.Network.cluster
-	if !n.ready.Load() {
-		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping: only one that is ready can drain", n.in.Node.Name)
-	}
-	if draining := d.began.Load() != nil; draining == (s == cluster.Draining) {
-		return nil
-	}
-	c.SetState(s)
-	if !n.ready.Load() { // a stop has begun meanwhile, and has the last word
-		c.SetState(cluster.Draining)
-		return nil
-	}
-	if s == cluster.Draining {
-		now := time.Now().UTC().Truncate(time.Microsecond)
-		d.began.Store(&now)
-		n.in.Host.PauseRelays()
-	} else {
-		d.began.Store(nil)
-		n.in.Host.ResumeRelays()
-	}
-	n.in.Log.Info("node state changed", telemetry.AuditKey, "drain", "state", s.String())
-	if c.View().Peers() == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, announceWithin)
-	defer cancel()
-	if err := c.Announce(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return status.From(err)
-	}
-	return nil
+func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) {
+	was := !d.State.DrainingSince().IsZero()
+	return admin.UndrainReply{Node: d.Node.Name, Was: was}, d.State.turn(ctx, cluster.Ready)
 }
 
 // report says what the node does just now, and who else could.
-func (d *drainDesk) report(ctx context.Context) admin.DrainReply {
+func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	n := d.node
 	out := admin.DrainReply{
-		Node: n.in.Node.Name, Boot: n.in.Node.Boot, Since: d.since(), Calls: n.callsIn(), Waiting: []admin.BacklogStatus{},
+		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Waiting: []admin.BacklogStatus{},
 	}
-	if n.public != nil {
-		out.Requests = n.public.InFlight()
-	}
-	waiting, _ := n.waiting(ctx, n.in.Host.Check(ctx)) // a store that cannot be read is what /status tells of
+	waiting, _ := d.Modules.waiting(ctx, d.Modules.Host.Check(ctx)) // a store that cannot be read is what /status tells of
 	for _, b := range waiting {
 		if b.Open > 0 || b.Parked > 0 {
 			out.Waiting = append(out.Waiting, b)
 		}
 	}
-	v := n.in.Network.cluster.View()
-	needed := n.neededBy(ctx)
-	for _, name := range n.in.Settings.Placed {
+	v := d.View()
+	needed := d.Registry.neededBy(ctx)
+	for _, name := range d.Placed {
 		m := admin.DrainModule{Module: name, Others: []string{}}
 		for _, other := range v.Nodes {
-			if other.Name != n.in.Node.Name && other.State == cluster.Ready && stateOn(other, name) == cluster.Ready {
+			if other.Name != d.Node.Name && other.State == cluster.Ready && stateOn(other, name) == cluster.Ready {
 				m.Others = append(m.Others, other.Name)
 			}
 		}
@@ -126,3 +78,26 @@ func stateOn(n cluster.Node, module string) cluster.State {
 	m, _ := n.Module(module)
 	return m.State
 }
+
+func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+	if d.isFor(order) {
+		return d.drain(ctx, order.DrainRequest)
+	}
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	defer cancel()
+	reply, err := d.Fellows.Drain(ctx, order.Node, order.DrainRequest)
+	return reply, aboutNode(err)
+}
+
+func (d *DrainHandler) undrainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+	if d.isFor(order) {
+		return d.undrain(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	defer cancel()
+	reply, err := d.Fellows.Undrain(ctx, order.Node, admin.UndrainRequest{})
+	return reply, aboutNode(err)
+}
+
+// isFor reports whether an order is for this node, and not for another.
+func (d *DrainHandler) isFor(o admin.DrainOrder) bool { return o.Node == "" || o.Node == d.Node.Name }

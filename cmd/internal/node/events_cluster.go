@@ -48,27 +48,27 @@ func eventsOf(ctx context.Context, office *events.Office, r admin.EventsRequest)
 }
 
 // clusterEvents puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
-func (n *node) clusterEvents(r *http.Request) (any, error) {
+func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
 	ask, err := admin.ReadEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
 	defer cancel()
-	nodes := n.in.Network.cluster.View().Nodes
+	nodes := d.Cluster.View().Nodes
 	replies, faults := make([]admin.EventsReply, len(nodes)), make([]error, len(nodes))
 	var all sync.WaitGroup
 	for i, at := range nodes {
 		all.Go(func() {
-			if at.Name == n.in.Node.Name {
-				replies[i], faults[i] = eventsOf(ctx, n.in.Host.Events(), ask)
+			if at.Name == d.Node {
+				replies[i], faults[i] = eventsOf(ctx, d.Office(), ask)
 			} else {
-				replies[i], faults[i] = n.fellows.Events(ctx, at.Name, ask)
+				replies[i], faults[i] = d.Fellows.Events(ctx, at.Name, ask)
 			}
 		})
 	}
 	all.Wait()
-	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: n.eventsAway(nodes, ask.Topic)}
+	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: d.eventsAway(nodes, ask.Topic)}
 	var refusal error
 	for i, at := range nodes {
 		switch err := faults[i]; {
@@ -88,11 +88,11 @@ func (n *node) clusterEvents(r *http.Request) (any, error) {
 }
 
 // eventsAway names the modules that announce events, or the one that announces a topic, whose data is on a node that is not among these.
-func (n *node) eventsAway(nodes []cluster.Node, topic string) []string {
+func (d *EventHandler) eventsAway(nodes []cluster.Node, topic string) []string {
 	var out []string
-	for _, h := range n.in.Network.cluster.Homes() {
+	for _, h := range d.Cluster.Homes() {
 		here := slices.ContainsFunc(nodes, func(at cluster.Node) bool { return at.Name == h.Node })
-		if !here && n.announces(h.Module, topic) {
+		if !here && d.announces(h.Module, topic) {
 			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", h.Module, h.Node))
 		}
 	}
@@ -100,8 +100,8 @@ func (n *node) eventsAway(nodes []cluster.Node, topic string) []string {
 	return out
 }
 
-func (n *node) announces(module, topic string) bool {
-	for _, m := range n.in.Settings.Program.Modules {
+func (d *EventHandler) announces(module, topic string) bool {
+	for _, m := range d.Modules {
 		if m.Name == module {
 			return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic })
 		}

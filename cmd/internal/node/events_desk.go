@@ -4,60 +4,63 @@ import (
 	"log/slog"
 	"net/http"
 
+	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/modules"
 	"holon/transport/events"
-	"holon/transport/web"
 )
 
-// eventDesk puts the events of a node on its admin port.
-type eventDesk struct {
-	office *events.Office
-	// trusts reports whether a request may see payloads.
-	trusts func(*http.Request) bool
-	// open reports whether the node is neither starting nor stopping.
-	open func() bool
-	log  *slog.Logger
-	// withheld stands in the place of a payload that whoever asks may not see.
-	withheld string
+// EventHandler lists and changes the events of a node, and lists those of the cluster.
+type EventHandler struct {
+	// Node is the node's name.
+	Node    string
+	Modules []modules.Module
+	// Office is asked for each request, because it changes when a module restarts.
+	Office  func() *events.Office
+	Cluster *cluster.Cluster
+	Fellows admin.Fellows
+	Auth    *Auth
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+	Log   *slog.Logger
 }
 
-// mountEvents adds the desk's paths. Changing ones are verbs of the operator like all others.
-func (n *node) mountEvents(mux *http.ServeMux, d *eventDesk) {
+// trusts reports whether a request may see payloads.
+func (d *EventHandler) trusts(r *http.Request) bool {
+	_, ok := d.Auth.trusted(r)
+	return ok
+}
+
+// withheld stands in the place of a payload that whoever asks may not see.
+func (d *EventHandler) withheld() string {
+	return "payloads are shown only to users who can read the token in " + absolute(d.Auth.folder.Path)
+}
+
+// mountEvents adds the handler's paths. Changing ones are verbs of the operator like all others.
+func (d *EventHandler) mountEvents(mux *http.ServeMux) {
 	mux.HandleFunc("GET /events", told(d.list))
-	mux.HandleFunc("GET /events/cluster", told(n.clusterEvents))
+	mux.HandleFunc("GET /events/cluster", told(d.clusterEvents))
 	mux.HandleFunc("GET /events/backlog", told(d.backlog))
 	mux.HandleFunc("GET /events/tail", told(d.tail))
 	mux.HandleFunc("GET /events/due", told(d.due))
-	mux.HandleFunc("POST /events/due", n.verb("events due", ordered(d.hasten)))
+	mux.HandleFunc("POST /events/due", d.Auth.verb("events due", ordered(d.hasten)))
 	mux.HandleFunc("GET /events/{id}", told(d.show))
-	mux.HandleFunc("POST /events/retry", n.verb("events retry", d.retry))
-	mux.HandleFunc("POST /events/replay", n.verb("events replay", d.replay))
-	mux.HandleFunc("POST /events/drop", n.verb("events drop", d.drop))
+	mux.HandleFunc("POST /events/retry", d.Auth.verb("events retry", d.retry))
+	mux.HandleFunc("POST /events/replay", d.Auth.verb("events replay", d.replay))
+	mux.HandleFunc("POST /events/drop", d.Auth.verb("events drop", d.drop))
 }
 
-// told answers with what look finds, as JSON or as a problem.
-func told(look func(*http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		reply, err := look(r)
-		if err != nil {
-			web.WriteProblem(w, r, err)
-			return
-		}
-		writeJSON(w, http.StatusOK, reply)
-	}
-}
-
-func (d *eventDesk) list(r *http.Request) (any, error) {
+func (d *EventHandler) list(r *http.Request) (any, error) {
 	ask, err := admin.ReadEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	reply, err := eventsOf(r.Context(), d.office, ask)
+	reply, err := eventsOf(r.Context(), d.Office(), ask)
 	return reply.EventPage, err
 }
 
-func (d *eventDesk) show(r *http.Request) (any, error) {
-	e, entries, err := d.office.Event(r.Context(), r.PathValue("id"))
+func (d *EventHandler) show(r *http.Request) (any, error) {
+	e, entries, err := d.Office().Event(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -68,12 +71,12 @@ func (d *eventDesk) show(r *http.Request) (any, error) {
 	if d.trusts(r) {
 		out.Data = e.Data
 	} else {
-		out.DataWithheld = d.withheld
+		out.DataWithheld = d.withheld()
 	}
 	return out, nil
 }
 
-func (d *eventDesk) backlog(r *http.Request) (any, error) {
-	items, err := admin.BacklogOf(r.Context(), d.office)
+func (d *EventHandler) backlog(r *http.Request) (any, error) {
+	items, err := admin.BacklogOf(r.Context(), d.Office())
 	return admin.BacklogList{Items: items}, err
 }

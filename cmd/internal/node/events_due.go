@@ -9,7 +9,7 @@ import (
 )
 
 // due lists events that are to be announced at a time.
-func (d *eventDesk) due(r *http.Request) (any, error) {
+func (d *EventHandler) due(r *http.Request) (any, error) {
 	var topic, key, limit string
 	if err := admin.ReadQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "limit": &limit}); err != nil {
 		return nil, err
@@ -18,7 +18,7 @@ func (d *eventDesk) due(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := d.office.Timers(r.Context(), topic, key, n)
+	found, err := d.Office().Timers(r.Context(), topic, key, n)
 	list := admin.TimerList{Items: make([]admin.Timer, len(found))}
 	for i, t := range found {
 		list.Items[i] = admin.Timer{Topic: t.Topic, Key: t.Key, Due: t.Due}
@@ -27,12 +27,12 @@ func (d *eventDesk) due(r *http.Request) (any, error) {
 }
 
 // hasten is the verb that has one of them announced at once, or never.
-func (d *eventDesk) hasten(ctx context.Context, o admin.TimerOrder) (any, error) {
+func (d *EventHandler) hasten(ctx context.Context, o admin.TimerOrder) (any, error) {
 	due := time.Now().UTC()
 	if o.Cancel {
 		due = time.Time{}
 	}
-	if err := d.office.MoveTimer(ctx, o.Topic, o.Key, due); err != nil {
+	if err := d.Office().MoveTimer(ctx, o.Topic, o.Key, due); err != nil {
 		return nil, err
 	}
 	return admin.Timer{Topic: o.Topic, Key: o.Key, Due: due}, nil

@@ -22,7 +22,7 @@ const (
 
 // tail tells what has happened since the cursor, and waits for it when nothing has. Without a cursor it tells the last
 // events and where they end.
-func (d *eventDesk) tail(r *http.Request) (any, error) {
+func (d *EventHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ReadQuery(r.URL.Query(), map[string]*string{
@@ -42,7 +42,7 @@ func (d *eventDesk) tail(r *http.Request) (any, error) {
 	out := admin.EventTail{Items: []admin.Announcement{}}
 	full := d.trusts(r)
 	if !full {
-		out.DataWithheld = d.withheld
+		out.DataWithheld = d.withheld()
 	}
 	var found []events.Event
 	if cursor == "" {
@@ -75,13 +75,13 @@ func readWait(text string) (time.Duration, error) {
 }
 
 // next returns events after the cursor that the filter's topic and key take, when there are some or the time is up.
-func (d *eventDesk) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
+func (d *EventHandler) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
 	for until := time.Now().Add(patience); ; {
-		if !d.open() {
+		if !d.Ready() {
 			return nil, "", status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
 		}
 		left := time.Until(until)
-		found, after, err := d.office.Tail(ctx, cursor, tailBatch, max(0, min(left, glance)))
+		found, after, err := d.Office().Tail(ctx, cursor, tailBatch, max(0, min(left, glance)))
 		if err != nil {
 			return nil, "", err
 		}
@@ -95,8 +95,8 @@ func (d *eventDesk) next(ctx context.Context, f events.Filter, cursor string, pa
 }
 
 // past returns the last f.Limit events that f takes, oldest first, and the cursor behind them.
-func (d *eventDesk) past(ctx context.Context, f events.Filter, full bool) ([]events.Event, string, error) {
-	newest, cursor, err := d.office.Tail(ctx, "", 1, 0)
+func (d *EventHandler) past(ctx context.Context, f events.Filter, full bool) ([]events.Event, string, error) {
+	newest, cursor, err := d.Office().Tail(ctx, "", 1, 0)
 	if err != nil {
 		return nil, "", err
 	}
@@ -107,7 +107,7 @@ func (d *eventDesk) past(ctx context.Context, f events.Filter, full bool) ([]eve
 	var found []events.Event
 	want := f.Limit
 	for f.Limit = max(want, 1); ; { // at least one is asked for, so that a topic that does not exist is refused
-		entries, err := d.office.List(ctx, f)
+		entries, err := d.Office().List(ctx, f)
 		if err != nil {
 			return nil, "", err
 		}
@@ -127,7 +127,7 @@ func (d *eventDesk) past(ctx context.Context, f events.Filter, full bool) ([]eve
 		if !full {
 			break
 		}
-		e, _, err := d.office.Event(ctx, found[i].ID)
+		e, _, err := d.Office().Event(ctx, found[i].ID)
 		if err != nil {
 			return nil, "", err
 		}

@@ -34,15 +34,15 @@ func errEverything(what string) error {
 	return status.New(status.Invalid, "filter_missing", "a %s of everything needs \"all\": true", what)
 }
 
-func (d *eventDesk) retry(ctx context.Context, body []byte) (any, error) {
-	return d.change(ctx, "retry", body, d.office.Retry)
+func (d *EventHandler) retry(ctx context.Context, body []byte) (any, error) {
+	return d.change(ctx, "retry", body, d.Office().Retry)
 }
 
-func (d *eventDesk) drop(ctx context.Context, body []byte) (any, error) {
-	return d.change(ctx, "drop", body, d.office.Drop)
+func (d *EventHandler) drop(ctx context.Context, body []byte) (any, error) {
+	return d.change(ctx, "drop", body, d.Office().Drop)
 }
 
-func (d *eventDesk) change(
+func (d *EventHandler) change(
 	ctx context.Context, what string, body []byte, do func(context.Context, events.Filter) (int, error),
 ) (any, error) {
 	o, f, err := readOrder(body)
@@ -54,16 +54,16 @@ func (d *eventDesk) change(
 	}
 	n, err := do(ctx, f)
 	if err == nil && n == 0 && f.ID != "" {
-		_, _, err = d.office.Event(ctx, f.ID) // nothing to do is an answer, an event that does not exist is a mistake
+		_, _, err = d.Office().Event(ctx, f.ID) // nothing to do is an answer, an event that does not exist is a mistake
 	}
 	if err != nil {
 		return nil, err
 	}
-	d.log.Info("deliveries changed by an operator", "what", what, "filter", o.Query().Encode(), "deliveries", n)
+	d.Log.Info("deliveries changed by an operator", "what", what, "filter", o.Query().Encode(), "deliveries", n)
 	return admin.EventResult{Count: n}, nil
 }
 
-func (d *eventDesk) replay(ctx context.Context, body []byte) (any, error) {
+func (d *EventHandler) replay(ctx context.Context, body []byte) (any, error) {
 	o, f, err := readOrder(body)
 	if err != nil {
 		return nil, err
@@ -76,10 +76,10 @@ func (d *eventDesk) replay(ctx context.Context, body []byte) (any, error) {
 	if o.Subscriber != "" && !narrowed.Narrows() && !o.All {
 		return nil, errEverything("replay")
 	}
-	n, id, err := d.office.Replay(ctx, f)
+	n, id, err := d.Office().Replay(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	d.log.Info("deliveries changed by an operator", "what", "replay", "filter", o.Query().Encode(), "deliveries", n, "replay", id)
+	d.Log.Info("deliveries changed by an operator", "what", "replay", "filter", o.Query().Encode(), "deliveries", n, "replay", id)
 	return admin.EventResult{Count: n, Replay: id}, nil
 }

@@ -70,11 +70,15 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 // Storing returns the modules of the settings that keep data, sorted.
 func Storing(s *settings.Settings) ([]string, error) {
 	stores, err := stores(s, s.Config.Data.Dir, nil)
+	return modulesOf(stores), err
+}
+
+func modulesOf(stores []*storage.DB) []string {
 	names := make([]string, len(stores))
 	for i, d := range stores {
 		names[i] = d.Module()
 	}
-	return names, err
+	return names
 }
 
 // Store returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.

@@ -7,14 +7,18 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/telemetry"
 	"holon/transport/status"
 )
+
+// LevelHandler shows and changes the level of the log.
+type LevelHandler struct{ Level *telemetry.LogLevel }
 
 // maxLoan bounds for how long a level can be borrowed.
 const maxLoan = 24 * time.Hour
 
 // changeLevel is the verb.
-func (n *node) changeLevel(_ context.Context, r admin.LevelChange) (any, error) {
+func (h *LevelHandler) changeLevel(_ context.Context, r admin.LevelChange) (any, error) {
 	var level slog.Level
 	loan := time.Duration(r.Seconds * float64(time.Second))
 	if r.Seconds > 0 {
@@ -26,10 +30,10 @@ func (n *node) changeLevel(_ context.Context, r admin.LevelChange) (any, error) 
 	case loan < 0 || loan > maxLoan:
 		return nil, status.New(status.Invalid, "", "a level can be set for up to %s", maxLoan)
 	}
-	n.in.Level.Change(level, loan)
-	return n.in.Level.State(), nil
+	h.Level.Change(level, loan)
+	return h.Level.State(), nil
 }
 
-func (n *node) showLevel(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, n.in.Level.State())
+func (h *LevelHandler) showLevel(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, h.Level.State())
 }

@@ -7,15 +7,17 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/text"
+	"holon/configs"
 )
 
-func (n *node) listMembers(*http.Request) (any, error) { return n.members(), nil }
+func (h *ClusterHandler) listMembers(*http.Request) (any, error) { return h.members(), nil }
 
 // members is the cluster as this node sees it.
-func (n *node) members() admin.MemberList {
-	c := n.in.Network.cluster
+func (h *ClusterHandler) members() admin.MemberList {
+	c := h.Cluster
 	v := c.View()
-	out := admin.MemberList{Asked: n.in.Node.Name, Cluster: v.Cluster, Nodes: []admin.ClusterNode{}, Homes: []admin.MemberHome{}, Seeds: n.in.Settings.Config.Join}
+	out := admin.MemberList{Asked: h.Node, Cluster: v.Cluster, Nodes: []admin.ClusterNode{}, Homes: []admin.MemberHome{}, Seeds: h.Settings.Config.Join}
 	if err := c.JoinError(); err != nil && c.Seeded() {
 		out.JoinFault = err.Error()
 	}
@@ -26,10 +28,10 @@ func (n *node) members() admin.MemberList {
 		out.Nodes = append(out.Nodes, memberOf(m, admin.StateLost))
 	}
 	slices.SortStableFunc(out.Nodes, func(a, b admin.ClusterNode) int { return strings.Compare(a.Node, b.Node) })
-	for _, h := range c.Homes() {
-		at, here := v.Node(h.Node)
-		out.Homes = append(out.Homes, admin.MemberHome{Module: h.Module, Store: h.StoreID, Node: h.Node,
-			Here: here && at.Boot == h.Boot, Starting: here && at.Boot != h.Boot && at.State == cluster.Starting})
+	for _, home := range c.Homes() {
+		at, here := v.Node(home.Node)
+		out.Homes = append(out.Homes, admin.MemberHome{Module: home.Module, Store: home.StoreID, Node: home.Node,
+			Here: here && at.Boot == home.Boot, Starting: here && at.Boot != home.Boot && at.State == cluster.Starting})
 	}
 	slices.SortFunc(out.Homes, func(a, b admin.MemberHome) int { return strings.Compare(a.Module, b.Module) })
 	return out
@@ -46,4 +48,15 @@ func memberOf(n cluster.Node, state string) admin.ClusterNode {
 		}
 	}
 	return m
+}
+
+// advice is that of this node, with the addresses that it has.
+func (h *ClusterHandler) advice() advice {
+	program, more := h.Settings.Program.Name, ""
+	if h.Settings.Origin("data.dir").Layer != configs.FromDefault {
+		more = " --data-dir " + text.Quoted(h.Settings.Config.Data.Dir)
+	}
+	return advice{program: program, start: func(module string) string {
+		return admin.StartOf(h.members(), program, module, more).Command
+	}}
 }

@@ -8,25 +8,25 @@ import (
 )
 
 // offerNode has the dispatcher answer other nodes, once it serves the node's contract.
-func (n *node) offerNode() error {
-	return n.in.Calls.Register(admin.NodeContract,
-		rpc.Handle(admin.AskStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return n.status(ctx), nil }),
-		rpc.Handle(admin.AskPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return n.pulse(), nil }),
+func (a *API) offerNode(calls *rpc.Dispatcher) error {
+	return calls.Register(admin.NodeContract,
+		rpc.Handle(admin.AskStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
+		rpc.Handle(admin.AskPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return a.Counts(), nil }),
 		rpc.Handle(admin.AskEvents, func(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
-			return eventsOf(ctx, n.in.Host.Events(), r)
+			return eventsOf(ctx, a.Events.Office(), r)
 		}),
 		rpc.Handle(admin.AskDesk, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
-			return n.ownDesk(ctx, r, false)
+			return a.ownDesk(ctx, r, false)
 		}),
 		rpc.Handle(admin.AskCommand, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
-			return n.ownDesk(ctx, r, true)
+			return a.ownDesk(ctx, r, true)
 		}),
 		rpc.Handle(admin.AskDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
-			reply, err := n.drains.drain(ctx, r)
+			reply, err := a.Drain.drain(ctx, r)
 			reply.Calls = max(reply.Calls-1, 0) // this one does not count
 			return reply, err
 		}),
 		rpc.Handle(admin.AskUndrain, func(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
-			return n.drains.undrain(ctx)
+			return a.Drain.undrain(ctx)
 		}))
 }

@@ -3,38 +3,58 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 
+	"holon/cmd/internal/settings"
 	"holon/configs"
+	"holon/modules"
 )
 
+// Opener opens the ports of a node.
+type Opener struct {
+	Settings *settings.Settings
+	// Sockets were passed by the service manager, and are used instead of the addresses in the settings.
+	Sockets sockets
+	// Ports gets the address of each port that opens.
+	Ports *modules.Ports
+	// Fail stops the node.
+	Fail func(error)
+	Log  *slog.Logger
+}
+
+// died stops a node whose port has stopped serving by itself: half a node only looks alive.
+func (o *Opener) died(what string) func(error) {
+	return func(err error) { o.Fail(fmt.Errorf("the %s port failed: %w", what, err)) }
+}
+
 // listenFor takes the sockets that were handed over for a port, or opens the address of its setting.
-func (n *node) listenFor(ctx context.Context, what, addr string) ([]net.Listener, error) {
-	all := n.in.Sockets.take(what)
+func (o *Opener) listenFor(ctx context.Context, what, addr string) ([]net.Listener, error) {
+	all := o.Sockets.take(what)
 	if len(all) == 0 {
-		ln, err := n.openPort(ctx, what, addr)
+		ln, err := o.openPort(ctx, what, addr)
 		if err != nil {
 			return nil, err
 		}
 		return []net.Listener{ln}, nil
 	}
-	if origin := n.in.Settings.Origin(what + ".addr"); origin.Layer != configs.FromDefault {
-		n.in.Log.Warn("a setting is not used, because the service manager passed a socket (LISTEN_FDS)", "setting", what+".addr", "from", origin.String(),
+	if origin := o.Settings.Origin(what + ".addr"); origin.Layer != configs.FromDefault {
+		o.Log.Warn("a setting is not used, because the service manager passed a socket (LISTEN_FDS)", "setting", what+".addr", "from", origin.String(),
 			"socket", all[0].Addr().String())
 	}
 	for i, ln := range all {
-		n.in.Node.Ports.Set(numbered(what, i), ln.Addr())
+		o.Ports.Set(numbered(what, i), ln.Addr())
 	}
 	return all, nil
 }
 
 // openPort opens the address of a port's setting.
-func (n *node) openPort(ctx context.Context, what, addr string) (net.Listener, error) {
-	ln, err := listen(ctx, n.in.Settings, n.in.Log, what+".addr", addr)
+func (o *Opener) openPort(ctx context.Context, what, addr string) (net.Listener, error) {
+	ln, err := listen(ctx, o.Settings, o.Log, what+".addr", addr)
 	if err != nil {
 		return nil, err
 	}
-	n.in.Node.Ports.Set(what, ln.Addr())
+	o.Ports.Set(what, ln.Addr())
 	return ln, nil
 }
 
@@ -44,4 +64,15 @@ func numbered(what string, i int) string {
 		return what
 	}
 	return fmt.Sprintf("%s#%d", what, i+1)
+}
+
+// addressesOf are those of one port, of which service managers hand over several.
+func addressesOf(addrs map[string]string, what string) (all []string) {
+	for {
+		at, ok := addrs[numbered(what, len(all))]
+		if !ok {
+			return all
+		}
+		all = append(all, at)
+	}
 }

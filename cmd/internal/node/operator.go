@@ -4,114 +4,63 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"io"
 	"net/http"
-	"path/filepath"
-	"unicode/utf8"
 
-	"holon/cmd/internal/telemetry"
-	"holon/modules/registry"
 	"holon/modules/user"
 	"holon/transport/status"
-	"holon/transport/web"
 )
 
-// operator is what the admin port does on behalf of the node's owner. A client is nil where the program has no such module.
-type operator struct {
-	users    user.Service
-	registry registry.Service
+// UserHandler manages users and API keys on behalf of the node's owner.
+type UserHandler struct {
+	// Users is nil where the program has no such module.
+	Users user.Service
 }
 
-// maxOrder bounds the body of an operator's request, in bytes.
-const maxOrder = 64 << 10
-
-// absent refuses what a module would do that the program does not have.
-func absent(module string) error {
-	return status.New(status.NotFound, "no_such_module", "this program has no module %s", module)
-}
-
-func (o *operator) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
-	if o.users == nil {
+func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
+	if h.Users == nil {
 		return nil, absent("user")
 	}
-	return o.users.Promote(ctx, r)
+	return h.Users.Promote(ctx, r)
 }
 
-func (o *operator) demote(ctx context.Context, r user.DemoteRequest) (any, error) {
-	if o.users == nil {
+func (h *UserHandler) demote(ctx context.Context, r user.DemoteRequest) (any, error) {
+	if h.Users == nil {
 		return nil, absent("user")
 	}
-	users, can := o.users.(user.Demoter)
+	users, can := h.Users.(user.Demoter)
 	if !can {
 		return nil, status.New(status.NotFound, "", "this program's user module cannot demote")
 	}
 	return users.Demote(ctx, r)
 }
 
-func (o *operator) rotateKeys(ctx context.Context, _ []byte) (any, error) {
-	if o.users == nil {
+func (h *UserHandler) rotateKeys(ctx context.Context, _ []byte) (any, error) {
+	if h.Users == nil {
 		return nil, absent("user")
 	}
-	return o.users.RotateKeys(ctx, user.RotateKeysRequest{})
+	return h.Users.RotateKeys(ctx, user.RotateKeysRequest{})
 }
 
-// ordered is a verb whose order is JSON.
-func ordered[Order any](do func(context.Context, Order) (any, error)) func(context.Context, []byte) (any, error) {
+// mountAPIKeys adds the paths for API keys. Listing is a verb like the others: it shows addresses.
+func (h *UserHandler) mountAPIKeys(mux *http.ServeMux, auth *Auth) {
+	mux.HandleFunc("POST /user/create-api-key", auth.verb("apikey create", asVerb(h.Users, user.Service.CreateAPIKey)))
+	mux.HandleFunc("POST /user/list-api-keys", auth.verb("apikey ls", asVerb(h.Users, user.Service.ListAPIKeys)))
+	mux.HandleFunc("POST /user/revoke-api-key", auth.verb("apikey revoke", asVerb(h.Users, user.Service.RevokeAPIKey)))
+}
+
+// asVerb takes the request of a method as JSON. A field that it does not know is refused: a lifetime that is misspelt
+// would be for ever.
+func asVerb[Req, Resp any](users user.Service, do func(user.Service, context.Context, Req) (Resp, error)) func(context.Context, []byte) (any, error) {
 	return func(ctx context.Context, body []byte) (any, error) {
-		var o Order
-		if err := json.Unmarshal(body, &o); err != nil {
-			return nil, status.New(status.Malformed, "", "the body is not JSON: %v", err)
+		if users == nil {
+			return nil, absent("user")
 		}
-		return do(ctx, o)
-	}
-}
-
-// maxLogged is how much of an order goes into the log, in bytes. None holds a secret.
-const maxLogged = 512
-
-func brief(order []byte) string {
-	order = bytes.TrimSpace(order)
-	return string(order[:min(len(order), maxLogged)])
-}
-
-// absolute is a folder as it can be named from everywhere on the machine.
-func absolute(dir string) string {
-	if abs, err := filepath.Abs(dir); err == nil {
-		return abs
-	}
-	return dir
-}
-
-// verb puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
-// and by whom as they say themselves.
-func (n *node) verb(name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
-	return n.verbSaying(brief, name, do)
-}
-
-// verbSaying is verb for an order that must not stand in the log as it is; say tells what may.
-func (n *node) verbSaying(say func(order []byte) string, name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		by, ok := n.trusted(r)
-		if !ok {
-			n.in.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
-			web.WriteProblem(w, r, n.untrusted(r))
-			return
+		var r Req
+		d := json.NewDecoder(bytes.NewReader(body))
+		d.DisallowUnknownFields()
+		if err := d.Decode(&r); err != nil {
+			return nil, status.New(status.Malformed, "", "the body is not valid JSON for this command: %v", err)
 		}
-		body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
-		if err != nil {
-			web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
-			return
-		}
-		if !utf8.Valid(body) {
-			web.WriteProblem(w, r, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8")) // else other text would be kept
-			return
-		}
-		reply, err := do(r.Context(), body)
-		if err != nil {
-			web.WriteProblem(w, r, err)
-			return
-		}
-		n.in.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
-		writeJSON(w, http.StatusOK, reply)
+		return do(users, ctx, r)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/modules"
 	"holon/transport/status"
 	"holon/transport/wake"
 	"holon/transport/web"
@@ -31,9 +33,16 @@ const (
 	stillHere = 15 * time.Second
 )
 
-// pulseDesk makes the map of the cluster while somebody looks at it, once for all who do.
-type pulseDesk struct {
-	node *node
+// Monitor makes the map of the cluster while somebody looks at it, once for all who do.
+type Monitor struct {
+	Node    modules.Node
+	Modules []modules.Module
+	Cluster *cluster.Cluster
+	// Own returns the counts of this node, Ask those of another.
+	Own    func() admin.NodePulse
+	Ask    func(ctx context.Context, node string, r admin.PulseRequest) (admin.NodePulse, error)
+	Advice advice
+	Log    *slog.Logger
 
 	mu     sync.Mutex
 	feeds  int
@@ -57,7 +66,7 @@ type picture struct {
 }
 
 // look returns the picture and what tells of the next one. It has the nodes asked for a while.
-func (d *pulseDesk) look() (*picture, <-chan struct{}, error) {
+func (d *Monitor) look() (*picture, <-chan struct{}, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -74,7 +83,7 @@ func (d *pulseDesk) look() (*picture, <-chan struct{}, error) {
 }
 
 // over ends the asking when nobody has looked for a while.
-func (d *pulseDesk) over() bool {
+func (d *Monitor) over() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.feeds > 0 || time.Since(d.looked) < pulseLingers {
@@ -86,7 +95,7 @@ func (d *pulseDesk) over() bool {
 }
 
 // close ends it for good.
-func (d *pulseDesk) close() {
+func (d *Monitor) close() {
 	d.mu.Lock()
 	d.closed = true
 	if d.cancel != nil {
@@ -97,7 +106,7 @@ func (d *pulseDesk) close() {
 }
 
 // run asks the nodes again and again.
-func (d *pulseDesk) run(ctx context.Context) {
+func (d *Monitor) run(ctx context.Context) {
 	var all seen
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -119,10 +128,10 @@ func (d *pulseDesk) run(ctx context.Context) {
 }
 
 // show has a picture seen by those who follow, unless it is the one before.
-func (d *pulseDesk) show(p *picture) {
+func (d *Monitor) show(p *picture) {
 	text, err := json.Marshal(p.Pulse)
 	if err != nil {
-		d.node.in.Log.Error("could not encode the pulse", "err", err)
+		d.Log.Error("could not encode the pulse", "err", err)
 		return
 	}
 	p.event = fmt.Appendf(nil, "event: map\ndata: %s\n\n", text)
@@ -136,14 +145,13 @@ func (d *pulseDesk) show(p *picture) {
 }
 
 // draw asks all nodes at once and draws what they say.
-func (d *pulseDesk) draw(ctx context.Context, all *seen) *picture {
-	n := d.node
-	v, homes := n.in.Network.cluster.View(), n.in.Network.cluster.Homes()
+func (d *Monitor) draw(ctx context.Context, all *seen) *picture {
+	v, homes := d.Cluster.View(), d.Cluster.Homes()
 	replies := d.ask(ctx, v)
 	now := time.Now().UTC()
 	nodes := all.take(v, homes, replies, now)
 	p := &picture{Pulse: admin.Pulse{
-		Asked: n.in.Node.Name, Version: n.in.Node.Version, Cluster: v.Cluster, Every: pulseEvery.Milliseconds(), Modules: columnsOf(n.in.Settings.Program.Modules),
+		Asked: d.Node.Name, Version: d.Node.Version, Cluster: v.Cluster, Every: pulseEvery.Milliseconds(), Modules: columnsOf(d.Modules),
 	}}
 	if len(v.Nodes) >= manyNodes {
 		p.Every = pulseMany.Milliseconds()
@@ -151,25 +159,25 @@ func (d *pulseDesk) draw(ctx context.Context, all *seen) *picture {
 	var rows map[string]string
 	p.Rows, rows = rowsOf(nodes)
 	p.Lines = linesOf(nodes, rows, now)
-	p.Troubles = troublesOf(n.in.Settings.Program.Modules, nodes, p.Lines, n.advice())
+	p.Troubles = troublesOf(d.Modules, nodes, p.Lines, d.Advice)
 	return p
 }
 
 // ask has every node of the view tell what it has counted.
-func (d *pulseDesk) ask(ctx context.Context, v *cluster.View) map[string]reply {
+func (d *Monitor) ask(ctx context.Context, v *cluster.View) map[string]reply {
 	ctx, cancel := context.WithTimeout(ctx, pulseWithin)
 	defer cancel()
 	nodes := slices.Concat(v.Nodes, v.Stale)
 	replies := make([]reply, len(nodes))
 	var all sync.WaitGroup
 	for i, at := range nodes {
-		if at.Name == d.node.in.Node.Name {
-			own := d.node.pulse()
+		if at.Name == d.Node.Name {
+			own := d.Own()
 			replies[i] = reply{counts: &own}
 			continue
 		}
 		all.Go(func() {
-			counts, err := d.node.fellows.Pulse(ctx, at.Name, admin.PulseRequest{})
+			counts, err := d.Ask(ctx, at.Name, admin.PulseRequest{})
 			replies[i] = replyOf(counts, err)
 		})
 	}
@@ -195,7 +203,7 @@ func replyOf(counts admin.NodePulse, err error) reply {
 }
 
 // serveMap answers with the map as it is, with rates.
-func (d *pulseDesk) serveMap(r *http.Request) (any, error) {
+func (d *Monitor) serveMap(r *http.Request) (any, error) {
 	for {
 		p, turned, err := d.look()
 		if err != nil {
@@ -213,7 +221,7 @@ func (d *pulseDesk) serveMap(r *http.Request) (any, error) {
 }
 
 // serveFeed sends the map as it is, and then whenever it has changed.
-func (d *pulseDesk) serveFeed(w http.ResponseWriter, r *http.Request) {
+func (d *Monitor) serveFeed(w http.ResponseWriter, r *http.Request) {
 	if !d.enter() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxFeeds).
 			With(status.DetailRetryAfter, "5").With(status.DetailHint, "GET /pulse has the map as it is"))
@@ -251,7 +259,7 @@ func (d *pulseDesk) serveFeed(w http.ResponseWriter, r *http.Request) {
 }
 
 // enter begins a feed, if there is room.
-func (d *pulseDesk) enter() bool {
+func (d *Monitor) enter() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.feeds >= maxFeeds {
@@ -261,7 +269,7 @@ func (d *pulseDesk) enter() bool {
 	return true
 }
 
-func (d *pulseDesk) leave() {
+func (d *Monitor) leave() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.feeds--

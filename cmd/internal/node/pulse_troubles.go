@@ -9,7 +9,6 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/text"
-	"holon/configs"
 	"holon/modules"
 )
 
@@ -70,15 +69,4 @@ func missing(module string, all []modules.Module, nodes []beat, lines []admin.Pu
 	return since, missed || slices.ContainsFunc(lines, func(l admin.PulseLine) bool {
 		return strings.HasSuffix(l.To, "/"+module) && cmp.Or(l.Waiting, l.Open) > 0
 	})
-}
-
-// advice is that of this node, with the addresses that it has.
-func (n *node) advice() advice {
-	program, more := n.in.Settings.Program.Name, ""
-	if n.in.Settings.Origin("data.dir").Layer != configs.FromDefault {
-		more = " --data-dir " + text.Quoted(n.in.Node.DataDir)
-	}
-	return advice{program: program, start: func(module string) string {
-		return admin.StartOf(n.members(), program, module, more).Command
-	}}
 }

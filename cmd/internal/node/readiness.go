@@ -1,12 +1,8 @@
 package node
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
@@ -14,92 +10,6 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
 )
-
-// sendsAway reports whether clients are to go to other nodes, though this one may still serve them.
-func (n *node) sendsAway() bool { return !n.ready.Load() || !n.drains.since().IsZero() }
-
-// readiness is nil when the node can do its work, else what keeps it from it, by module.
-func (n *node) readiness(ctx context.Context) map[string]error {
-	faults := n.in.Host.Check(ctx)
-	if !n.ready.Load() {
-		faults["node"] = errors.New("the node is " + n.stage())
-	} else if since := n.drains.since(); !since.IsZero() {
-		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), n.in.Node.Name)
-	} else if what := n.awaited(); what != "" {
-		faults["node"] = fmt.Errorf("the node waits for %s: %s", what, n.joinState())
-	}
-	return faults
-}
-
-// joinState says what has come of --join.
-func (n *node) joinState() string {
-	w, seeds := n.in.Network.cluster, strings.Join(n.in.Settings.Config.Join, ", ")
-	switch err := w.JoinError(); {
-	case w.Joined():
-		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", w.View().Peers(), seeds)
-	case err != nil:
-		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
-	default:
-		return "it has not joined " + seeds + " yet"
-	}
-}
-
-// awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
-// for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
-func (n *node) awaited() string {
-	if n.able.Load() {
-		return ""
-	}
-	if !n.ready.Load() {
-		return "its own start"
-	}
-	w, s := n.in.Network.cluster, n.in.Settings
-	at := prospects{all: s.Program.Modules, placed: s.Placed, looking: !w.Joined() && !w.Tried(), joined: w.Joined(), view: w.View()}
-	at.patient = time.Since(n.started)-n.took < patienceForPeers
-	if r := n.in.Routes; r != nil {
-		at.routes, at.keys = r.List(), r.HasKeys()
-	}
-	what := ""
-	if w.Seeded() {
-		what = at.awaited()
-	}
-	if what == "" {
-		n.able.Store(true)
-	}
-	return what
-}
-
-const (
-	// patienceForPeers is how long a node that could serve something waits for the rest that is on its way.
-	patienceForPeers = 10 * time.Second
-	// lookEvery is how often a node that waits looks again, and tellWaitAfter when it first logs that.
-	lookEvery, tellWaitAfter = 100 * time.Millisecond, 3 * time.Second
-)
-
-// watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
-func (n *node) watchReadiness() {
-	left, stop := n.in.Network.cluster.Watch()
-	defer stop()
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	began, next := time.Now(), tellWaitAfter
-	for what := n.awaited(); what != ""; what = n.awaited() {
-		if time.Since(began) > next && n.ready.Load() {
-			n.in.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", n.joinState())
-			next += min(2*next, 10*time.Minute)
-		}
-		select {
-		case <-tick.C:
-		case _, open := <-left:
-			if !open {
-				return
-			}
-		}
-	}
-	if next > tellWaitAfter {
-		n.in.Log.Info("this node can serve now", "waited", time.Since(began).Round(time.Second).String())
-	}
-}
 
 // prospects are what decides whether a node with seeds can serve.
 type prospects struct {

@@ -10,8 +10,8 @@ import (
 )
 
 // listRequests tells of the failed, the slow and the refused requests of the last minutes, newest first.
-func (n *node) listRequests(r *http.Request) (any, error) {
-	if n.in.Recorder == nil {
+func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
+	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
 	}
 	var f web.Filter
@@ -26,5 +26,5 @@ func (n *node) listRequests(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return admin.RequestList{Items: append([]web.Request{}, n.in.Recorder.List(f)...)}, nil
+	return admin.RequestList{Items: append([]web.Request{}, h.Recorder.List(f)...)}, nil
 }

@@ -81,15 +81,6 @@ func newStore(err error) string {
 	return ""
 }
 
-// storesHere are the modules of this node that keep data.
-func (n *node) storesHere() []string {
-	var names []string
-	for _, s := range n.in.Host.Stores() {
-		names = append(names, s.Module())
-	}
-	return names
-}
-
 // RestoreCommand is what to type to put a backup in the place of damaged data.
 func RestoreCommand(from, dir string, only []string) string {
 	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", text.Quoted(from), text.Quoted(dir))

@@ -3,41 +3,58 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/status"
+	"holon/transport/web"
 )
+
+// GatewayHandler shows and reloads the routes of a node's gateway, lists its requests and sends test requests.
+type GatewayHandler struct {
+	Settings *settings.Settings
+	// Routes and Recorder are nil without a gateway.
+	Routes   *gatewayfx.Routes
+	Recorder *web.Recorder
+	Public   *Public
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+	Log   *slog.Logger
+
+	reloading sync.Mutex
+}
 
 var errNoGateway = status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it has no routes")
 
-func (n *node) listRoutes(*http.Request) (any, error) {
-	if n.in.Routes == nil {
+func (h *GatewayHandler) listRoutes(*http.Request) (any, error) {
+	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	return admin.RouteList{Items: n.in.Routes.List(), Crowds: n.in.Routes.Crowds()}, nil
+	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds()}, nil
 }
 
 // reloadVerb reads the settings anew, from where the node had them at its start, and takes over routes and rate limits.
-func (n *node) reloadVerb(context.Context, []byte) (any, error) { return n.reloadRoutes() }
+func (h *GatewayHandler) reloadVerb(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
-func (n *node) reloadRoutes() (any, error) {
-	if n.in.Routes == nil {
+func (h *GatewayHandler) reloadRoutes() (any, error) {
+	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	n.reloading.Lock() // one of two is the last, and all of it
-	defer n.reloading.Unlock()
-	s, err := settings.LoadFrom(n.in.Settings.Program, n.in.Settings.Sources)
-	if err == nil && n.in.Settings.FromFile() && !s.FromFile() {
+	h.reloading.Lock() // one of two is the last, and all of it
+	defer h.reloading.Unlock()
+	s, err := settings.LoadFrom(h.Settings.Program, h.Settings.Sources)
+	if err == nil && h.Settings.FromFile() && !s.FromFile() {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
 	}
 	if err == nil {
 		var d gatewayfx.Diff
-		if d, err = n.in.Routes.Reload(s.Sections["gateway"].(*gatewayfx.Settings)); err == nil {
-			n.in.Log.Info("routes reloaded", "added", d.Added, "removed", d.Removed, "changed", d.Changed, "same", d.Same)
+		if d, err = h.Routes.Reload(s.Sections["gateway"].(*gatewayfx.Settings)); err == nil {
+			h.Log.Info("routes reloaded", "added", d.Added, "removed", d.Removed, "changed", d.Changed, "same", d.Same)
 			return d, nil
 		}
 	}
@@ -45,8 +62,8 @@ func (n *node) reloadRoutes() (any, error) {
 }
 
 // hangUp is what SIGHUP does.
-func (n *node) hangUp() {
-	if _, err := n.reloadRoutes(); err != nil {
-		n.in.Log.Warn("routes not reloaded", "err", err)
+func (h *GatewayHandler) hangUp() {
+	if _, err := h.reloadRoutes(); err != nil {
+		h.Log.Warn("routes not reloaded", "err", err)
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -12,11 +11,10 @@ import (
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
-	"github.com/coreos/go-systemd/v22/daemon"
-	"go.uber.org/fx"
+	"golang.org/x/time/rate"
 
+	"holon/cmd/internal/address"
 	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -75,160 +73,54 @@ type life struct {
 	dir folder.Newcomer
 }
 
-// once starts a node and runs it. It reports whether that was all: the node was ready, or a signal ended its start.
-func (l *life) once(ctx context.Context) (done bool, err error) {
-	s, log := l.settings, l.log
-	name, prefix, err := credentials.ToldName(s)
-	if err != nil {
-		return false, err
+// awaitAddress gives the settings the node's address. It waits for a name that DNS does not have yet, until a signal.
+func (l *life) awaitAddress(ctx context.Context) (stopped bool, err error) {
+	s, say := l.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
+	for err = s.FindAddress(ctx); errors.Is(err, address.ErrNotYet); err = s.FindAddress(ctx) {
+		say.Do(func() {
+			l.log.Warn("waiting for DNS to have the name that this node listens on", "err", err, "hint", settings.ListenAdvice)
+		})
+		select {
+		case <-time.After(time.Second):
+		case <-l.signals:
+			return true, nil
+		case <-ctx.Done():
+			return true, nil
+		}
 	}
-	f, err := credentials.ClaimOwnFolder(s, prefix, name)
-	if err != nil {
-		return false, err
+	switch found := s.Found; {
+	case len(found.Others) > 0:
+		l.log.Warn("chose one of several addresses for this node", "addr", found.Addr.String(), "why", found.Why, "others", address.List(found.Others),
+			"hint", settings.ListenAdvice)
+	case found.Addr.IsValid():
+		l.log.Info("found this node's address", "addr", found.Addr.String(), "why", found.Why)
 	}
-	var refused []string
-	defer func() { err = errors.Join(err, f.Release(), l.dir.Withdraw(f.Name, refused)) }()
-	if err := l.audit.Open(f.Path); err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, l.audit.Close()) }()
-	if err := settings.NoteSettings(f, s.Config.Data.Dir, s.Known(), s.Program.Version); err != nil {
-		return false, err
-	}
-	given, err := l.sockets.copy()
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, given.close()) }()
-	n, app, err := l.wire(ctx, f, given)
-	if errors.Is(err, credentials.ErrStopped) {
-		log.Info("stopped while waiting for a certificate")
-		return true, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	if stopped, err := startApp(ctx, app, n, l.signals); stopped || err != nil {
-		refused = n.refused.modules()
-		return stopped, AdviseRestore(adviseMoved(settings.AdviseDatabase(n.explainReplaced(ctx, err), s), s), s.Config.Data.Dir, n.storesHere())
-	}
-	if err := l.sockets.close(); err != nil {
-		log.Warn("inherited sockets not closed", "err", err) // the node has its own copies
-	}
-	n.tellReady(l.outside)
-	tellManager(log, daemon.SdNotifyReady)
-	forgetStart()
-	fault := l.untilOver(ctx, n, app.StopTimeout())
-	tellManager(log, daemon.SdNotifyStopping)
-	if err := stopApp(context.WithoutCancel(ctx), app, l.signals); err != nil {
-		return true, errors.Join(n.explainReplaced(ctx, fault), err)
-	}
-	log.Info("stopped")
-	return true, n.explainReplaced(ctx, fault)
+	return false, err
 }
 
-// untilOver returns when the node is to stop, with what made it.
-func (l *life) untilOver(ctx context.Context, n *node, within time.Duration) (fault error) {
+// roomEvery is how often a node that found no room to start looks again.
+const roomEvery = 5 * time.Second
+
+// live runs the node. Where the disk has no room to start, it waits for some: whoever restarts programs gives up after a
+// few failures, and the node would stay away when there is room again.
+func (l *life) live(ctx context.Context) error {
+	say := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {
+		done, err := newNode(l).run(ctx)
+		if done || !folder.NoRoom(err) {
+			return err
+		}
+		say.Do(func() {
+			l.log.Error("the disk is full, so the node cannot start; trying again", "every", roomEvery.String(), "err", err,
+				"hint", "free space on the disk that holds the data dir")
+		})
 		select {
+		case <-time.After(roomEvery):
+		case sig := <-l.signals:
+			l.log.Info("stopped while waiting for free disk space", "signal", sig.String())
+			return nil
 		case <-ctx.Done():
 			return nil
-		case <-l.hangUps:
-			n.hangUp()
-		case sig := <-l.signals:
-			l.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", within.String())
-			return nil
-		case <-n.asked:
-			l.log.Info("stopping on an operator's command; a signal stops at once", "within", within.String())
-			return nil
-		case fault = <-n.fault:
-			return fault
-		}
-	}
-}
-
-// wire makes the graph of a node in its folder.
-func (l *life) wire(ctx context.Context, f *folder.Folder, given sockets) (n *node, app *fx.App, err error) {
-	identity, err := identity(l.settings, f)
-	if err != nil {
-		return nil, nil, err
-	}
-	settings.WarnOfDatabase(l.settings, l.log)
-	own, err := (&credentials.Loader{Settings: l.settings, Log: l.log, Signals: l.signals}).Load(ctx, f)
-	if err != nil {
-		return nil, nil, err
-	}
-	operator, err := operatorPart(l.settings.Program)
-	if err != nil {
-		return nil, nil, err
-	}
-	traces := telemetry.TracesOf(ctx, identity, l.outside.Env, l.log)
-	app, err = assemble(l.settings, identity, l.log, fx.Supply(f, l.level, given, traces, own), traces.Option(), networked(),
-		fx.Provide(newNode), operator, fx.Populate(&n))
-	return n, app, err
-}
-
-// startApp starts the node, or gives up the start when a signal says so; then it reports stopped.
-func startApp(ctx context.Context, app *fx.App, n *node, signals <-chan os.Signal) (stopped bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, app.StartTimeout())
-	defer cancel()
-	started := make(chan error, 1)
-	go func() {
-		err := app.Start(ctx)
-		if ctx.Err() != nil && n.startBegan.Load() {
-			<-n.startEnded // fx has walked away from it; one that begins only now finds that it need not
-		}
-		started <- err
-	}()
-	select {
-	case err := <-started:
-		return false, err
-	case fault := <-n.fault:
-		cancel()
-		if err := unlessTwice(started, signals); err != nil && !errors.Is(err, context.Canceled) {
-			fault = errors.Join(fault, err)
-		}
-		return false, fault
-	case sig := <-signals:
-		n.in.Log.Info("start cancelled; a second signal stops at once", "signal", sig.String())
-	}
-	cancel()
-	if err := unlessTwice(started, signals); err != nil && !errors.Is(err, context.Canceled) {
-		return true, err
-	}
-	// A start that won the race is undone; one that was given up has undone itself.
-	return true, stopApp(context.WithoutCancel(ctx), app, signals)
-}
-
-// stopApp stops the node in order, or not at all when another signal says so.
-func stopApp(ctx context.Context, app *fx.App, signals <-chan os.Signal) error {
-	ctx, cancel := context.WithTimeout(ctx, app.StopTimeout())
-	defer cancel()
-	stopped := make(chan error, 1)
-	go func() { stopped <- app.Stop(ctx) }()
-	if err := unlessTwice(stopped, signals); err != nil {
-		return fmt.Errorf("unclean stop: %w", err)
-	}
-	return nil
-}
-
-// OnceWithin is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
-// from whatever passes it on.
-const OnceWithin = 500 * time.Millisecond
-
-// unlessTwice waits for what is being done, or for a second signal.
-func unlessTwice(done <-chan error, signals <-chan os.Signal) error {
-	first := time.After(OnceWithin)
-	for counting := false; ; {
-		select {
-		case err := <-done:
-			return err
-		case <-first:
-			counting = true
-		case <-signals:
-			if counting {
-				return exit.Errorf("", "stopped at once by a second signal; all confirmed data is safe")
-			}
 		}
 	}
 }

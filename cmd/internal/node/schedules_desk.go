@@ -5,17 +5,26 @@ import (
 	"net/http"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/storage/schedule"
 	"holon/transport/status"
 )
 
-func (n *node) listSchedules(r *http.Request) (any, error) {
-	all, err := n.in.Host.Schedules(r.Context())
+// ScheduleHandler lists and runs the schedules of a node's modules.
+type ScheduleHandler struct {
+	Host interface {
+		Schedules(context.Context) ([]schedule.State, error)
+		RunSchedule(name string) bool
+	}
+}
+
+func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
+	all, err := h.Host.Schedules(r.Context())
 	return admin.ScheduleList{Items: all}, err
 }
 
 // runSchedule is the verb.
-func (n *node) runSchedule(_ context.Context, o admin.ScheduleOrder) (any, error) {
-	if !n.in.Host.RunSchedule(o.Name) {
+func (h *ScheduleHandler) runSchedule(_ context.Context, o admin.ScheduleOrder) (any, error) {
+	if !h.Host.RunSchedule(o.Name) {
 		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", o.Name).
 			With(status.DetailHint, "holon schedules ls lists them")
 	}

@@ -1,13 +1,56 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/text"
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/storage/schedule"
 	"holon/transport/events"
 )
+
+// ModuleReporter describes a node's modules, with their stores and events.
+type ModuleReporter struct {
+	Host interface {
+		Check(context.Context) map[string]error
+		Events() *events.Office
+		Schedules(context.Context) ([]schedule.State, error)
+		Stores() []*storage.DB
+	}
+	Board *modules.Board
+	Log   *slog.Logger
+}
+
+// Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
+func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
+	office := r.Host.Events()
+	lines, disks := office.Lines(), office.Disks()
+	out.Events, out.EventsFault = r.waiting(ctx, faults)
+	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
+	if len(disks) > 0 && disks[0].Free+disks[0].Need > 0 { // one data dir, one disk, at which somebody has looked
+		out.Disk = &admin.DiskStatus{Free: disks[0].Free, MinFree: disks[0].MinFree, Low: disks[0].Low, Since: disks[0].Since}
+	}
+	if jump := office.ClockJump(); jump.By != 0 {
+		out.ClockJump = jump.By.Round(time.Second).String()
+	}
+	schedules, later := r.comes(ctx, faults)
+	for _, s := range r.Board.All() {
+		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Why: whyUnwell(s.Module, faults, lines, disks, out)}
+		m.Well = len(m.Why) == 0
+		if !silent(faults[s.Module]) {
+			m.Store, m.Schedules, m.Later = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
+		}
+		out.Modules = append(out.Modules, m)
+	}
+}
 
 // whyUnwell says what is wrong with a module.
 func whyUnwell(module string, faults map[string]error, lines []events.LineState, disks []events.DiskState, s *admin.NodeStatus) []string {
@@ -38,4 +81,59 @@ func whyUnwell(module string, faults map[string]error, lines []events.LineState,
 		}
 	}
 	return why
+}
+
+func silent(err error) bool { return errors.Is(err, modules.ErrSilent) }
+
+// waiting counts what waits for whom, and where a store does not answer says what was counted last.
+func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
+	office := r.Host.Events()
+	for _, err := range faults {
+		if silent(err) {
+			return admin.StatusOf(office.Counted()), ""
+		}
+	}
+	backlog, err := admin.BacklogOf(ctx, office)
+	if err != nil {
+		return nil, err.Error()
+	}
+	return backlog, ""
+}
+
+// comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
+func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.LaterStatus) {
+	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.LaterStatus)
+	for _, err := range faults {
+		if silent(err) {
+			return schedules, later
+		}
+	}
+	all, err := r.Host.Schedules(ctx)
+	counts, uncounted := r.Host.Events().TimerCounts(ctx)
+	if err := errors.Join(err, uncounted); err != nil {
+		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
+	}
+	for _, s := range all {
+		module, _, _ := strings.Cut(s.Name, ".")
+		schedules[module] = append(schedules[module], s)
+	}
+	for _, c := range counts {
+		later[c.Module] = &admin.LaterStatus{Waiting: c.Waiting, Next: c.Next}
+	}
+	return schedules, later
+}
+
+// storeOf is how a module's database is, nil for a module without one.
+func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
+	stores := r.Host.Stores()
+	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
+	if at < 0 {
+		return nil
+	}
+	stats := stores[at].Stats()
+	out := &admin.StoreStatus{ID: stores[at].StoreID(), File: stats.File, Journal: stats.Journal, Queued: stats.Queued}
+	if s := stats.Server; s != nil {
+		out.Server = &admin.ServerStatus{At: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+	}
+	return out
 }

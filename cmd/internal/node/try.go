@@ -35,21 +35,21 @@ func triedOrder(order []byte) string {
 }
 
 // try sends a request through this node's own public port, so that it meets all that a client's does.
-func (n *node) try(ctx context.Context, r admin.TryRequest) (any, error) {
-	if n.in.Recorder == nil {
+func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, error) {
+	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
-			With(status.DetailHint, "open the console of a node that runs one: "+n.in.Settings.Program.Name+" console --node NAME")
+			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
 	}
-	address := n.in.Node.Ports.All()["http"]
-	if !n.ready.Load() || address == "" {
+	address := h.Public.Addr()
+	if !h.Ready() || address == "" {
 		return nil, status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
 	}
 	to, err := url.ParseRequestURI(r.Path)
 	if err != nil || to.IsAbs() || to.Host != "" {
 		return nil, status.New(status.Invalid, "", "path must begin with a slash, such as /orders, not %.64q", r.Path)
 	}
-	to.Scheme, to.Host = n.scheme(), "localhost"
-	ctx, cancel := context.WithTimeout(ctx, n.limits.RequestTimeout+recordedWithin)
+	to.Scheme, to.Host = h.Public.Scheme(), "localhost"
+	ctx, cancel := context.WithTimeout(ctx, h.Public.Limits().RequestTimeout+recordedWithin)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, r.Method, to.String(), strings.NewReader(r.Body))
 	if err != nil {
@@ -62,7 +62,7 @@ func (n *node) try(ctx context.Context, r admin.TryRequest) (any, error) {
 		}
 	}
 	traceID := traceOf(req.Header)
-	came, stop := n.in.Recorder.Await(traceID)
+	came, stop := h.Recorder.Await(traceID)
 	defer stop()
 	client := http.Client{Transport: ownPort(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	defer client.CloseIdleConnections()

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/cmd/internal/settings"
+	"holon/configs"
+	"holon/modules"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+)
+
+// BenchmarkNodePulse is what a node pays for node.pulse, after every module has called every method of every other one.
+func BenchmarkNodePulse(b *testing.B) {
+	n := calledNode(b)
+	require.GreaterOrEqual(b, len(n.pulse().Calls), 5)
+	b.ReportAllocs()
+	for b.Loop() {
+		n.pulse()
+	}
+}
+
+// calledNode is the counter of a node that is not started and has counted something of all that it counts.
+func calledNode(tb testing.TB) *Counter {
+	tb.Helper()
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
+	require.NoError(tb, err)
+	n := &Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
+	var host *modules.Host
+	_, err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
+	require.NoError(tb, err)
+	n.Events = host.Events
+	for _, caller := range tested.Names() {
+		for _, m := range tested.Modules {
+			if m.Client != nil {
+				callAll(tb.Context(), m.Client, n.Calls.For(contract.Caller(caller)))
+			}
+		}
+	}
+	for _, path := range []string{"/health", "/openapi.json", "/docs", "/orders", "/users/1", "/registry/services"} {
+		n.API.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(tb.Context(), http.MethodGet, path, http.NoBody))
+	}
+	return n
+}
+
+// callAll calls every method of a module's client. None is answered: the module does not serve.
+func callAll(ctx context.Context, client any, l rpc.Link) {
+	c := reflect.ValueOf(client).Call([]reflect.Value{reflect.ValueOf(l)})[0].Elem()
+	for i := range c.NumMethod() {
+		args := []reflect.Value{reflect.ValueOf(ctx)}
+		for in := 1; in < c.Method(i).Type().NumIn(); in++ {
+			args = append(args, reflect.Zero(c.Method(i).Type().In(in)))
+		}
+		c.Method(i).Call(args)
+	}
+}

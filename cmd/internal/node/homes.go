@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/modules/storage"
+)
+
+// Stores is what claims need of the modules.
+type Stores interface {
+	Stores() []*storage.DB
+	SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+}
+
+// Claims makes a node the home of its modules' data, if the cluster agrees.
+type Claims struct {
+	// Node is the node's name.
+	Node string
+	// Placed are the modules that the node is to run.
+	Placed  []string
+	Cluster *cluster.Cluster
+	Host    Stores
+	Fellows admin.Fellows
+	Log     *slog.Logger
+
+	refused refusedStores
+}
+
+// Refused are the modules that another node or other data of the cluster kept from starting here.
+func (c *Claims) Refused() []string { return c.refused.modules() }
+
+// settle makes this node the home of its modules.
+func (c *Claims) settle(ctx context.Context) error {
+	return c.refused.advise(c.Host.SettleStores(ctx, func(ctx context.Context, d *storage.DB) error {
+		if err := c.agreeOnServer(ctx, d); err != nil || d.Shared() {
+			return err
+		}
+		was := d.Tenure()
+		_, err := c.Cluster.Settle(ctx, cluster.Claim{
+			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
+			Keep: func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
+		})
+		if err == nil {
+			d.Confirm(func(context.Context) error { return c.Cluster.Holds(d.Module()) })
+		}
+		return c.refused.note(d.Module(), err)
+	}), c.Placed)
+}
+
+// unsettle marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
+func (c *Claims) unsettle(ctx context.Context) error {
+	stores := c.Host.Stores()
+	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
+		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })
+		if at < 0 {
+			return nil
+		}
+		return stores[at].Settle(ctx, h.Settled, h.Mark)
+	})
+	if err != nil {
+		c.Log.Info("could not mark the data as closed: a copy of it may be taken for the original", "err", err)
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/text"
+	"holon/transport/events"
+	"holon/transport/rpc"
+)
+
+// membership makes a node a member of its cluster: it opens the node port, joins, follows the cluster's changes and leaves.
+type membership struct {
+	network  *network
+	settings *settings.Settings
+	opener   *Opener
+	renewer  *credentials.Renewer
+	host     interface {
+		Withdraw(module string)
+		Events() *events.Office
+	}
+	calls *rpc.Dispatcher
+	// fail stops the node.
+	fail func(error)
+	log  *slog.Logger
+
+	// watching are the goroutines that follow the cluster.
+	watching sync.WaitGroup
+}
+
+// startNodePort opens the port for calls of other nodes. They are told to go elsewhere until the modules are there.
+func (m *membership) startNodePort(ctx context.Context) error {
+	ln, err := m.opener.openPort(ctx, "node", m.settings.Config.Node.Addr)
+	if err != nil {
+		return err
+	}
+	w := m.network
+	if err := w.cluster.SetAddr(m.advertised(ln.Addr())); err != nil {
+		return errors.Join(err, ln.Close())
+	}
+	m.calls.Serve(admin.NodeContract.Module)
+	w.mesh.Listen(ln, m.opener.died("node"))
+	return nil
+}
+
+// advertised is how other nodes reach an address of this one.
+func (m *membership) advertised(at net.Addr) string {
+	host, port, err := net.SplitHostPort(at.String())
+	if err == nil && m.settings.Config.Advertise != "" {
+		host = m.settings.Config.Advertise
+	}
+	if forwarded := m.settings.Config.Node.AdvertisePort; forwarded != 0 {
+		port = strconv.Itoa(forwarded)
+	}
+	return net.JoinHostPort(host, port)
+}
+
+func (m *membership) closeNodePort(context.Context) error { return m.network.mesh.Close() }
+
+// join begins to gossip. Who else is there is found out in the background, and for as long as the node runs.
+func (m *membership) join(ctx context.Context) error {
+	w, s := m.network, m.settings
+	try := func(addr string) (bool, error) {
+		if err := w.cluster.SetBind(addr); err != nil {
+			return false, err
+		}
+		err := w.cluster.Start(ctx)
+		taken, ok := errors.AsType[*cluster.BindError](err)
+		return ok && taken.Taken, err
+	}
+	if err := stepping(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
+		return err
+	}
+	if at, err := net.ResolveTCPAddr("tcp", w.cluster.Addr()); err == nil {
+		m.opener.Ports.Set("gossip", at)
+	}
+	w.remote.Start()
+	m.watching.Go(m.watchFaults)
+	m.watching.Go(m.watchView)
+	if m.settings.Config.InsecureNetwork {
+		m.watching.Go(m.warnInsecure)
+	}
+	m.watching.Go(m.renewer.Run)
+	return nil
+}
+
+// insecurePause is the time between two warnings that everybody is believed.
+const insecurePause = time.Minute
+
+// warnInsecure says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
+func (m *membership) warnInsecure() {
+	at := m.opener.Ports.All()["node"]
+	if text.Loopback(at) {
+		return
+	}
+	left, stop := m.network.cluster.Watch()
+	defer stop()
+	tick := time.NewTicker(insecurePause)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at,
+				"without certificate", m.network.cluster.Unproved())
+		case _, open := <-left:
+			if !open {
+				return
+			}
+		}
+	}
+}
+
+// stopCalls ends the calls to other nodes, which nobody here makes any more.
+func (m *membership) stopCalls(context.Context) error {
+	m.network.remote.Stop()
+	return nil
+}
+
+// leave ends this node's part in the cluster: with the data closed, another may have it. Where nobody takes notice, because
+// all go at once or none can be heard, they find out by themselves.
+func (m *membership) leave(ctx context.Context) error {
+	if err := m.network.cluster.Leave(ctx); err != nil {
+		m.log.Info("left the cluster without confirmation from its peers", "err", err)
+	}
+	m.watching.Wait()
+	return nil
+}
+
+// watchFaults stops the node when the cluster says that it must not go on, until the cluster is left.
+func (m *membership) watchFaults() {
+	left, stop := m.network.cluster.Watch()
+	defer stop()
+	for {
+		select {
+		case err := <-m.network.cluster.Fault():
+			for _, taken := range m.network.cluster.Lost() {
+				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
+			}
+			m.fail(clusterFault(err))
+		case _, open := <-left:
+			if !open {
+				return
+			}
+		}
+	}
+}
+
+// tellChanges logs who has come and gone.
+func (m *membership) tellChanges(before, v *cluster.View) {
+	if before == nil {
+		before = &cluster.View{}
+	}
+	for _, at := range v.Nodes {
+		was, here := before.Node(at.Name)
+		if at.Name != v.Self.Name && (!here || was.Boot != at.Boot) {
+			m.log.Info("node joined", "node", at.Name, "addr", at.Addr, "others", v.Peers())
+		}
+	}
+	for _, was := range before.Nodes {
+		if _, here := v.Node(was.Name); here || was.Name == v.Self.Name {
+			continue
+		}
+		how := "lost"
+		if was.State == cluster.Draining {
+			how = "left"
+		}
+		m.log.Info("node is gone", "node", was.Name, "how", how, "others", v.Peers())
+	}
+}
+
+// watchView has what waits for a module handed over when the module has come.
+func (m *membership) watchView() {
+	changes, stop := m.network.cluster.Watch()
+	defer stop()
+	before := make(map[string]bool)
+	var last *cluster.View
+	for v := range changes {
+		m.tellChanges(last, v)
+		last = v
+		now := make(map[string]bool)
+		for _, module := range m.settings.Placement().All {
+			for _, in := range v.Instances(module.Name) {
+				id := module.Name + " " + in.Node + "~" + in.Boot
+				if now[id] = true; !before[id] {
+					m.host.Events().Wake(module.Name)
+				}
+			}
+		}
+		before = now
+	}
+}

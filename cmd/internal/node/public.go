@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"time"
+
+	"holon/transport/web"
+)
+
+// Public is the port of the public API. On a node without a gateway it stays closed, and its methods do nothing.
+type Public struct {
+	opener    *Opener
+	server    *web.Server
+	limits    web.Limits
+	secure    bool
+	listeners []net.Listener
+}
+
+// Public returns the port for an API, which is nil without a gateway. It lowers the limit of connections to leave reserved file
+// descriptors for other uses.
+func (o *Opener) Public(api *web.API, limits web.Limits, secure *tls.Config, reserved int) (_ *Public, err error) {
+	p := &Public{opener: o, secure: secure != nil}
+	if api == nil {
+		return p, nil
+	}
+	if limits.MaxConns, err = roomForConns(o.Log, limits.MaxConns, reserved); err != nil {
+		return nil, err
+	}
+	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
+	if p.secure {
+		p.server.Secure(secure)
+	}
+	return p, nil
+}
+
+// Limits are those that the public API is served in.
+func (p *Public) Limits() web.Limits { return p.limits }
+
+// Server returns the HTTP server, nil without a gateway.
+func (p *Public) Server() *web.Server { return p.server }
+
+// InFlight counts the requests that are running.
+func (p *Public) InFlight() int {
+	if p.server == nil {
+		return 0
+	}
+	return p.server.InFlight()
+}
+
+// Addr is the port's first address, empty until it listens.
+func (p *Public) Addr() string { return p.opener.Ports.All()["http"] }
+
+// Scheme is that of the public port.
+func (p *Public) Scheme() string {
+	if p.secure {
+		return "https"
+	}
+	return "http"
+}
+
+// Listen claims the port before the modules start, so that a taken one is told at once, and lets connections
+// wait until there is somebody to answer them.
+func (p *Public) Listen(ctx context.Context) (err error) {
+	if p.server != nil {
+		p.listeners, err = p.opener.listenFor(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
+	}
+	return errors.Join(err, p.opener.Sockets.left())
+}
+
+// Close matters only when the start failed before serving: a server closes its listeners itself.
+func (p *Public) Close(context.Context) error {
+	var errs []error
+	for _, ln := range p.listeners {
+		if err := ln.Close(); !errors.Is(err, net.ErrClosed) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Serve starts to answer requests.
+func (p *Public) Serve(context.Context) error {
+	for _, ln := range p.listeners {
+		p.server.Start(ln, p.opener.died("http"))
+	}
+	return nil
+}
+
+// Lame makes every response ask its client to use a new connection.
+func (p *Public) Lame() {
+	if p.server != nil {
+		p.server.Lame()
+	}
+}
+
+// Drain stops accepting and finishes the requests in flight.
+func (p *Public) Drain(ctx context.Context) error {
+	if p.server == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, clientsTimeout)
+	defer cancel()
+	return cutOff(p.opener.Log, p.server.Shutdown(ctx), "clients")
+}
+
+// cutOff tells of requests that went on for longer than a stop waits. That is no fault: a download may take an hour.
+func cutOff(log *slog.Logger, err error, of string) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	log.Warn("requests were cut off before they ended", "of", of)
+	return nil
+}
+
+// clientsTimeout is how long clients have to finish, so that some time is left for the nodes.
+const clientsTimeout = 15 * time.Second

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/folder"
+	"holon/cmd/internal/settings"
+	"holon/modules"
+)
+
+// basis is what a node has before its graph, which is made of it. Its methods are the first steps of the start.
+type basis struct {
+	*life
+
+	folder *folder.Folder
+	// given are this node's copies of the inherited sockets.
+	given    sockets
+	identity modules.Node
+	// credentials are what the node proves itself with.
+	credentials credentials.Credentials
+	// refused are the modules that the cluster kept from starting here. A new data dir does not keep their stores.
+	refused []string
+}
+
+func (b *basis) claimFolder(context.Context) error {
+	name, prefix, err := credentials.ToldName(b.settings)
+	if err == nil {
+		b.folder, err = credentials.ClaimOwnFolder(b.settings, prefix, name)
+	}
+	return err
+}
+
+func (b *basis) releaseFolder(context.Context) error {
+	return errors.Join(b.folder.Release(), b.dir.Withdraw(b.folder.Name, b.refused))
+}
+
+func (b *basis) openAudit(context.Context) error  { return b.audit.Open(b.folder.Path) }
+func (b *basis) closeAudit(context.Context) error { return b.audit.Close() }
+
+func (b *basis) noteSettings(context.Context) error {
+	s := b.settings
+	return settings.NoteSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
+}
+
+func (b *basis) copySockets(context.Context) (err error) {
+	b.given, err = b.sockets.copy()
+	return err
+}
+
+func (b *basis) closeSockets(context.Context) error { return b.given.close() }
+
+func (b *basis) identify(context.Context) (err error) {
+	if b.identity, err = identity(b.settings, b.folder); err == nil {
+		settings.WarnOfDatabase(b.settings, b.log)
+	}
+	return err
+}
+
+func (b *basis) loadCredentials(ctx context.Context) (err error) {
+	loader := credentials.Loader{Settings: b.settings, Log: b.log, Signals: b.signals}
+	b.credentials, err = loader.Load(ctx, b.folder)
+	return err
+}
+
+// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
+func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return folder.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
+}
+
+// identity is what the modules may know of the process.
+func identity(s *settings.Settings, f *folder.Folder) (modules.Node, error) {
+	boot, err := uuid.NewV7()
+	if err != nil {
+		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
+	}
+	roots, err := settings.RootsOf(s)
+	if err != nil {
+		return modules.Node{}, err
+	}
+	server, err := settings.DatabaseOf(s)
+	if err != nil {
+		return modules.Node{}, err
+	}
+	return modules.Node{
+		Server: server,
+		Name:   f.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
+		Ports: new(modules.Ports), Roots: roots,
+	}, nil
+}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/fx"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/telemetry"
+	"holon/modules/storage"
+	"holon/transport/contract"
+)
+
+// wire makes the graph of the modules, and the parts of the node around it. It opens nothing.
+func (n *node) wire(ctx context.Context) error {
+	s, g := n.settings, &n.graph
+	operator, err := operatorPart(s.Program)
+	if err != nil {
+		return err
+	}
+	n.traces = telemetry.TracesOf(ctx, n.identity, n.outside.Env, n.log)
+	if n.app, err = assemble(s, n.identity, n.log, fx.Supply(n.credentials), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
+		return err
+	}
+	w, fellows := g.Network, admin.NewFellows(g.Calls.For(contract.Node))
+	if err := w.mesh.Attach(g.Calls, g.Handlers, w.gatewayConns); err != nil {
+		return err
+	}
+	opener := &Opener{Settings: s, Sockets: n.given, Ports: n.identity.Ports, Fail: n.broken, Log: n.log}
+	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*len(g.Host.Stores())); err != nil {
+		return err
+	}
+	n.state = &State{
+		Node: n.identity.Name, Settings: s, Cluster: w.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: n.public.Lame, Log: n.log,
+	}
+	g.Board.LeavingBy(n.state.sendsAway)
+	g.Board.AwaitedBy(n.state.awaited)
+	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: StopTimeout + s.Config.LBGrace, log: n.log}
+	renewer := &credentials.Renewer{
+		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
+	}
+	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
+	n.claims = &Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
+	n.modules = &ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
+	n.backups, err = NewManager(Params{
+		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
+	}, g.Metrics)
+	if err != nil {
+		return fmt.Errorf("register backup metrics: %w", err)
+	}
+	probes, err := NewProbeHandler(n.identity.Name, n.state.Faults, g.Gatherer, g.Metrics)
+	if err = errors.Join(err, renewer.Register(g.Metrics), registerMetrics(g.Metrics, s.Program, n.identity, g.Host.Stores)); err != nil {
+		return fmt.Errorf("register metrics of the node: %w", err)
+	}
+	n.api = n.adminAPI(fellows, probes)
+	n.admin, n.health = opener.Admin(n.api.Handler(), n.folder.Announce), opener.Health(probes.Handler())
+	return n.api.offerNode(g.Calls)
+}
+
+// adminAPI gives each handler of the admin API what it needs.
+func (n *node) adminAPI(fellows admin.Fellows, probes *ProbeHandler) *API {
+	s, g, w, name := n.settings, n.graph, n.graph.Network, n.identity.Name
+	auth := NewAuth(n.folder, s.Program.Name, n.identity.DataDir, n.log)
+	nodes := &ClusterHandler{
+		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Ready: n.state.Ready, Status: n.status,
+	}
+	services := &RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
+	counter := &Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
+	return &API{
+		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
+		Status: n.status, Counts: counter.pulse, Backup: n.backups.take,
+		Pulse: &Monitor{
+			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.pulse, Ask: fellows.Pulse, Advice: nodes.advice(), Log: n.log,
+		},
+		Probes:  probes,
+		Console: &ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
+		Cluster: nodes,
+		Drain: &DrainHandler{
+			Node: n.identity, Placed: s.Placed, State: n.state, View: w.cluster.View, Fellows: fellows, Modules: n.modules, Registry: services,
+			Requests: n.public.InFlight, Calls: w.mesh.InFlight, Exit: n.leaveNow,
+		},
+		Events: &EventHandler{
+			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
+		},
+		Gateway:   &GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Public: n.public, Ready: n.state.Ready, Log: n.log},
+		Level:     &LevelHandler{Level: n.level},
+		Registry:  services,
+		Schedules: &ScheduleHandler{Host: g.Host},
+		Users:     &UserHandler{Users: g.Operator.users},
+	}
+}
