@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
@@ -156,7 +157,7 @@ func TestPorts(t *testing.T) {
 	second.await()
 	a, b := portOf(t, first.URL), portOf(t, second.URL)
 	require.NotEqual(t, a, b)
-	require.Zero(t, (a-b)%node.PortStride, "ports step in strides: %d, %d", a, b)
+	require.Zero(t, (a-b)%ports.PortStride, "ports step in strides: %d, %d", a, b)
 }
 
 func portOf(t *testing.T, url string) int {

@@ -14,6 +14,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
@@ -74,7 +75,7 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(t, "  %s\t%s\n", name, fmt.Sprintf(format, args...))
 	}
-	api := addressesOf(addrs, "http")
+	api := ports.AddressesOf(addrs, "http")
 	for _, at := range api {
 		row("API", "%s", text.Link(b.scheme, at))
 	}
@@ -197,12 +198,12 @@ func exposed(addrs map[string]string, scheme string, insecure bool) (open []stri
 	if scheme == "https" {
 		how = " is open to everyone, with TLS"
 	}
-	for _, at := range addressesOf(addrs, "http") {
+	for _, at := range ports.AddressesOf(addrs, "http") {
 		if !text.Loopback(at) {
 			open = append(open, "the API on "+at+how)
 		}
 	}
-	for _, at := range addressesOf(addrs, "health") {
+	for _, at := range ports.AddressesOf(addrs, "health") {
 		if !text.Loopback(at) {
 			open = append(open, "health and metrics on "+at+" are open to everyone")
 		}

@@ -12,6 +12,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/events"
@@ -22,7 +23,7 @@ import (
 type membership struct {
 	network  *network
 	settings *settings.Settings
-	opener   *Opener
+	opener   *ports.Opener
 	renewer  *credentials.Renewer
 	host     interface {
 		Withdraw(module string)
@@ -39,7 +40,7 @@ type membership struct {
 
 // startNodePort opens the port for calls of other nodes. They are told to go elsewhere until the modules are there.
 func (m *membership) startNodePort(ctx context.Context) error {
-	ln, err := m.opener.openPort(ctx, "node", m.settings.Config.Node.Addr)
+	ln, err := m.opener.OpenPort(ctx, "node", m.settings.Config.Node.Addr)
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (m *membership) startNodePort(ctx context.Context) error {
 		return errors.Join(err, ln.Close())
 	}
 	m.calls.Serve(admin.NodeContract.Module)
-	w.mesh.Listen(ln, m.opener.died("node"))
+	w.mesh.Listen(ln, m.opener.Died("node"))
 	return nil
 }
 
@@ -77,7 +78,7 @@ func (m *membership) join(ctx context.Context) error {
 		taken, ok := errors.AsType[*cluster.BindError](err)
 		return ok && taken.Taken, err
 	}
-	if err := stepping(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
+	if err := ports.Stepping(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
 		return err
 	}
 	if at, err := net.ResolveTCPAddr("tcp", w.cluster.Addr()); err == nil {

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/transport/balance"
@@ -63,7 +64,7 @@ func newNetwork(s *settings.Settings, n modules.Node, own credentials.Credential
 	w.remote = w.mesh.Remote()
 	p := cluster.Params{
 		Trust: w.door,
-		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: nearby(s),
+		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.Nearby(s),
 		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
@@ -79,7 +80,7 @@ func newNetwork(s *settings.Settings, n modules.Node, own credentials.Credential
 		return nil, fmt.Errorf("take part in the cluster: %w", err)
 	}
 	if slices.ContainsFunc(p.Modules, func(m cluster.Module) bool { return m.Version != "" }) { // only handlers have one
-		w.gatewayConns, err = roomForGateways()
+		w.gatewayConns, err = ports.RoomForGateways()
 	}
 	return w, err
 }

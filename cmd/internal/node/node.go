@@ -9,6 +9,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
@@ -38,9 +39,9 @@ type node struct {
 	graph   graph
 	traces  telemetry.Traces
 	state   *State
-	public  *Public
-	admin   *Server
-	health  *Server
+	public  *ports.Public
+	admin   *ports.Server
+	health  *ports.Server
 	member  *membership
 	claims  *Claims
 	backups *Manager
@@ -102,7 +103,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	if stopped, err := n.start(ctx); stopped || err != nil {
 		return stopped, err
 	}
-	if err := n.sockets.close(); err != nil {
+	if err := n.sockets.Close(); err != nil {
 		n.log.Warn("inherited sockets not closed", "err", err) // the node has its own copies
 	}
 	banner{

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/status"
@@ -21,7 +22,7 @@ type GatewayHandler struct {
 	// Routes and Recorder are nil without a gateway.
 	Routes   *gatewayfx.Routes
 	Recorder *web.Recorder
-	Public   *Public
+	Public   *ports.Public
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 	Log   *slog.Logger

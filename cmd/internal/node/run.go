@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/address"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
@@ -39,11 +40,11 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
 	folder.WarnOfNetwork(log, s.Config.Data.Dir)
-	inherited, err := inheritSockets()
+	inherited, err := ports.InheritSockets()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, inherited.close()) }()
+	defer func() { err = errors.Join(err, inherited.Close()) }()
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -65,7 +66,7 @@ type life struct {
 	audit    *telemetry.Audit
 	level    *telemetry.LogLevel
 	// sockets stay open until a node is ready: each start is given copies, and one that fails closes those.
-	sockets sockets
+	sockets ports.Sockets
 	signals <-chan os.Signal
 	// hangUps have routes taken over anew.
 	hangUps <-chan os.Signal

@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
 )
@@ -19,7 +20,7 @@ type basis struct {
 
 	folder *folder.Folder
 	// given are this node's copies of the inherited sockets.
-	given    sockets
+	given    ports.Sockets
 	identity modules.Node
 	// credentials are what the node proves itself with.
 	credentials credentials.Credentials
@@ -48,11 +49,11 @@ func (b *basis) noteSettings(context.Context) error {
 }
 
 func (b *basis) copySockets(context.Context) (err error) {
-	b.given, err = b.sockets.copy()
+	b.given, err = b.sockets.Copy()
 	return err
 }
 
-func (b *basis) closeSockets(context.Context) error { return b.given.close() }
+func (b *basis) closeSockets(context.Context) error { return b.given.Close() }
 
 func (b *basis) identify(context.Context) (err error) {
 	if b.identity, err = identity(b.settings, b.folder); err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/ports"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -29,7 +30,7 @@ func (n *node) wire(ctx context.Context) error {
 	if err := w.mesh.Attach(g.Calls, g.Handlers, w.gatewayConns); err != nil {
 		return err
 	}
-	opener := &Opener{Settings: s, Sockets: n.given, Ports: n.identity.Ports, Fail: n.broken, Log: n.log}
+	opener := &ports.Opener{Settings: s, Sockets: n.given, Ports: n.identity.Ports, Fail: n.broken, Log: n.log}
 	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*len(g.Host.Stores())); err != nil {
 		return err
 	}

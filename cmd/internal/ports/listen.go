@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"context"
@@ -29,7 +29,7 @@ const (
 // listen opens the address of a setting.
 func listen(ctx context.Context, s *settings.Settings, log *slog.Logger, key, addr string) (ln net.Listener, err error) {
 	var lc net.ListenConfig
-	err = stepping(s, log, key, addr, func(at string) (taken bool, err error) {
+	err = Stepping(s, log, key, addr, func(at string) (taken bool, err error) {
 		if ln, err = lc.Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 			err = &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen on %s (%s from %s): %v", at, key, s.Origin(key), err),
 				Next: "give another address with " + flagOf(key)}
@@ -40,9 +40,9 @@ func listen(ctx context.Context, s *settings.Settings, log *slog.Logger, key, ad
 	return ln, err
 }
 
-// stepping tries the address of a setting. A port that was asked for and is taken is an error that names the flag; one that
+// Stepping tries the address of a setting. A port that was asked for and is taken is an error that names the flag; one that
 // was not steps to the next free, and never to one on which this node is to find others.
-func stepping(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
+func Stepping(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
 	asked := from.Layer != configs.FromDefault && from != s.Origin("listen") // which names no port
 	if key == "gossip.addr" && s.Config.Gossip.AdvertisePort != 0 || key == "node.addr" && s.Config.Node.AdvertisePort != 0 {
@@ -100,9 +100,9 @@ func listsItself(s *settings.Settings) bool {
 	})
 }
 
-// nearby are the ports that follow a seed's, where that seed is this node's own address. It may have been meant for another node of this
+// Nearby are the ports that follow a seed's, where that seed is this node's own address. It may have been meant for another node of this
 // machine, which starts later, finds its port taken and takes one of these.
-func nearby(s *settings.Settings) (addrs []string) {
+func Nearby(s *settings.Settings) (addrs []string) {
 	if !listsItself(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
 	}

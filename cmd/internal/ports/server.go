@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func (s *Server) Start(ctx context.Context) error {
 		return err
 	}
 	for _, ln := range all {
-		s.web.Start(ln, s.opener.died(s.what))
+		s.web.Start(ln, s.opener.Died(s.what))
 	}
 	if s.announce == nil {
 		return nil

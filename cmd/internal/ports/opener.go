@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 type Opener struct {
 	Settings *settings.Settings
 	// Sockets were passed by the service manager, and are used instead of the addresses in the settings.
-	Sockets sockets
+	Sockets Sockets
 	// Ports gets the address of each port that opens.
 	Ports *modules.Ports
 	// Fail stops the node.
@@ -23,8 +23,8 @@ type Opener struct {
 	Log  *slog.Logger
 }
 
-// died stops a node whose port has stopped serving by itself: half a node only looks alive.
-func (o *Opener) died(what string) func(error) {
+// Died stops a node whose port has stopped serving by itself: half a node only looks alive.
+func (o *Opener) Died(what string) func(error) {
 	return func(err error) { o.Fail(fmt.Errorf("the %s port failed: %w", what, err)) }
 }
 
@@ -32,7 +32,7 @@ func (o *Opener) died(what string) func(error) {
 func (o *Opener) listenFor(ctx context.Context, what, addr string) ([]net.Listener, error) {
 	all := o.Sockets.take(what)
 	if len(all) == 0 {
-		ln, err := o.openPort(ctx, what, addr)
+		ln, err := o.OpenPort(ctx, what, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -48,8 +48,8 @@ func (o *Opener) listenFor(ctx context.Context, what, addr string) ([]net.Listen
 	return all, nil
 }
 
-// openPort opens the address of a port's setting.
-func (o *Opener) openPort(ctx context.Context, what, addr string) (net.Listener, error) {
+// OpenPort opens the address of a port's setting.
+func (o *Opener) OpenPort(ctx context.Context, what, addr string) (net.Listener, error) {
 	ln, err := listen(ctx, o.Settings, o.Log, what+".addr", addr)
 	if err != nil {
 		return nil, err
@@ -66,8 +66,8 @@ func numbered(what string, i int) string {
 	return fmt.Sprintf("%s#%d", what, i+1)
 }
 
-// addressesOf are those of one port, of which service managers hand over several.
-func addressesOf(addrs map[string]string, what string) (all []string) {
+// AddressesOf are those of one port, of which service managers hand over several.
+func AddressesOf(addrs map[string]string, what string) (all []string) {
 	for {
 		at, ok := addrs[numbered(what, len(all))]
 		if !ok {

@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"errors"
@@ -13,20 +13,20 @@ import (
 	"holon/cmd/internal/exit"
 )
 
-// sockets are listening sockets that whoever started the process holds open for it, by the port they are for: one for each
+// Sockets are listening sockets that whoever started the process holds open for it, by the port they are for: one for each
 // address of it. They outlive the process: what connects while it restarts waits in them instead of being refused.
-type sockets map[string][]net.Listener
+type Sockets map[string][]net.Listener
 
 // socketNames are the ports that can be handed over. Where no socket has such a name, all are for the first.
 var socketNames = []string{"http", "admin", "health"}
 
-// inheritSockets takes what LISTEN_FDS hands over (sd_listen_fds(3)), named by LISTEN_FDNAMES.
-func inheritSockets() (sockets, error) {
+// InheritSockets takes what LISTEN_FDS hands over (sd_listen_fds(3)), named by LISTEN_FDNAMES.
+func InheritSockets() (Sockets, error) {
 	return takeSockets(activation.Files(true))
 }
 
-func takeSockets(files []*os.File) (sockets, error) {
-	taken := make(sockets)
+func takeSockets(files []*os.File) (Sockets, error) {
+	taken := make(Sockets)
 	named := slices.ContainsFunc(files, func(f *os.File) bool { return slices.Contains(socketNames, f.Name()) })
 	for _, f := range files {
 		name := f.Name()
@@ -44,20 +44,20 @@ func takeSockets(files []*os.File) (sockets, error) {
 			taken[name] = append(taken[name], ln)
 			continue
 		}
-		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("take over sockets (LISTEN_FDS): %v", errors.Join(err, taken.close())),
+		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("take over sockets (LISTEN_FDS): %v", errors.Join(err, taken.Close())),
 			Next: "name each socket one of " + strings.Join(socketNames, ", ") + " (FileDescriptorName= of a systemd socket)"}
 	}
 	return taken, nil
 }
 
-// copy returns sockets of their own for the same ports.
-func (s sockets) copy() (sockets, error) {
-	copies := make(sockets, len(s))
+// Copy returns sockets of their own for the same ports.
+func (s Sockets) Copy() (Sockets, error) {
+	copies := make(Sockets, len(s))
 	for name, all := range s {
 		for _, ln := range all {
 			again, err := copyOf(ln)
 			if err != nil {
-				return nil, errors.Join(fmt.Errorf("copy the socket for the %s port: %w", name, err), copies.close())
+				return nil, errors.Join(fmt.Errorf("copy the socket for the %s port: %w", name, err), copies.Close())
 			}
 			copies[name] = append(copies[name], again)
 		}
@@ -75,14 +75,14 @@ func copyOf(ln net.Listener) (net.Listener, error) {
 }
 
 // take returns the sockets for a port, and leaves those for others.
-func (s sockets) take(name string) []net.Listener {
+func (s Sockets) take(name string) []net.Listener {
 	all := s[name]
 	delete(s, name)
 	return all
 }
 
 // left fails when nobody has taken a socket: who connects to it would wait for ever.
-func (s sockets) left() error {
+func (s Sockets) left() error {
 	for name := range s {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
 			Next: "remove the socket, or let the node open that port (run the gateway for http; set --health-addr for health)"}
@@ -90,8 +90,8 @@ func (s sockets) left() error {
 	return nil
 }
 
-// close closes those that nobody took.
-func (s sockets) close() error {
+// Close closes those that nobody took.
+func (s Sockets) Close() error {
 	var errs []error
 	for _, all := range s {
 		for _, ln := range all {

@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ func openFiles() (uint64, error) {
 // many: a quarter of that is theirs.
 const mostGatewayConns = 4096
 
-func roomForGateways() (int, error) {
+func RoomForGateways() (int, error) {
 	files, err := openFiles()
 	if err != nil || files <= ownDescriptors {
 		return 1, err

@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"net"
@@ -47,13 +47,13 @@ func TestTakeSockets(t *testing.T) {
 	} {
 		all, err := takeSockets(files)
 		require.NoError(t, err)
-		copies, err := all.copy()
+		copies, err := all.Copy()
 		require.NoError(t, err)
 		require.Len(t, copies["http"], len(files))
-		require.NoError(t, copies.close())
+		require.NoError(t, copies.Close())
 		http := all.take("http")
 		require.Len(t, http, len(files))
 		require.NoError(t, all.left())
-		require.NoError(t, sockets{"http": http}.close())
+		require.NoError(t, Sockets{"http": http}.Close())
 	}
 }

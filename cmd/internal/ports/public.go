@@ -1,4 +1,4 @@
-package node
+package ports
 
 import (
 	"context"
@@ -85,7 +85,7 @@ func (p *Public) Close(context.Context) error {
 // Serve starts to answer requests.
 func (p *Public) Serve(context.Context) error {
 	for _, ln := range p.listeners {
-		p.server.Start(ln, p.opener.died("http"))
+		p.server.Start(ln, p.opener.Died("http"))
 	}
 	return nil
 }
