@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/readiness"
 )
 
 // step is a part of the boot, with what undoes it and how long that may take.
@@ -68,7 +69,7 @@ func (p *setup) stop(ctx context.Context) (err error) {
 
 // boot starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
 type boot struct {
-	state   *State
+	state   *readiness.State
 	signals <-chan os.Signal
 	// faults cancel the start.
 	faults <-chan error
@@ -171,7 +172,7 @@ func (b *boot) undo(ctx context.Context, s step) error {
 
 // tellStart says what a start waits for that takes its time, to whoever watches and to the service manager.
 func (b *boot) tellStart() {
-	text := b.state.stage()
+	text := b.state.Stage()
 	b.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", b.state.Uptime().Round(time.Second).String())
 	tellManager(b.log, "STATUS="+text)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/readiness"
 	"holon/modules"
 	"holon/modules/registry"
 	"holon/modules/registry/registryfx"
@@ -19,7 +20,7 @@ type RegistryHandler struct {
 	Client  registry.Service
 	Local   *registryfx.Desk
 	Modules []modules.Module
-	State   *State
+	State   *readiness.State
 }
 
 func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
@@ -32,7 +33,7 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	for ask, more := (registry.ListRequest{}), true; more; {
 		page, err := h.Client.List(ctx, ask)
 		if err != nil && !h.State.Ready() {
-			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", h.State.stage())
+			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", h.State.Stage())
 		}
 		if err != nil {
 			return nil, err

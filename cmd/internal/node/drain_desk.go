@@ -5,6 +5,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/readiness"
 	"holon/modules"
 )
 
@@ -12,7 +13,7 @@ import (
 type DrainHandler struct {
 	Node   modules.Node
 	Placed []string
-	State  *State
+	State  *readiness.State
 	// View is the node's view of the cluster.
 	View    func() *cluster.View
 	Fellows admin.Fellows
@@ -27,7 +28,7 @@ type DrainHandler struct {
 
 func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 	if !r.DryRun {
-		if err := d.State.turn(ctx, cluster.Draining); err != nil {
+		if err := d.State.Turn(ctx, cluster.Draining); err != nil {
 			return admin.DrainReply{}, err
 		}
 	}
@@ -40,7 +41,7 @@ func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 
 func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) {
 	was := !d.State.DrainingSince().IsZero()
-	return admin.UndrainReply{Node: d.Node.Name, Was: was}, d.State.turn(ctx, cluster.Ready)
+	return admin.UndrainReply{Node: d.Node.Name, Was: was}, d.State.Turn(ctx, cluster.Ready)
 }
 
 // report says what the node does just now, and who else could.

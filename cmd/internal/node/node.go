@@ -10,6 +10,7 @@ import (
 
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/ports"
+	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
@@ -38,7 +39,7 @@ type node struct {
 	app     *fx.App
 	graph   graph
 	traces  telemetry.Traces
-	state   *State
+	state   *readiness.State
 	public  *ports.Public
 	admin   *ports.Server
 	health  *ports.Server
@@ -91,7 +92,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
-		{name: "readiness", start: n.state.announceReady, stop: n.state.announceStopping, budget: grace + 2*time.Second},
+		{name: "readiness", start: n.state.AnnounceReady, stop: n.state.AnnounceStopping, budget: grace + 2*time.Second},
 	})
 	n.refused = n.claims.Refused()
 	return stopped, adviseStart(n.explainReplaced(ctx, err), n.settings, host.Stores())
@@ -108,7 +109,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	}
 	banner{
 		settings: n.settings, node: n.identity, cluster: n.graph.Network.cluster, stores: n.graph.Host.Stores(),
-		scheme: n.public.Scheme(), awaited: n.state.awaited(), took: n.state.Took(), credentials: n.credentials,
+		scheme: n.public.Scheme(), awaited: n.state.Awaited(), took: n.state.Took(), credentials: n.credentials,
 	}.tellReady(n.outside, n.log)
 	tellManager(n.log, daemon.SdNotifyReady)
 	forgetStart()

@@ -26,8 +26,8 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 		Traces: n.traces.Where, Process: processStatus(n.public.Server()),
 	}
 	out.Backup, out.BackupFault = n.backups.Last()
-	if !out.Ready && !n.state.sendsAway() {
-		out.WaitsFor = n.state.awaited()
+	if !out.Ready && !n.state.SendsAway() {
+		out.WaitsFor = n.state.Awaited()
 	}
 	out.Trust = n.credentials.Status(n.settings.Config.InsecureNetwork)
 	out.TokenWarnings = n.member.renewer.TokenWarnings()

@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/ports"
+	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -34,11 +35,11 @@ func (n *node) wire(ctx context.Context) error {
 	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*len(g.Host.Stores())); err != nil {
 		return err
 	}
-	n.state = &State{
+	n.state = &readiness.State{
 		Node: n.identity.Name, Settings: s, Cluster: w.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: n.public.Lame, Log: n.log,
 	}
-	g.Board.LeavingBy(n.state.sendsAway)
-	g.Board.AwaitedBy(n.state.awaited)
+	g.Board.LeavingBy(n.state.SendsAway)
+	g.Board.AwaitedBy(n.state.Awaited)
 	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: StopTimeout + s.Config.LBGrace, log: n.log}
 	renewer := &credentials.Renewer{
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,

@@ -1,4 +1,4 @@
-package node
+package readiness
 
 import (
 	"context"
@@ -21,8 +21,8 @@ func (s *State) DrainingSince() time.Time {
 // announceWithin bounds how long a verb waits for the others to be told; they hear of it later all the same.
 const announceWithin = 2 * time.Second
 
-// turn changes the node's state and tells everybody.
-func (s *State) turn(ctx context.Context, to cluster.State) error {
+// Turn changes the node's state and tells everybody.
+func (s *State) Turn(ctx context.Context, to cluster.State) error {
 	s.drainMu.Lock()
 	defer s.drainMu.Unlock()
 	c := s.Cluster

@@ -1,4 +1,4 @@
-package node
+package readiness
 
 import (
 	"context"
@@ -72,8 +72,8 @@ func (s *State) Ready() bool { return s.ready.Load() }
 // SetStage records the step that the start or the stop has reached.
 func (s *State) SetStage(stage string) { s.doing.Store(&stage) }
 
-// stage is what a node does that is not ready, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
-func (s *State) stage() string {
+// Stage is what a node does that is not ready, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
+func (s *State) Stage() string {
 	text := "starting"
 	if doing := s.doing.Load(); doing != nil {
 		text = *doing
@@ -84,17 +84,17 @@ func (s *State) stage() string {
 	return text
 }
 
-// sendsAway reports whether clients are to go to other nodes, though this one may still serve them.
-func (s *State) sendsAway() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
+// SendsAway reports whether clients are to go to other nodes, though this one may still serve them.
+func (s *State) SendsAway() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
 
 // Faults is empty when the node can do its work, else what keeps it from it, by module.
 func (s *State) Faults(ctx context.Context) map[string]error {
 	faults := s.Host.Check(ctx)
 	if !s.ready.Load() {
-		faults["node"] = errors.New("the node is " + s.stage())
+		faults["node"] = errors.New("the node is " + s.Stage())
 	} else if since := s.DrainingSince(); !since.IsZero() {
 		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), s.Node)
-	} else if what := s.awaited(); what != "" {
+	} else if what := s.Awaited(); what != "" {
 		faults["node"] = fmt.Errorf("the node waits for %s: %s", what, s.joinState())
 	}
 	return faults
@@ -113,9 +113,9 @@ func (s *State) joinState() string {
 	}
 }
 
-// awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
+// Awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
 // for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
-func (s *State) awaited() string {
+func (s *State) Awaited() string {
 	if s.able.Load() {
 		return ""
 	}
@@ -150,7 +150,7 @@ func (s *State) watchReadiness(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	began, next := time.Now(), tellWaitAfter
-	for what := s.awaited(); what != ""; what = s.awaited() {
+	for what := s.Awaited(); what != ""; what = s.Awaited() {
 		if time.Since(began) > next && s.ready.Load() {
 			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", s.joinState())
 			next += min(2*next, 10*time.Minute)

@@ -1,4 +1,4 @@
-package node
+package readiness
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// announceReady tells everybody, at last.
-func (s *State) announceReady(context.Context) error {
+// AnnounceReady tells everybody, at last.
+func (s *State) AnnounceReady(context.Context) error {
 	s.Handlers.StartChecks(s.tellHealth)
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
@@ -48,9 +48,9 @@ func stateFor(fault error) cluster.State {
 	return cluster.Ready
 }
 
-// announceStopping has /readyz and /health?ready=true say so, and every answer tell its client to come back on another
+// AnnounceStopping has /readyz and /health?ready=true say so, and every answer tell its client to come back on another
 // connection; it gives a load balancer the time to notice, while everything still works.
-func (s *State) announceStopping(ctx context.Context) error {
+func (s *State) AnnounceStopping(ctx context.Context) error {
 	s.ready.Store(false)
 	s.OnStopping()
 	s.stopWatching()
