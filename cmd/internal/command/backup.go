@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
@@ -123,7 +123,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 	if err != nil {
 		return err
 	}
-	taken, err := node.BackUpStopped(c.Context(), s, backup.Stopped{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
+	taken, err := backups.BackUpStopped(c.Context(), s, backup.Stopped{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
 	if b.SameDisk {
 		fmt.Fprintln(w, "\nit is on the same disk as the data: copy it to another machine, or both are lost with the disk")
 	}
-	_, err := fmt.Fprintf(w, "\nto restore it, stop the node and type: %s\n", node.RestoreCommand(b.Dir, dataDir, nil))
+	_, err := fmt.Fprintf(w, "\nto restore it, stop the node and type: %s\n", backups.RestoreCommand(b.Dir, dataDir, nil))
 	return err
 }
 

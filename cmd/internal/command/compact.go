@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
@@ -43,7 +43,7 @@ func newCompact(e program.Environment) *cobra.Command {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
 				if err != nil {
-					return node.AdviseRestore(err, s.Config.Data.Dir, []string{module})
+					return backups.AdviseRestore(err, s.Config.Data.Dir, []string{module})
 				}
 				done = append(done, one)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/node"
@@ -241,5 +242,5 @@ func (p *copying) refused(err error, s *settings.Settings, module string) error 
 	case module == "" || isA[*storage.LockedError](err):
 		return err
 	}
-	return node.AdviseRestore(err, p.dir, []string{module})
+	return backups.AdviseRestore(err, p.dir, []string{module})
 }

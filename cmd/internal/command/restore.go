@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
@@ -177,7 +177,7 @@ func restoreRefused(err error, r *restoring, dir string) error {
 	case isA[*formats.NewerError](e), isA[*storage.NewerStoreError](e):
 		return err // explain knows what to do
 	case isA[*backup.ExistsError](e):
-		return exit.Errorf(node.RestoreCommand(r.from, dir, r.only)+"   (it moves them to a folder in the data dir)", "%v", err)
+		return exit.Errorf(backups.RestoreCommand(r.from, dir, r.only)+"   (it moves them to a folder in the data dir)", "%v", err)
 	case isA[*backup.BadError](e):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
 	case isA[*storage.UnfinishedRestoreError](e):

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/cmd/internal/node"
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
@@ -97,7 +97,7 @@ func writeLoss(w io.Writer, m backup.Manifest, ahead []subscriberAhead) {
 	if m.Stopped {
 		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber knows more.")
 	} else {
-		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), node.MoveAdvice)
+		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), backups.MoveAdvice)
 	}
 	for _, a := range ahead {
 		of := strings.Join(a.Of, ", ")

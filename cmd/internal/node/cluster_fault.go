@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"holon/cluster"
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
 )
 
@@ -78,7 +79,7 @@ func (r *refusedStores) advise(err error, placed []string) error {
 		if len(rest) > 0 {
 			next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
 		}
-		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + MoveAdvice}
+		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + backups.MoveAdvice}
 	}
 	slices.Sort(r.other)
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "start the node that has that data, or restore a backup of it here. " +

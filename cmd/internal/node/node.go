@@ -8,6 +8,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
@@ -45,7 +46,7 @@ type node struct {
 	health  *ports.Server
 	member  *membership
 	claims  *Claims
-	backups *Manager
+	backups *backups.Manager
 	modules *ModuleReporter
 	api     *API
 }
@@ -83,7 +84,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "pulse", start: nothing, stop: stopping(n.api.Pulse.close), budget: time.Second},
 		{name: "health port", start: n.health.Start, stop: n.health.Stop, budget: time.Second},
 		{name: "storage", start: n.inFolder(host.OpenStores), stop: host.CloseStores, budget: 6 * time.Second},
-		{name: "backups", start: nothing, stop: stopping(n.backups.stop), budget: 3 * time.Second},
+		{name: "backups", start: nothing, stop: stopping(n.backups.Stop), budget: 3 * time.Second},
 		{name: "public port", start: n.public.Listen, stop: n.public.Close, budget: time.Second},
 		{name: "node port", start: n.member.startNodePort, stop: n.member.closeNodePort, budget: time.Second},
 		{name: "cluster", start: n.member.join, stop: n.member.stopCalls, budget: time.Second},
@@ -184,5 +185,5 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 
 // adviseStart adds what to type next to the error of a start that could not use its data.
 func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
-	return AdviseRestore(adviseMoved(settings.AdviseDatabase(err, s), s), s.Config.Data.Dir, modulesOf(stores))
+	return backups.AdviseRestore(backups.AdviseMoved(settings.AdviseDatabase(err, s), s), s.Config.Data.Dir, modulesOf(stores))
 }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
@@ -47,7 +48,7 @@ func (n *node) wire(ctx context.Context) error {
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
 	n.claims = &Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
 	n.modules = &ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
-	n.backups, err = NewManager(Params{
+	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
 	}, g.Metrics)
 	if err != nil {
@@ -73,7 +74,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *ProbeHandler) *API {
 	counter := &Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
 	return &API{
 		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
-		Status: n.status, Counts: counter.pulse, Backup: n.backups.take,
+		Status: n.status, Counts: counter.pulse, Backup: n.backups.Take,
 		Pulse: &Monitor{
 			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.pulse, Ask: fellows.Pulse, Advice: nodes.advice(), Log: n.log,
 		},

@@ -1,4 +1,4 @@
-package node
+package backups
 
 import (
 	"context"
@@ -73,8 +73,8 @@ func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
 	return d.last.Load(), d.fault.Load()
 }
 
-// take is the verb.
-func (d *Manager) take(ctx context.Context, o admin.BackupOrder) (any, error) {
+// Take is the verb.
+func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
 	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
 	switch {
 	case !filepath.IsAbs(o.To):
@@ -148,8 +148,8 @@ func (d *Manager) begin(ctx context.Context) (context.Context, func(), error) {
 	return ctx, func() { cancel(); d.under.Done() }, nil
 }
 
-// stop ends backups that are under way, and waits until they have removed what they wrote.
-func (d *Manager) stop() {
+// Stop ends backups that are under way, and waits until they have removed what they wrote.
+func (d *Manager) Stop() {
 	d.mu.Lock()
 	if !d.stopped {
 		d.stopped = true

@@ -1,4 +1,4 @@
-package node
+package backups
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package node
+package backups
 
 import (
 	"errors"
@@ -36,8 +36,8 @@ func AdviseRestore(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + kept + newStore(err)}
 }
 
-// adviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
-func adviseMoved(err error, s *settings.Settings) error {
+// AdviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
+func AdviseMoved(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
 		return err
