@@ -12,6 +12,7 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
@@ -146,7 +147,7 @@ func (m *membership) watchFaults() {
 			for _, taken := range m.network.cluster.Lost() {
 				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
 			}
-			m.fail(clusterFault(err))
+			m.fail(homes.ClusterFault(err))
 		case _, open := <-left:
 			if !open {
 				return

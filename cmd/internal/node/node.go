@@ -10,6 +10,7 @@ import (
 
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/settings"
@@ -45,7 +46,7 @@ type node struct {
 	admin   *ports.Server
 	health  *ports.Server
 	member  *membership
-	claims  *Claims
+	claims  *homes.Claims
 	backups *backups.Manager
 	modules *ModuleReporter
 	api     *API
@@ -88,7 +89,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "public port", start: n.public.Listen, stop: n.public.Close, budget: time.Second},
 		{name: "node port", start: n.member.startNodePort, stop: n.member.closeNodePort, budget: time.Second},
 		{name: "cluster", start: n.member.join, stop: n.member.stopCalls, budget: time.Second},
-		{name: "homes", start: n.claims.settle, stop: n.claims.unsettle, budget: time.Second},
+		{name: "homes", start: n.claims.Settle, stop: n.claims.Unsettle, budget: time.Second},
 		{name: "modules", start: host.Start, stop: stopping(host.Stop), budget: 2 * time.Second},
 		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
@@ -180,7 +181,7 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	return ExplainReplaced(context.WithoutCancel(ctx), fault, n.graph.Network.cluster.Lost(), n.identity.DataDir)
+	return homes.ExplainReplaced(context.WithoutCancel(ctx), fault, n.graph.Network.cluster.Lost(), n.identity.DataDir)
 }
 
 // adviseStart adds what to type next to the error of a start that could not use its data.

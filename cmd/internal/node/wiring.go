@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/telemetry"
@@ -46,7 +47,7 @@ func (n *node) wire(ctx context.Context) error {
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
 	}
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
-	n.claims = &Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
+	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
 	n.modules = &ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,

@@ -1,4 +1,4 @@
-package node
+package homes
 
 import (
 	"context"
@@ -33,8 +33,8 @@ type Claims struct {
 // Refused are the modules that another node or other data of the cluster kept from starting here.
 func (c *Claims) Refused() []string { return c.refused.modules() }
 
-// settle makes this node the home of its modules.
-func (c *Claims) settle(ctx context.Context) error {
+// Settle makes this node the home of its modules.
+func (c *Claims) Settle(ctx context.Context) error {
 	return c.refused.advise(c.Host.SettleStores(ctx, func(ctx context.Context, d *storage.DB) error {
 		if err := c.agreeOnServer(ctx, d); err != nil || d.Shared() {
 			return err
@@ -51,8 +51,8 @@ func (c *Claims) settle(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// unsettle marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
-func (c *Claims) unsettle(ctx context.Context) error {
+// Unsettle marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
+func (c *Claims) Unsettle(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })

@@ -1,4 +1,4 @@
-package node
+package homes
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/exit"
 )
 
-// clusterFault gives what keeps a node from its place in the cluster its exit code and what to type next.
-func clusterFault(err error) error {
+// ClusterFault gives what keeps a node from its place in the cluster its exit code and what to type next.
+func ClusterFault(err error) error {
 	if taken, ok := errors.AsType[*cluster.TakenError](err); ok {
 		return &exit.Error{Code: exit.Taken, Text: err.Error(),
 			Next: fmt.Sprintf("stop node %s, or run this node without module %s", taken.Winner.Node, taken.Module)}
@@ -54,7 +54,7 @@ func (r *refusedStores) note(module string, err error) error {
 		}
 		r.taken[module] = taken.Winner.Node
 	default:
-		return clusterFault(err)
+		return ClusterFault(err)
 	}
 	return err
 }
