@@ -7,6 +7,7 @@ import (
 	"net/http/pprof"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/pulse"
 )
 
 // API is the admin API of a node. Each handler holds only what its routes need.
@@ -20,7 +21,7 @@ type API struct {
 	Status func(context.Context) admin.NodeStatus
 	Counts func() admin.NodePulse
 	Backup func(context.Context, admin.BackupOrder) (any, error)
-	Pulse  *Monitor
+	Pulse  *pulse.Monitor
 
 	Probes    *ProbeHandler
 	Console   *ConsoleHandler
@@ -48,8 +49,8 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("GET /members", told(a.Cluster.listMembers))
 	mux.HandleFunc("GET /candidates", told(a.Cluster.listCandidates))
 	mux.HandleFunc("GET /cluster", told(a.Cluster.listStatuses))
-	mux.HandleFunc("GET /pulse", told(a.Pulse.serveMap))
-	mux.HandleFunc("GET /pulse/feed", a.Pulse.serveFeed)
+	mux.HandleFunc("GET /pulse", told(a.Pulse.ServeMap))
+	mux.HandleFunc("GET /pulse/feed", a.Pulse.ServeFeed)
 	mux.HandleFunc("GET /catalogue", told(a.Registry.readCatalogue))
 	mux.HandleFunc("POST /registry/release", a.Auth.verb("registry release", a.Registry.releaseVerb))
 	mux.HandleFunc("GET /schedules", told(a.Schedules.listSchedules))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
@@ -22,19 +23,19 @@ import (
 // BenchmarkNodePulse is what a node pays for node.pulse, after every module has called every method of every other one.
 func BenchmarkNodePulse(b *testing.B) {
 	n := calledNode(b)
-	require.GreaterOrEqual(b, len(n.pulse().Calls), 5)
+	require.GreaterOrEqual(b, len(n.Pulse().Calls), 5)
 	b.ReportAllocs()
 	for b.Loop() {
-		n.pulse()
+		n.Pulse()
 	}
 }
 
 // calledNode is the counter of a node that is not started and has counted something of all that it counts.
-func calledNode(tb testing.TB) *Counter {
+func calledNode(tb testing.TB) *pulse.Counter {
 	tb.Helper()
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(tb, err)
-	n := &Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
+	n := &pulse.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	var host *modules.Host
 	_, err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)

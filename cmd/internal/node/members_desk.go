@@ -7,6 +7,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/text"
 	"holon/configs"
 )
@@ -51,12 +52,12 @@ func memberOf(n cluster.Node, state string) admin.ClusterNode {
 }
 
 // advice is that of this node, with the addresses that it has.
-func (h *ClusterHandler) advice() advice {
+func (h *ClusterHandler) advice() pulse.Advice {
 	program, more := h.Settings.Program.Name, ""
 	if h.Settings.Origin("data.dir").Layer != configs.FromDefault {
 		more = " --data-dir " + text.Quoted(h.Settings.Config.Data.Dir)
 	}
-	return advice{program: program, start: func(module string) string {
+	return pulse.Advice{Program: program, Start: func(module string) string {
 		return admin.StartOf(h.members(), program, module, more).Command
 	}}
 }

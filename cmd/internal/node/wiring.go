@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
+	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
@@ -72,12 +73,12 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *ProbeHandler) *API {
 		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Ready: n.state.Ready, Status: n.status,
 	}
 	services := &RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
-	counter := &Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
+	counter := &pulse.Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
 	return &API{
 		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
-		Status: n.status, Counts: counter.pulse, Backup: n.backups.Take,
-		Pulse: &Monitor{
-			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.pulse, Ask: fellows.Pulse, Advice: nodes.advice(), Log: n.log,
+		Status: n.status, Counts: counter.Pulse, Backup: n.backups.Take,
+		Pulse: &pulse.Monitor{
+			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.advice(), Log: n.log,
 		},
 		Probes:  probes,
 		Console: &ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},

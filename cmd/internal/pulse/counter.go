@@ -1,4 +1,4 @@
-package node
+package pulse
 
 import (
 	"time"
@@ -23,8 +23,8 @@ type Counter struct {
 	Routes *gatewayfx.Routes
 }
 
-// pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
-func (n *Counter) pulse() admin.NodePulse {
+// Pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
+func (n *Counter) Pulse() admin.NodePulse {
 	p := admin.NodePulse{Boot: n.Node.Boot, Up: n.Uptime()}
 	if n.API != nil {
 		for _, c := range n.API.Counts() {

@@ -1,4 +1,4 @@
-package node
+package pulse
 
 import (
 	"context"
@@ -41,7 +41,7 @@ type Monitor struct {
 	// Own returns the counts of this node, Ask those of another.
 	Own    func() admin.NodePulse
 	Ask    func(ctx context.Context, node string, r admin.PulseRequest) (admin.NodePulse, error)
-	Advice advice
+	Advice Advice
 	Log    *slog.Logger
 
 	mu     sync.Mutex
@@ -94,8 +94,8 @@ func (d *Monitor) over() bool {
 	return true
 }
 
-// close ends it for good.
-func (d *Monitor) close() {
+// Close ends it for good.
+func (d *Monitor) Close() {
 	d.mu.Lock()
 	d.closed = true
 	if d.cancel != nil {
@@ -202,8 +202,8 @@ func replyOf(counts admin.NodePulse, err error) reply {
 	}
 }
 
-// serveMap answers with the map as it is, with rates.
-func (d *Monitor) serveMap(r *http.Request) (any, error) {
+// ServeMap answers with the map as it is, with rates.
+func (d *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
 		p, turned, err := d.look()
 		if err != nil {
@@ -220,8 +220,8 @@ func (d *Monitor) serveMap(r *http.Request) (any, error) {
 	}
 }
 
-// serveFeed sends the map as it is, and then whenever it has changed.
-func (d *Monitor) serveFeed(w http.ResponseWriter, r *http.Request) {
+// ServeFeed sends the map as it is, and then whenever it has changed.
+func (d *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	if !d.enter() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxFeeds).
 			With(status.DetailRetryAfter, "5").With(status.DetailHint, "GET /pulse has the map as it is"))

@@ -1,4 +1,4 @@
-package node
+package pulse
 
 import (
 	"testing"
@@ -52,7 +52,7 @@ func TestTroubles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := troublesOf(all, row.nodes, row.lines, advice{program: "holon", start: func(module string) string { return "holon run -m " + module }})
+			got := troublesOf(all, row.nodes, row.lines, Advice{Program: "holon", Start: func(module string) string { return "holon run -m " + module }})
 			require.Equal(t, row.want, got)
 		})
 	}

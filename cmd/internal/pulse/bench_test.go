@@ -1,4 +1,4 @@
-package node
+package pulse
 
 import (
 	"encoding/json"
@@ -50,7 +50,7 @@ func BenchmarkPulseOfHundredNodes(b *testing.B) {
 		var rows map[string]string
 		p.Rows, rows = rowsOf(nodes)
 		p.Lines = linesOf(nodes, rows, began.Add(answer.Up))
-		p.Troubles = troublesOf(tested.Modules, nodes, p.Lines, advice{})
+		p.Troubles = troublesOf(tested.Modules, nodes, p.Lines, Advice{})
 		text, err := json.Marshal(p)
 		require.NoError(b, err)
 		size = len(text)

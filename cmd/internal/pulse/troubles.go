@@ -1,4 +1,4 @@
-package node
+package pulse
 
 import (
 	"cmp"
@@ -12,29 +12,29 @@ import (
 	"holon/modules"
 )
 
-// advice is what to type against a trouble.
-type advice struct {
-	program string
-	// start is the command that starts a module.
-	start func(module string) string
+// Advice is what to type against a trouble.
+type Advice struct {
+	Program string
+	// Start is the command that starts a module.
+	Start func(module string) string
 }
 
 // troublesOf says what somebody should mend: modules that are missed, nodes that do not answer, modules whose own checks fail, and events
 // that are parked.
-func troublesOf(all []modules.Module, nodes []beat, lines []admin.PulseLine, a advice) (out []admin.PulseTrouble) {
+func troublesOf(all []modules.Module, nodes []beat, lines []admin.PulseLine, a Advice) (out []admin.PulseTrouble) {
 	for _, m := range all {
 		if since, missed := missing(m.Name, all, nodes, lines); missed {
-			out = append(out, admin.PulseTrouble{Text: m.Name + " runs nowhere", Since: since, Command: a.start(m.Name)})
+			out = append(out, admin.PulseTrouble{Text: m.Name + " runs nowhere", Since: since, Command: a.Start(m.Name)})
 		}
 	}
 	for _, n := range nodes {
 		if n.state == admin.StateSilent {
-			out = append(out, admin.PulseTrouble{Text: "node " + n.name + " does not answer", Since: n.since, Command: a.program + " members"})
+			out = append(out, admin.PulseTrouble{Text: "node " + n.name + " does not answer", Since: n.since, Command: a.Program + " members"})
 			continue
 		}
 		for _, m := range n.modules {
 			if m.State == "failing" {
-				out = append(out, admin.PulseTrouble{Text: m.Name + " is failing on node " + n.name, Command: a.program + " describe --cluster"})
+				out = append(out, admin.PulseTrouble{Text: m.Name + " is failing on node " + n.name, Command: a.Program + " describe --cluster"})
 			}
 		}
 	}
@@ -42,7 +42,7 @@ func troublesOf(all []modules.Module, nodes []beat, lines []admin.PulseLine, a a
 		if l.Parked > 0 {
 			out = append(out, admin.PulseTrouble{
 				Text:    fmt.Sprintf("%s parked for %s", text.Counted(l.Parked, "event is", "events are"), l.Subscriber),
-				Command: a.program + " events ls --state parked --subscriber " + l.Subscriber,
+				Command: a.Program + " events ls --state parked --subscriber " + l.Subscriber,
 			})
 		}
 	}
