@@ -8,6 +8,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/homes"
@@ -48,8 +49,8 @@ type node struct {
 	member  *membership
 	claims  *homes.Claims
 	backups *backups.Manager
-	modules *ModuleReporter
-	api     *API
+	modules *adminapi.ModuleReporter
+	api     *adminapi.API
 }
 
 func newNode(l *life) *node {
@@ -132,7 +133,7 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 		case <-ctx.Done():
 			return nil
 		case <-n.hangUps:
-			n.api.Gateway.hangUp()
+			n.api.Gateway.HangUp()
 		case sig := <-n.signals:
 			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", within.String())
 			return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/web"
@@ -16,7 +17,7 @@ import (
 
 // status looks at everything. Of a disk that does not answer it asks nothing more: whoever looks wants an answer most then.
 func (n *node) status(ctx context.Context) admin.NodeStatus {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
 	faults := n.state.Faults(ctx)
 	out := admin.NodeStatus{

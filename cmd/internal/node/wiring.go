@@ -8,6 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/homes"
@@ -49,51 +50,51 @@ func (n *node) wire(ctx context.Context) error {
 	}
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
 	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
-	n.modules = &ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
+	n.modules = &adminapi.ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
 	}, g.Metrics)
 	if err != nil {
 		return fmt.Errorf("register backup metrics: %w", err)
 	}
-	probes, err := NewProbeHandler(n.identity.Name, n.state.Faults, g.Gatherer, g.Metrics)
+	probes, err := adminapi.NewProbeHandler(n.identity.Name, n.state.Faults, g.Gatherer, g.Metrics)
 	if err = errors.Join(err, renewer.Register(g.Metrics), registerMetrics(g.Metrics, s.Program, n.identity, g.Host.Stores)); err != nil {
 		return fmt.Errorf("register metrics of the node: %w", err)
 	}
 	n.api = n.adminAPI(fellows, probes)
 	n.admin, n.health = opener.Admin(n.api.Handler(), n.folder.Announce), opener.Health(probes.Handler())
-	return n.api.offerNode(g.Calls)
+	return n.api.OfferNode(g.Calls)
 }
 
 // adminAPI gives each handler of the admin API what it needs.
-func (n *node) adminAPI(fellows admin.Fellows, probes *ProbeHandler) *API {
+func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, w, name := n.settings, n.graph, n.graph.Network, n.identity.Name
-	auth := NewAuth(n.folder, s.Program.Name, n.identity.DataDir, n.log)
-	nodes := &ClusterHandler{
+	auth := adminapi.NewAuth(n.folder, s.Program.Name, n.identity.DataDir, n.log)
+	nodes := &adminapi.ClusterHandler{
 		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Ready: n.state.Ready, Status: n.status,
 	}
-	services := &RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
+	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
 	counter := &pulse.Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
-	return &API{
+	return &adminapi.API{
 		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
 		Status: n.status, Counts: counter.Pulse, Backup: n.backups.Take,
 		Pulse: &pulse.Monitor{
-			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.advice(), Log: n.log,
+			Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.Advice(), Log: n.log,
 		},
 		Probes:  probes,
-		Console: &ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
+		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
 		Cluster: nodes,
-		Drain: &DrainHandler{
+		Drain: &adminapi.DrainHandler{
 			Node: n.identity, Placed: s.Placed, State: n.state, View: w.cluster.View, Fellows: fellows, Modules: n.modules, Registry: services,
 			Requests: n.public.InFlight, Calls: w.mesh.InFlight, Exit: n.leaveNow,
 		},
-		Events: &EventHandler{
+		Events: &adminapi.EventHandler{
 			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
 		},
-		Gateway:   &GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Public: n.public, Ready: n.state.Ready, Log: n.log},
-		Level:     &LevelHandler{Level: n.level},
+		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Public: n.public, Ready: n.state.Ready, Log: n.log},
+		Level:     &adminapi.LevelHandler{Level: n.level},
 		Registry:  services,
-		Schedules: &ScheduleHandler{Host: g.Host},
-		Users:     &UserHandler{Users: g.Operator.users},
+		Schedules: &adminapi.ScheduleHandler{Host: g.Host},
+		Users:     &adminapi.UserHandler{Users: g.Operator.users},
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"context"
@@ -62,8 +62,8 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 	return nil, status.New(status.Invalid, "routes_refused", "nothing was changed: %s", strings.TrimSpace(err.Error()))
 }
 
-// hangUp is what SIGHUP does.
-func (h *GatewayHandler) hangUp() {
+// HangUp is what SIGHUP does.
+func (h *GatewayHandler) HangUp() {
 	if _, err := h.reloadRoutes(); err != nil {
 		h.Log.Warn("routes not reloaded", "err", err)
 	}

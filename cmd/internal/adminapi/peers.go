@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// offerNode has the dispatcher answer other nodes, once it serves the node's contract.
-func (a *API) offerNode(calls *rpc.Dispatcher) error {
+// OfferNode has the dispatcher answer other nodes, once it serves the node's contract.
+func (a *API) OfferNode(calls *rpc.Dispatcher) error {
 	return calls.Register(admin.NodeContract,
 		rpc.Handle(admin.AskStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
 		rpc.Handle(admin.AskPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return a.Counts(), nil }),

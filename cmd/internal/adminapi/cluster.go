@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 }
 
 // outlookTimeout is how long a node has to say how it is, which takes it checkTimeout at the most.
-const outlookTimeout = checkTimeout + time.Second
+const outlookTimeout = CheckTimeout + time.Second
 
 // outlook is how one node is.
 func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeOutlook {

@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"context"
@@ -43,11 +43,11 @@ func (h *ProbeHandler) Handler() *http.ServeMux {
 	return mux
 }
 
-// checkTimeout bounds how long readiness may take to find out.
-const checkTimeout = 2 * time.Second
+// CheckTimeout bounds how long readiness may take to find out.
+const CheckTimeout = 2 * time.Second
 
 func (h *ProbeHandler) readyz(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), checkTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), CheckTimeout)
 	defer cancel()
 	faults := h.faults(ctx)
 	h.probes.WithLabelValues(strconv.FormatBool(len(faults) == 0)).Inc()

@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"net/http"
@@ -51,8 +51,8 @@ func memberOf(n cluster.Node, state string) admin.ClusterNode {
 	return m
 }
 
-// advice is that of this node, with the addresses that it has.
-func (h *ClusterHandler) advice() pulse.Advice {
+// Advice is that of this node, with the addresses that it has.
+func (h *ClusterHandler) Advice() pulse.Advice {
 	program, more := h.Settings.Program.Name, ""
 	if h.Settings.Origin("data.dir").Layer != configs.FromDefault {
 		more = " --data-dir " + text.Quoted(h.Settings.Config.Data.Dir)

@@ -1,4 +1,4 @@
-package node
+package adminapi
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) 
 
 // report says what the node does just now, and who else could.
 func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, CheckTimeout)
 	defer cancel()
 	out := admin.DrainReply{
 		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Waiting: []admin.BacklogStatus{},
