@@ -36,8 +36,15 @@ type Claim struct {
 // another store, and *OldStoreError when it remembers a run of this store that the one that was brought knows nothing of. A
 // home that is lost later is reported by Fault.
 //
-// Once a claim was refused, or after an error, it may be made again.
+// Once a claim was refused, or after an error, it may be made again. A node stays the home while it closes and reopens a store, so a
+// claim for that store returns at once.
 func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
+	c.mu.Lock()
+	held, has := c.settled[claim.Module]
+	c.mu.Unlock()
+	if has && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
+		return held, nil
+	}
 	own := c.roster.own()
 	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: own.boot, Node: own.node, Boot: own.boot, Addr: own.addr}
 	if err := mine.check(); err != nil {

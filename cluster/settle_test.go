@@ -43,6 +43,22 @@ func TestSettleAlone(t *testing.T) {
 	})
 }
 
+func TestSettleAgainAfterAModuleRestarts(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		n := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })
+		claim := order("s1")
+		claim.Settled = time.Now()
+		first := <-settle(t.Context(), n, claim)
+		require.NoError(t, first.err)
+		require.NotZero(t, first.took, "its seed does not answer")
+
+		claim.Marks = []string{first.home.Mark}
+		require.Equal(t, outcome{home: first.home}, <-settle(t.Context(), n, claim))
+		claim.StoreID = "s2"
+		require.ErrorAs(t, (<-settle(t.Context(), n, claim)).err, new(*cluster.OtherStoreError))
+	})
+}
+
 // TestSettleWaitsForAPeer holds that a store that was never a home is not settled before somebody was asked, and one that
 // was is settled after 15 s.
 func TestSettleWaitsForAPeer(t *testing.T) {
