@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,10 +22,12 @@ import (
 
 // restarting is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or intake.
 type restarting struct {
-	params  map[string]storage.Params
-	local   *events.Local
-	clock   *events.Clock
-	metrics *events.Metrics
+	boot     string
+	registry *prometheus.Registry
+	params   map[string]storage.Params
+	local    *events.Local
+	clock    *events.Clock
+	metrics  *events.Metrics
 	// forgotten counts corrections, of which none is needed without a restore.
 	forgotten atomic.Int64
 
@@ -51,7 +55,7 @@ func (n *restarting) startOrder(t *testing.T) {
 	n.box, err = events.NewOutbox(events.OutboxParams{
 		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Store: n.order.Log,
 		Publisher: events.NewDirect(n.local, nil), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
-		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: "boot",
+		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: n.boot,
 	})
 	require.NoError(t, err)
 	n.box.Presents(func(context.Context, []string) ([]contract.Fact, error) { return nil, nil })
@@ -72,7 +76,10 @@ func (n *restarting) startBilling(t *testing.T) {
 		return billing.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE
 			SET version = CASE WHEN parts.version + 1 = excluded.version THEN excluded.version ELSE -1 END`, p.Key, p.Version)
 	}
-	forget := func(context.Context, []string) error { n.forgotten.Add(1); return nil }
+	forget := func(ctx context.Context, keys []string) error {
+		n.forgotten.Add(1)
+		return billing.forget(ctx, keys)
+	}
 	in, err := events.NewIntake(events.IntakeParams{
 		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: billing.Log, Source: n.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock,
@@ -111,26 +118,86 @@ func (n *restarting) handled(t *testing.T) int {
 func TestModulesRestartUnderTraffic(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	inFile := func(_ testing.TB, name string) storage.Params {
-		return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
-	}
-	for name, params := range map[string]func(testing.TB, string) storage.Params{"file": inFile, "server": onServer} {
-		t.Run(name, func(t *testing.T) {
+	t.Run("file", func(t *testing.T) {
+		t.Parallel()
+		newRestarting(t, "a", inFile("order"), inFile("billing")).underTraffic(t, 10)
+	})
+	t.Run("server", func(t *testing.T) {
+		t.Parallel()
+		newRestarting(t, "a", onServer(t, "order"), onServer(t, "billing")).underTraffic(t, 3)
+	})
+	// The hash chooses one of the two nodes to deliver, so each restarts once. A node that joins others waits a second.
+	for _, boots := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		t.Run("node "+boots[0]+" of two", func(t *testing.T) {
 			t.Parallel()
-			restartUnderTraffic(t, params, 10)
+			order, billing := onServer(t, "order"), inFile("billing")
+			n, other := newRestarting(t, boots[0], order, billing), newRestarting(t, boots[1], order, billing)
+			other.local = n.local
+			other.startOrder(t)
+			defer other.stopOrder(t)
+			n.underTraffic(t, 1)
 		})
 	}
 }
 
-func restartUnderTraffic(t *testing.T, params func(testing.TB, string) storage.Params, restarts int) {
-	registry := prometheus.NewPedanticRegistry()
-	metrics, err := events.NewMetrics(registry)
-	require.NoError(t, err)
-	n := &restarting{params: make(map[string]storage.Params), local: events.NewLocal(), clock: events.NewClock(slog.New(slog.DiscardHandler)), metrics: metrics}
+// TestModuleIsRestoredInARunningNode puts an earlier copy of one module's data back between two of its runs.
+func TestModuleIsRestoredInARunningNode(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"order", "billing"} {
-		p := params(t, name)
-		p.Dir = t.TempDir()
-		n.params[name] = p
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				n := newRestarting(t, "a", inFile("order"), inFile("billing"))
+				n.startOrder(t)
+				defer n.stopOrder(t)
+				n.startBilling(t)
+				defer n.stopBilling(t)
+				stop, start := n.stopOrder, n.startOrder
+				if name == "billing" {
+					stop, start = n.stopBilling, n.startBilling
+				}
+				change := func(key string) {
+					require.NoError(t, n.announce(t.Context(), part{key, 1}))
+					<-time.After(time.Minute)
+					require.Equal(t, n.order.parts(t), n.billing.parts(t))
+				}
+				change("before the backup")
+				p, backup := n.params[name], t.TempDir()
+				stop(t)
+				require.NoError(t, os.CopyFS(backup, os.DirFS(p.Dir)))
+				start(t)
+				change("after the backup")
+				stop(t)
+				p.Dir = backup
+				n.params[name] = p
+				start(t)
+				change("after the restore")
+			})
+		})
+	}
+}
+
+func inFile(name string) storage.Params {
+	return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
+}
+
+func newRestarting(t *testing.T, boot string, order, billing storage.Params) *restarting {
+	t.Helper()
+	order.Dir, billing.Dir = t.TempDir(), t.TempDir()
+	n := &restarting{
+		boot: boot, params: map[string]storage.Params{"order": order, "billing": billing}, local: events.NewLocal(),
+		clock: events.NewClock(slog.New(slog.DiscardHandler)), registry: prometheus.NewPedanticRegistry(),
+	}
+	var err error
+	n.metrics, err = events.NewMetrics(n.registry)
+	require.NoError(t, err)
+	return n
+}
+
+func (n *restarting) underTraffic(t *testing.T, restarts int) {
+	t.Helper()
+	if testenv.Proving() {
+		restarts *= 10
 	}
 	n.startOrder(t)
 	defer n.stopOrder(t)
@@ -143,7 +210,7 @@ func restartUnderTraffic(t *testing.T, params func(testing.TB, string) storage.P
 	defer stop()
 	repeat := func(do func(i int64) error) {
 		traffic.Go(func() {
-			for i, tick := int64(1), time.Tick(2*time.Millisecond); running.Err() == nil; i++ {
+			for i, tick := int64(0), time.Tick(2*time.Millisecond); running.Err() == nil; i++ {
 				if err := do(i); err != nil {
 					t.Error(err)
 					return
@@ -152,9 +219,12 @@ func restartUnderTraffic(t *testing.T, params func(testing.TB, string) storage.P
 			}
 		})
 	}
-	repeat(func(int64) error { _, err := registry.Gather(); return err })
-	for key := range 3 {
-		repeat(func(version int64) error { return n.announce(t.Context(), part{fmt.Sprint(key), version}) })
+	repeat(func(int64) error { _, err := n.registry.Gather(); return err })
+	const keys = 50 // of each announcer: the events of one key take a transaction each
+	for announcer := range 2 {
+		repeat(func(i int64) error {
+			return n.announce(t.Context(), part{fmt.Sprint(announcer, "/", i%keys), 1 + i/keys})
+		})
 	}
 	flow := func() {
 		before := n.handled(t)
@@ -172,6 +242,7 @@ func restartUnderTraffic(t *testing.T, params func(testing.TB, string) storage.P
 			n.startOrder(t)
 		}()
 	}
+	flow()
 	stop()
 	traffic.Wait()
 
