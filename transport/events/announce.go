@@ -28,15 +28,10 @@ func (o *Outbox) Announce(ctx context.Context, f contract.Fact) error {
 		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: time.Now().UTC().Truncate(time.Microsecond),
 		Trace: traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
 	}
-	if log, can := o.store.(lastAppender); can && o.share != nil {
-		return log.AppendLast(ctx, e, t.subscribers, t.committed)
+	if o.store.last != nil {
+		return o.store.last.AppendLast(ctx, e, t.subscribers, t.committed)
 	}
 	return o.store.Append(ctx, e, t.subscribers, t.committed)
-}
-
-// lastAppender is a Log that can give an event its id as late as the commit.
-type lastAppender interface {
-	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 }
 
 // encode returns a fact's event as the log keeps it, or why the fact is not taken.

@@ -34,13 +34,12 @@ type Asked interface {
 
 // catchUp returns when the line's subscriber lacks nothing any more, or false when ctx ends before.
 func (l *line) catchUp(ctx context.Context) bool {
-	log, latecomer := l.outbox.store.(Latecomer)
-	side, asked := l.publisher.(Asked)
-	if !latecomer || !asked {
+	log := l.outbox.store.latecomer
+	if log == nil {
 		return true
 	}
 	for {
-		err := l.tryCatchUp(ctx, log, side)
+		err := l.tryCatchUp(ctx, log)
 		l.mu.Lock()
 		if err == nil {
 			l.rest.over(time.Now())
@@ -80,8 +79,8 @@ func (l *line) pause(ctx context.Context) bool {
 const noteEvery = time.Minute
 
 func (l *line) keepCaughtUp(ctx context.Context) {
-	log, latecomer := l.outbox.store.(Latecomer)
-	if !latecomer || time.Since(l.looked) < noteEvery {
+	log := l.outbox.store.latecomer
+	if log == nil || time.Since(l.looked) < noteEvery {
 		return
 	}
 	l.looked = time.Now()
@@ -92,12 +91,15 @@ func (l *line) keepCaughtUp(ctx context.Context) {
 	}
 }
 
-func (l *line) tryCatchUp(ctx context.Context, log Latecomer, side Asked) error {
+func (l *line) tryCatchUp(ctx context.Context, log Latecomer) error {
 	lacks, err := log.Lacks(ctx, l.name, l.topics)
 	if err != nil || !lacks {
 		return err
 	}
-	since, err := side.Since(ctx, l.name)
+	since, err := l.outbox.publisher.Since(ctx, l.name)
+	if errors.Is(err, errCannotAsk) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("not known since when %s listens: %w", l.name, err)
 	}
@@ -123,15 +125,15 @@ func (l *Local) Listens(subscriber string, since map[string]time.Time) {
 	l.since[subscriber] = since
 }
 
-// Since returns since when a subscriber listens that has a subscription here, ErrNobody for others.
+// Since returns since when a subscriber listens that has a subscription here, ErrNobody for others. One that has not said gets no
+// earlier events.
 func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	since, known := l.since[subscriber]
-	if !known || l.queues[subscriber] == nil {
+	if l.queues[subscriber] == nil {
 		return nil, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
 	}
-	return since, nil
+	return l.since[subscriber], nil
 }
 
 // Since asks the subscriber's side, by a batch without messages. What crosses is for how long it has listened: clocks differ.
@@ -145,10 +147,10 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 		return nil, err
 	}
 	a, err := ask(ctx, subscriber, raw, d.carrier.Carry)
-	if first, ok := d.carrier.(FirstCarrier); ok && errors.Is(err, ErrFirstRelease) {
+	if errors.Is(err, ErrFirstRelease) {
 		// It has the subscriber and cannot tell since when. As its release had it, no other has left it out.
 		if raw, err = encodeFirstBatch(nil); err == nil {
-			_, err = ask(ctx, subscriber, raw, first.CarryFirst)
+			_, err = ask(ctx, subscriber, raw, d.carrier.CarryFirst)
 		}
 	}
 	since = make(map[string]time.Time, len(a.Listens))

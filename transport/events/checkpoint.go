@@ -26,29 +26,21 @@ type Checkpointed interface {
 	Unknown(ctx context.Context, events []string) ([]string, error)
 }
 
-// checkpointsOf returns nil for a log or an inbox in a file.
-func checkpointsOf(store any) Checkpointed {
-	if c, ok := store.(Checkpointed); ok && c.Shared() {
-		return c
-	}
-	return nil
-}
-
 // The names of a subscriber's two checkpoints. They are in one database when a module hears its own events.
 func logCheckpoint(subscriber string) string   { return "log " + subscriber }
 func inboxCheckpoint(subscriber string) string { return "inbox " + subscriber }
 
 // epoch returns that of the log, "" for a file.
 func (o *Outbox) epoch(ctx context.Context) (string, error) {
-	if o.checkpoints == nil {
+	if o.store.checkpoints == nil {
 		return "", nil
 	}
-	return o.checkpoints.Epoch(ctx)
+	return o.store.checkpoints.Epoch(ctx)
 }
 
 // setCheckpoint notes that the subscriber has handled nothing so far that the log lacks.
 func (l *line) setCheckpoint(ctx context.Context, epoch string) error {
-	if l.outbox.checkpoints == nil || !l.forgets {
+	if l.outbox.store.checkpoints == nil || !l.forgets {
 		return nil
 	}
 	last, err := l.outbox.store.Tail(ctx, "", 1)
@@ -59,7 +51,7 @@ func (l *line) setCheckpoint(ctx context.Context, epoch string) error {
 	if len(last) > 0 {
 		event = last[0].ID
 	}
-	return l.outbox.checkpoints.SetCheckpoint(ctx, logCheckpoint(l.name), event, epoch)
+	return l.outbox.store.checkpoints.SetCheckpoint(ctx, logCheckpoint(l.name), event, epoch)
 }
 
 // errNoList is the error of a subscriber whose nodes run two releases, when the question reaches the earlier one.
@@ -78,7 +70,7 @@ func (l *line) strays(ctx context.Context, side Inquired, after string, found fu
 		case len(r.Handled) == 0:
 			return nil
 		}
-		unknown, err := l.outbox.checkpoints.Unknown(ctx, r.Handled)
+		unknown, err := l.outbox.store.checkpoints.Unknown(ctx, r.Handled)
 		if err != nil {
 			return err
 		}

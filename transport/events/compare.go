@@ -114,9 +114,8 @@ const (
 // compare compares the log with the subscriber's side, unless that is away or has been compared since either may have gone back. hands are
 // those at work on the line; none of them is while keys are corrected.
 func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
-	log, comparable := l.outbox.store.(ComparedLog)
-	side, inquired := l.publisher.(Inquired)
-	if !comparable || !inquired || !l.leads() || l.outbox.draining.Load() {
+	log := l.outbox.store.compared
+	if log == nil || !l.leads() || l.outbox.draining.Load() {
 		return
 	}
 	l.mu.Lock()
@@ -125,7 +124,7 @@ func (l *line) compare(ctx context.Context, hands *sync.WaitGroup) {
 	if away {
 		return
 	}
-	side = patient{side}
+	side := patient{l.outbox.publisher}
 	is, err := side.Ask(ctx, l.name, Question{Compared: l.compared})
 	if err != nil || is.Run == "" {
 		return // it is asked again soon, or cannot be compared
@@ -163,7 +162,7 @@ func (l *line) correct(ctx context.Context, log ComparedLog, side Inquired, is R
 		return err
 	}
 	from := is.Known
-	if c := l.outbox.checkpoints; c != nil && is.Lists {
+	if c := l.outbox.store.checkpoints; c != nil && is.Lists {
 		after, err := c.Checkpoint(ctx, logCheckpoint(l.name))
 		if err != nil {
 			return err

@@ -27,15 +27,19 @@ type InstanceCarrier interface {
 	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, take func(answer []byte) error) error
 }
 
-// Direct hands messages over to where their subscriber runs: in this process when it does, else on another node. It is a
-// watermill Publisher that keeps the promise of this package.
+// Direct hands messages over to where their subscriber runs: in this process when it does, else on another node. It is the
+// Publisher that a node uses.
 type Direct struct {
-	local   *Local
-	carrier Carrier
+	local *Local
+	// carrier is nil where there are no other nodes.
+	carrier *carrier
 }
 
-// NewDirect returns one that goes elsewhere with a carrier; with nil it goes nowhere else.
-func NewDirect(local *Local, c Carrier) *Direct { return &Direct{local: local, carrier: c} }
+// NewDirect returns one that goes elsewhere with a carrier; with nil it goes nowhere else. Unless c is an InstanceCarrier, jobs are not divided
+// among instances. Unless it is a FirstCarrier, events for a node of the first release wait for its upgrade.
+func NewDirect(local *Local, c Carrier) *Direct {
+	return &Direct{local: local, carrier: adaptCarrier(c)}
+}
 
 // maxBatch bounds a batch on its way, in bytes of payloads: a quarter of what the wire takes in one message.
 const maxBatch = 1 << 20
@@ -80,16 +84,16 @@ func (d *Direct) instances(subscriber string) (all []string) {
 	if d.local.queueOf(subscriber) != nil {
 		all = append(all, usual)
 	}
-	if c, ok := d.carrier.(InstanceCarrier); ok {
-		all = append(all, c.Instances(subscriber)...)
+	if d.carrier != nil {
+		all = append(all, d.carrier.Instances(subscriber)...)
 	}
 	return all
 }
 
 // carryChosen is the carrier's Carry to the instance that the context names.
 func (d *Direct) carryChosen(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
-	if c, ok := d.carrier.(InstanceCarrier); ok && instanceOf(ctx) != usual {
-		return c.CarryTo(ctx, instanceOf(ctx), subscriber, batch, take)
+	if instanceOf(ctx) != usual {
+		return d.carrier.CarryTo(ctx, instanceOf(ctx), subscriber, batch, take)
 	}
 	return d.carrier.Carry(ctx, subscriber, batch, take)
 }
@@ -115,8 +119,8 @@ func (d *Direct) carry(topic string, messages []*message.Message) ([]error, erro
 		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
 	}
 	a, err := ask(messages[0].Context(), topic, raw, d.carryChosen)
-	if first, ok := d.carrier.(FirstCarrier); ok && errors.Is(err, ErrFirstRelease) {
-		return carryFirst(topic, messages, first)
+	if errors.Is(err, ErrFirstRelease) {
+		return carryFirst(topic, messages, d.carrier)
 	}
 	if err != nil {
 		return nil, err
@@ -232,8 +236,6 @@ func answerOf(failure error) answer {
 	}
 	return a
 }
-
-var _ message.Publisher = (*Direct)(nil)
 
 // ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, commit 47fb551.
 var ErrFirstRelease = errors.New("the subscriber's node is of the first release")

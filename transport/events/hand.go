@@ -191,7 +191,7 @@ func (l *line) publish(ctx context.Context, messages []*message.Message) (failur
 			l.outbox.log.InfoContext(ctx, "publisher keeps its promise again", "subscriber", l.name, "after", lasted)
 		}
 	}()
-	err = l.publisher.Publish(l.name, messages...)
+	err = l.outbox.publisher.Publish(l.name, messages...)
 	partial, known := errors.AsType[*PartialError](err)
 	switch {
 	case !known:

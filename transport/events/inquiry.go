@@ -48,8 +48,8 @@ type asked struct {
 	forget     func(context.Context, []string) error
 	// run is Reply's. On a server it names the store, and the epoch is added to it.
 	run string
-	// checkpoints is nil for an inbox in a file.
-	checkpoints Checkpointed
+	// lister and checkpoints are those of inboxStore.
+	lister, checkpoints Checkpointed
 
 	mu sync.Mutex
 	// known is Reply's, for an inbox in a file.
@@ -58,17 +58,17 @@ type asked struct {
 
 // newAsked returns nil for a subscriber that cannot be compared. It is called before the subscriber hears anything.
 func (h *handling) newAsked(ctx context.Context) (*asked, error) {
-	inbox, comparable := h.intake.params.Inbox.(ComparedInbox)
-	if h.forget == nil || !comparable {
+	inbox := h.intake.inbox
+	if h.forget == nil || inbox.compared == nil {
 		return nil, nil
 	}
 	run, err := uuid.NewV7()
 	if err != nil {
 		return nil, fmt.Errorf("make the id of a run: %w", err)
 	}
-	a := &asked{subscriber: h.subscriber.Name, inbox: inbox, forget: h.forget, run: run.String(), checkpoints: checkpointsOf(inbox)}
-	if shared, ok := inbox.(SharedInbox); ok && shared.Store() != "" {
-		a.run = shared.Store()
+	a := &asked{subscriber: h.subscriber.Name, inbox: inbox.compared, forget: h.forget, run: run.String(), lister: inbox.lister, checkpoints: inbox.checkpoints}
+	if inbox.named != nil && inbox.named.Store() != "" {
+		a.run = inbox.named.Store()
 	}
 	return a, a.noteKnown(ctx, "")
 }
@@ -90,8 +90,7 @@ func (a *asked) noteKnown(ctx context.Context, epoch string) error {
 
 // state answers what is told in reply to every question.
 func (a *asked) state(ctx context.Context, compared string) (r Reply, err error) {
-	_, r.Lists = a.inbox.(Checkpointed)
-	r.Run, r.Shared = a.run, a.checkpoints != nil
+	r.Run, r.Shared, r.Lists = a.run, a.checkpoints != nil, a.lister != nil
 	epoch := ""
 	if r.Shared {
 		if epoch, err = a.checkpoints.Epoch(ctx); err != nil {
@@ -118,8 +117,8 @@ func (a *asked) answer(ctx context.Context, q Question) (r Reply, err error) {
 	if r, err = a.state(ctx, q.Compared); err != nil {
 		return r, err
 	}
-	if inbox, lists := a.inbox.(Checkpointed); lists && q.HandledAfter != nil {
-		if r.Handled, err = inbox.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
+	if r.Lists && q.HandledAfter != nil {
+		if r.Handled, err = a.lister.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
 			return r, err
 		}
 	}
@@ -208,8 +207,3 @@ func (d *Direct) Ask(ctx context.Context, subscriber string, q Question) (Reply,
 	}
 	return *a.Reply, nil
 }
-
-var (
-	_ Inquired = (*Local)(nil)
-	_ Inquired = (*Direct)(nil)
-)

@@ -20,8 +20,11 @@ import (
 
 // Intake is the subscribing side of one module: a watermill Router whose handlers run once for every event.
 type Intake struct {
-	module   string
-	params   IntakeParams
+	module string
+	params IntakeParams
+	inbox  inboxStore
+	// inquired is nil for a Source that only brings messages.
+	inquired inquiredSource
 	handlers []*handling
 	applier  applier
 	// patience is how long Stop waits for handlers.
@@ -42,10 +45,12 @@ type IntakeParams struct {
 	// Declared are the module's subscribers as others know them; Subscriptions must be exactly those.
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
-	Inbox         Inbox
+	// Inbox should implement Store.
+	Inbox Inbox
 	// Middleware wraps the handling of each event, the first outermost.
 	Middleware []message.HandlerMiddleware
-	// Source is where the module's messages come from, under the subscriber's name as the topic.
+	// Source is where the module's messages come from, under the subscriber's name as the topic. Only a *Local, or a value that embeds
+	// one, brings a Publisher's questions too: with another, a new subscriber does not catch up, and none is compared after a restore.
 	Source   message.Subscriber
 	Settings Settings
 	Log      *slog.Logger
@@ -64,7 +69,10 @@ func NewIntake(p IntakeParams) (*Intake, error) {
 		p.Clock = NewClock(p.Log)
 	}
 	in := &Intake{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
-	in.applier = applier{inbox: p.Inbox, pace: newPace(p.Inbox), overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
+	var lacks missing
+	in.inbox, in.inquired = adaptInbox(p.Inbox, &lacks), optional[inquiredSource](p.Source, nil, &lacks, catchingUp, comparison)
+	lacks.warn(p.Log, p.Module, "give NewIntake an events.Store as its Inbox and an *events.Local as its Source")
+	in.applier = applier{inbox: p.Inbox, pace: newPace(in.inbox.shared), overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range p.Subscriptions {
@@ -158,10 +166,8 @@ func (in *Intake) Stop() {
 
 // listen says since when the subscriber listens and answers questions for it, where that can be remembered and told.
 func (h *handling) listen(ctx context.Context) (err error) {
-	p := h.intake.params
-	inbox, remembers := p.Inbox.(Listener)
-	source, tells := p.Source.(*Local)
-	if !remembers || !tells {
+	inbox, source := h.intake.inbox.listener, h.intake.inquired
+	if inbox == nil || source == nil {
 		return nil
 	}
 	since := make(map[string]time.Time, len(h.byTopic))
@@ -181,8 +187,8 @@ func (h *handling) listen(ctx context.Context) (err error) {
 func (in *Intake) detach() {
 	for _, h := range in.handlers {
 		in.params.Metrics.unwatchJobs(h.jobs)
-		if source, tells := in.params.Source.(*Local); tells {
-			source.detach(h)
+		if in.inquired != nil {
+			in.inquired.detach(h)
 		}
 	}
 }

@@ -80,14 +80,13 @@ type job struct {
 }
 
 func newJobs(h *handling) *jobs {
-	js := &jobs{handling: h, limit: h.intake.params.Settings.Timeout, current: make(map[Receipt]*job)}
+	js := &jobs{handling: h, limit: h.intake.params.Settings.Timeout, inbox: h.intake.inbox.jobs, current: make(map[Receipt]*job)}
 	if h.subscriber.Timeout > 0 {
 		js.limit = h.subscriber.Timeout
 	}
 	if n := concurrencyOf(h.subscriber); n > 0 {
 		js.places = make(chan struct{}, n)
 	}
-	js.inbox, _ = h.intake.params.Inbox.(JobInbox)
 	return js
 }
 

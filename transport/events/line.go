@@ -6,20 +6,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
 	"holon/transport/contract"
 )
 
 // line brings one module's events to one subscriber.
 type line struct {
-	outbox    *Outbox
-	name      string
-	forgets   bool
-	topics    []string
-	publisher message.Publisher
-	metrics   lineMetrics
-	wake      chan struct{}
+	outbox  *Outbox
+	name    string
+	forgets bool
+	topics  []string
+	metrics lineMetrics
+	wake    chan struct{}
 	// slots bound the Publishes under way, trials those of events that were refused before: they go alone, so that what
 	// is known to fail keeps nobody waiting.
 	slots, trials chan struct{}
@@ -62,19 +59,19 @@ type line struct {
 	unread, unloaded, faulty, away, uncompared trouble
 }
 
-func newLine(o *Outbox, s contract.Subscriber, p message.Publisher) *line {
+func newLine(o *Outbox, s contract.Subscriber) *line {
 	publishes, room, batch := slots, slots*batchSize, batchSize
 	trials := publishes
 	var jobs *spread
 	switch n := concurrencyOf(s); {
 	case n > 0:
 		publishes, trials, room, batch = maxConcurrency, n, maxConcurrency, 1
-		jobs = newSpread(p, s.Name, n)
+		jobs = newSpread(o.publisher, s.Name, n)
 	case o.share != nil:
 		room, batch = sharedRoom, sharedBatch
 	}
 	l := &line{
-		outbox: o, name: s.Name, forgets: s.Forgets, publisher: p, metrics: o.metrics.line(o.module, s.Name),
+		outbox: o, name: s.Name, forgets: s.Forgets, metrics: o.metrics.line(o.module, s.Name),
 		wake: make(chan struct{}, 1), slots: make(chan struct{}, publishes), trials: make(chan struct{}, trials), spread: jobs, room: room,
 		batch: batch, lanes: newLanes(lanesLimit), behind: o.share == nil,
 	}

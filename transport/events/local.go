@@ -169,7 +169,4 @@ func (l *Local) Close() error {
 	return nil
 }
 
-var (
-	_ message.Publisher  = (*Local)(nil)
-	_ message.Subscriber = (*Local)(nil)
-)
+var _ message.Subscriber = (*Local)(nil)

@@ -20,14 +20,15 @@ import (
 // Outbox is the publishing side of one module: it puts what the module announces into its log, and its relay brings it
 // to the subscribers.
 type Outbox struct {
-	module   string
-	release  string
-	store    Log
-	settings Settings
-	log      *slog.Logger
-	metrics  *Metrics
-	free     func() (int64, error)
-	reusable func() int64
+	module    string
+	release   string
+	store     logStore
+	publisher publisher
+	settings  Settings
+	log       *slog.Logger
+	metrics   *Metrics
+	free      func() (int64, error)
+	reusable  func() int64
 	// topics and lines are made at wiring and not changed.
 	topics map[string]*topic
 	lines  map[string]*line
@@ -36,8 +37,6 @@ type Outbox struct {
 	clock  *Clock
 	// share is nil where no other node delivers from the log.
 	share *share
-	// checkpoints is nil for a log in a file.
-	checkpoints Checkpointed
 	// draining says that the relay hands nothing over, and leaves its share to other nodes.
 	draining atomic.Bool
 	// present may be nil.
@@ -73,8 +72,9 @@ type OutboxParams struct {
 	// Topics are those of the module's contract, Subscribers those of every module of the binary, placed or not.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	Store       Log
-	// Publisher hands a subscriber's messages over, under the subscriber's name as the topic.
+	// Store should implement the interface Store.
+	Store Log
+	// Publisher hands a subscriber's messages over, under the subscriber's name as the topic. It should implement this package's Publisher.
 	Publisher message.Publisher
 	Settings  Settings
 	// Free tells how many bytes the disk below the store has free.
@@ -96,7 +96,7 @@ type OutboxParams struct {
 // works before.
 func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o := &Outbox{
-		module: p.Module, release: p.Release, store: p.Store, settings: p.Settings, log: p.Log, free: p.Free, reusable: p.Reusable,
+		module: p.Module, release: p.Release, settings: p.Settings, log: p.Log, free: p.Free, reusable: p.Reusable,
 		topics: make(map[string]*topic), lines: make(map[string]*line), clock: p.Clock, metrics: p.Metrics,
 	}
 	if o.reusable == nil {
@@ -105,7 +105,10 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	if o.clock == nil {
 		o.clock = NewClock(p.Log)
 	}
-	o.share, o.checkpoints = newShare(o), checkpointsOf(p.Store)
+	var lacks missing
+	o.store, o.publisher = adaptLog(p.Store, &lacks), adaptPublisher(p.Publisher, &lacks)
+	lacks.warn(p.Log, p.Module, "give NewOutbox an events.Store and an events.Publisher")
+	o.share = newShare(o)
 	o.disk.last.Store(&look{})
 	o.disk.wanted = make(chan struct{}, 1)
 	o.timers.wake = make(chan struct{}, 1)
@@ -136,7 +139,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 			}
 			own.subscribers = append(own.subscribers, s.Name)
 			if o.lines[s.Name] == nil {
-				o.lines[s.Name] = newLine(o, s, p.Publisher)
+				o.lines[s.Name] = newLine(o, s)
 			}
 		}
 	}
@@ -167,7 +170,7 @@ func (o *Outbox) Module() string { return o.module }
 
 // Start begins to deliver. An outbox is started once: a module that starts again gets a new one.
 func (o *Outbox) Start(ctx context.Context) error {
-	if log, ok := o.store.(ComparedLog); ok {
+	if log := o.store.compared; log != nil {
 		if err := log.Resume(ctx); err != nil {
 			return err
 		}
@@ -198,7 +201,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 	o.running.Go(func() { o.marks.run(ctx) })
 	o.running.Go(func() { tidy(ctx, o.clock, o.log, "events", o.settings.Keep, o.forget) })
 	o.running.Go(func() { o.keepCount(ctx) })
-	if log, ok := o.store.(TimedLog); ok {
+	if log := o.store.timed; log != nil {
 		o.running.Go(func() { o.keepTimers(ctx, log) })
 	}
 	o.running.Go(func() { o.keepLooking(ctx) })

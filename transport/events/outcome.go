@@ -10,9 +10,6 @@ import (
 	"holon/transport/status"
 )
 
-// A Publisher of this package settles every message before Publish returns. Its error is nil when all were
-// acknowledged, a *PartialError when it knows what became of each, and any other error when none was handed over.
-
 // PartialError says what became of the messages of one Publish.
 type PartialError struct {
 	// Errs has an element for each message, nil for an acknowledged one.

@@ -27,8 +27,8 @@ const (
 	narrowFor   = 30 * time.Second
 )
 
-func newPace(inbox Inbox) pace {
-	if log, ok := inbox.(SharedLog); ok && log.Shared() {
+func newPace(shared bool) pace {
+	if shared {
 		return pace{width: 1, size: waitingBatch, shared: true}
 	}
 	return pace{width: 1, size: fileBatch}

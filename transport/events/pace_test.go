@@ -29,6 +29,6 @@ func TestPace(t *testing.T) {
 	now = now.Add(narrowFor)
 	require.Equal(t, wide, learn(1, 1, time.Millisecond))
 
-	p = newPace(nil)
+	p = newPace(false)
 	require.Equal(t, [2]int{1, fileBatch}, learn(1, 1, time.Millisecond), "a file has one writer")
 }

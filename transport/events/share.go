@@ -39,13 +39,12 @@ type share struct {
 
 // newShare returns nil for a log that no other node delivers from.
 func newShare(o *Outbox) *share {
-	log, ok := o.store.(SharedLog)
-	if !ok || !log.Shared() {
+	if o.store.shared == nil {
 		return nil
 	}
-	s := &share{}
-	if s.log, ok = log.(PolledLog); !ok {
-		s.log = paged{SharedLog: log, epoch: o.epoch, known: func() Revision { return *s.revision.Load() }}
+	s := &share{log: o.store.polled}
+	if s.log == nil {
+		s.log = paged{SharedLog: o.store.shared, epoch: o.epoch, known: func() Revision { return *s.revision.Load() }}
 	}
 	return s
 }

@@ -39,12 +39,8 @@ type spread struct {
 	rests map[string]*rest
 }
 
-func newSpread(publisher any, subscriber string, each int) *spread {
-	s := &spread{list: func() []string { return nil }, each: each, jobs: make(map[string]int), rests: make(map[string]*rest)}
-	if p, ok := publisher.(spreader); ok {
-		s.list = func() []string { return p.instances(subscriber) }
-	}
-	return s
+func newSpread(p spreader, subscriber string, each int) *spread {
+	return &spread{list: func() []string { return p.instances(subscriber) }, each: each, jobs: make(map[string]int), rests: make(map[string]*rest)}
 }
 
 // usable returns the instances that do not rest, or all if all do: the line's own rest then sets the pace.

@@ -62,8 +62,8 @@ type timers struct {
 // one timer for each topic and key: saying it again moves it. A time that has passed is at once. The event's time is that of its
 // announcement, and it comes late when the module did not run then.
 func (o *Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error {
-	log, ok := o.store.(TimedLog)
-	if !ok {
+	log := o.store.timed
+	if log == nil {
 		return errNoTimers
 	}
 	data, err := o.encode(ctx, f)
@@ -81,8 +81,8 @@ func (o *Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error
 // Cancel has what Later said for a topic and key not announced, in the transaction that ctx belongs to. It reports whether that was still
 // to come.
 func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
-	log, ok := o.store.(TimedLog)
-	if !ok {
+	log := o.store.timed
+	if log == nil {
 		return false, errNoTimers
 	}
 	if !contract.InTransaction(ctx) {
@@ -158,7 +158,7 @@ func (o *Outbox) goOff(ctx context.Context, t Timer) error {
 	if topic == nil {
 		o.log.WarnContext(ctx, "an event that is due has a topic that this release does not know: it waits for an hour", "topic", t.Topic, "key", t.Key)
 		t.Due = t.Due.Add(max(time.Since(t.Due), 0) + time.Hour)
-		return o.store.(TimedLog).SetTimer(ctx, t, func() {})
+		return o.store.timed.SetTimer(ctx, t, func() {})
 	}
 	e := &Event{
 		Topic: t.Topic, Key: t.Key, Version: t.Version, Schema: t.Schema, Time: time.Now().UTC().Truncate(time.Microsecond),
@@ -173,8 +173,8 @@ func (o *Office) Timers(ctx context.Context, topic, key string, limit int) (all 
 		return nil, err
 	}
 	for _, box := range o.outboxes {
-		log, ok := box.store.(TimedLog)
-		if !ok {
+		log := box.store.timed
+		if log == nil {
 			continue
 		}
 		some, err := log.Timers(ctx, topic, key, limit)
@@ -200,10 +200,8 @@ type TimerCount struct {
 // TimerCounts returns those of this node's modules that have any.
 func (o *Office) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	for _, box := range o.outboxes {
-		log, ok := box.store.(interface {
-			CountTimers(ctx context.Context, most int) (int, time.Time, error)
-		})
-		if !ok {
+		log := box.store.counter
+		if log == nil {
 			continue
 		}
 		n, next, err := log.CountTimers(ctx, MaxTimersCounted)
@@ -223,8 +221,8 @@ func (o *Office) MoveTimer(ctx context.Context, topic, key string, due time.Time
 		return err
 	}
 	for _, box := range o.outboxes {
-		log, ok := box.store.(TimedLog)
-		if !ok || box.topics[topic] == nil {
+		log := box.store.timed
+		if log == nil || box.topics[topic] == nil {
 			continue
 		}
 		if !due.IsZero() {

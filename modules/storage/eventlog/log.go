@@ -82,7 +82,4 @@ func (l *Log) count(ctx context.Context, q *statements) error {
 	return nil
 }
 
-var (
-	_ events.Log   = (*Log)(nil)
-	_ events.Inbox = (*Log)(nil)
-)
+var _ events.Store = (*Log)(nil)

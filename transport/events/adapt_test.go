@@ -1,0 +1,71 @@
+package events_test
+
+import (
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// TestPlainValues gives the constructors the least that they take. Events arrive, and the log says what is missing.
+func TestPlainValues(t *testing.T) {
+	t.Parallel()
+	const asking = "catching up a new subscriber; the comparison after a restore"
+	for name, c := range map[string]struct {
+		change  func(*events.OutboxParams, *events.IntakeParams)
+		without string
+	}{
+		"holon's own": {change: func(*events.OutboxParams, *events.IntakeParams) {}},
+		"wrappers that embed": {change: func(o *events.OutboxParams, in *events.IntakeParams) {
+			local := in.Source.(*events.Local)
+			o.Publisher, in.Source = struct{ *events.Direct }{events.NewDirect(local, nil)}, struct{ *events.Local }{local}
+		}},
+		"publisher": {without: asking, change: func(o *events.OutboxParams, _ *events.IntakeParams) {
+			o.Publisher = struct{ message.Publisher }{o.Publisher}
+		}},
+		"log": {without: asking + "; timers", change: func(o *events.OutboxParams, _ *events.IntakeParams) {
+			o.Store = struct{ events.Log }{o.Store}
+		}},
+		"source": {without: asking, change: func(_ *events.OutboxParams, in *events.IntakeParams) {
+			in.Source = struct{ message.Subscriber }{in.Source}
+		}},
+		"inbox": {
+			without: "catching up a new subscriber; the check that a job is not prepared twice; the comparison after a restore",
+			change:  func(_ *events.OutboxParams, in *events.IntakeParams) { in.Inbox = struct{ events.Inbox }{in.Inbox} },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newHouse(t)
+				h.subscribers = []contract.Subscriber{mirror}
+				h.build(t)
+				h.sell(t, sale{Key: "before the subscriber was known", Version: 1}) // at the instant at which it begins to listen
+				h.subscribers = []contract.Subscriber{ledger, mirror}
+				out, in := h.outboxParams(), h.intakeParams()
+				c.change(&out, &in)
+				var err error
+				h.box, err = events.NewOutbox(out)
+				require.NoError(t, err)
+				h.in, err = events.NewIntake(in)
+				require.NoError(t, err)
+				h.subscribe(t)
+				h.relay(t)
+				h.sell(t, sale{Key: "a", Version: 1})
+				pass(markTime)
+
+				warnings := h.logs.of("events are delivered without some features")
+				if c.without == "" {
+					require.Len(t, h.postings(t), 2, "the subscriber has caught up")
+					require.Empty(t, warnings)
+					return
+				}
+				require.Len(t, h.postings(t), 1)
+				require.Len(t, warnings, 1)
+				require.Equal(t, c.without, warnings[0].attrs["without"])
+			})
+		})
+	}
+}
