@@ -15,6 +15,7 @@ import (
 	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/rpc"
 )
 
 // delivering makes what all outboxes and intakes of a node share.
@@ -26,6 +27,10 @@ func delivering() fx.Option {
 		}
 		return m, nil
 	})
+}
+
+func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *events.Direct {
+	return events.NewDirect(l, events.NewCarrier(d, o.Remote, p.subscribers()))
 }
 
 // delivery is what an outbox or an intake is made of, beside its own store.

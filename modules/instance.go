@@ -47,7 +47,7 @@ func (i *instance) register() error {
 	for _, o := range i.Offers {
 		handlers = append(handlers, o.handlers...)
 	}
-	errs := []error{i.dispatcher.Register(m.Contract, handlers...), receive(i.dispatcher, i.local, m), checkPlaced(m, i.Outboxes, i.Intakes)}
+	errs := []error{i.dispatcher.Register(m.Contract, handlers...), i.local.Register(i.dispatcher, m.Subscribers), checkPlaced(m, i.Outboxes, i.Intakes)}
 	for _, own := range i.Handlers {
 		errs = append(errs, i.adapter.Register(own.module, own.handler, m.HTTP.Health))
 	}

@@ -5,6 +5,7 @@ import "context"
 import "holon/transport/contract"
 import "github.com/ThreeDotsLabs/watermill/message"
 import "github.com/prometheus/client_golang/prometheus"
+import "holon/transport/rpc"
 import "log/slog"
 import "time"
 import "go.opentelemetry.io/otel/trace"
@@ -203,6 +204,7 @@ type IntakeParams struct {
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
 	Inbox         Inbox
+	Middleware    []message.HandlerMiddleware
 	Source        message.Subscriber
 	Settings      Settings
 	Log           *slog.Logger
@@ -246,6 +248,7 @@ func (*Local) Listens(subscriber string, since map[string]time.Time)
 func (*Local) Publish(topic string, messages ...*message.Message) error
 func (*Local) Receive(ctx context.Context, subscriber string, batch []byte, reply *bytes.Buffer) error
 func (*Local) ReceiveFrom(ctx context.Context, subscriber string, speaks func(module string) bool, batch []byte, reply *bytes.Buffer) error
+func (*Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error
 func (*Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error)
 func (*Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error)
 
@@ -277,6 +280,8 @@ type ModuleBacklog struct {
 	Module string
 	Backlog
 }
+
+func NewCarrier(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Carrier
 
 func NewClock(log *slog.Logger) *Clock
 
@@ -399,6 +404,13 @@ type PolledLog interface {
 
 type Present func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
+type Publisher interface {
+	Ask(ctx context.Context, subscriber string, q Question) (Reply, error)
+	Close() error
+	Publish(topic string, messages ...*message.Message) error
+	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
+}
+
 type Question struct {
 	Compared     string
 	Forget       []string
@@ -465,6 +477,58 @@ type SharedLog interface {
 type State string
 
 func States() []State
+
+type Store interface {
+	Again(ctx context.Context, subscriber string, replay string, of []Delivery, committed func([]Delivery)) error
+	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+	Backlog(ctx context.Context) ([]Backlog, error)
+	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
+	Checkpoint(ctx context.Context, name string) (after string, err error)
+	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
+	CountTimers(ctx context.Context, most int) (int, time.Time, error)
+	Delivered(ctx context.Context, subscriber string, after string, since time.Time, limit int) ([]Delivery, error)
+	Drop(ctx context.Context, f Filter) ([]int64, error)
+	DropTimer(ctx context.Context, topic string, key string) (bool, error)
+	DueTimers(ctx context.Context, by time.Time, limit int) (due []Timer, next time.Time, err error)
+	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
+	Epoch(ctx context.Context) (string, error)
+	Event(ctx context.Context, id string) (*Event, error)
+	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
+	Forget(ctx context.Context, before time.Time, limit int) (int, error)
+	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+	Gaps(ctx context.Context) ([]Gap, error)
+	Handled(ctx context.Context, subscriber string, after string, limit int) ([]string, error)
+	Has(ctx context.Context, r Receipt) (bool, error)
+	Heard(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
+	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
+	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
+	LastID(ctx context.Context) (int64, error)
+	Latest(ctx context.Context, subscriber string) (event string, err error)
+	List(ctx context.Context, f Filter) ([]Entry, error)
+	Listen(ctx context.Context, subscriber string, topic string) (since time.Time, err error)
+	Load(ctx context.Context, deliveries []*Delivery) error
+	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
+	Missed(ctx context.Context, subscriber string, events []string) ([]string, error)
+	MoveTimer(ctx context.Context, topic string, key string, due time.Time) (bool, error)
+	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
+	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
+	OnceEach(ctx context.Context, effects []*Effect) error
+	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
+	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
+	Replay(ctx context.Context, subscriber string, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
+	Resume(ctx context.Context) error
+	Retry(ctx context.Context, f Filter) ([]Delivery, error)
+	SetCheckpoint(ctx context.Context, name string, event string, epoch string) error
+	SetTimer(ctx context.Context, t Timer, committed func()) error
+	Settle(ctx context.Context, outcomes []Outcome) error
+	Shared() bool
+	Store() string
+	Tail(ctx context.Context, after string, limit int) ([]Event, error)
+	Timers(ctx context.Context, topic string, key string, limit int) ([]Timer, error)
+	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
+	Unknown(ctx context.Context, events []string) ([]string, error)
+}
 
 func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription
 

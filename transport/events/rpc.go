@@ -1,4 +1,4 @@
-package modules
+package events
 
 import (
 	"bytes"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/wire"
 )
@@ -19,8 +18,8 @@ import (
 func batches(subscriber string) string      { return subscriber + "#batches" }
 func firstBatches(subscriber string) string { return subscriber + "#events" }
 
-// carrier takes batches to other nodes on the same roads as calls.
-type carrier struct {
+// rpcCarrier takes batches to other nodes on the same roads as calls.
+type rpcCarrier struct {
 	d *rpc.Dispatcher
 	// remote is nil on a node that knows no others.
 	remote *rpc.Remote
@@ -29,16 +28,16 @@ type carrier struct {
 }
 
 var (
-	_ events.InstanceCarrier = carrier{}
-	_ events.FirstCarrier    = carrier{}
+	_ InstanceCarrier = rpcCarrier{}
+	_ FirstCarrier    = rpcCarrier{}
 )
 
-func (c carrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
+func (c rpcCarrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
 	return c.CarryTo(ctx, c.affinity[subscriber], subscriber, batch, take)
 }
 
 // Instances leaves out those that drain or have failed.
-func (c carrier) Instances(subscriber string) (ids []string) {
+func (c rpcCarrier) Instances(subscriber string) (ids []string) {
 	if c.remote == nil {
 		return nil
 	}
@@ -51,35 +50,36 @@ func (c carrier) Instances(subscriber string) (ids []string) {
 	return ids
 }
 
-func (c carrier) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, take func([]byte) error) error {
+func (c rpcCarrier) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, take func([]byte) error) error {
 	err := c.d.SendRawFor(ctx, instance, contract.Node, batches(subscriber), batch, take)
 	if errors.Is(err, rpc.ErrUnknownMethod) {
-		return fmt.Errorf("%w: %w", events.ErrFirstRelease, err)
+		return fmt.Errorf("%w: %w", ErrFirstRelease, err)
 	}
 	return err
 }
 
-func (c carrier) CarryFirst(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
+func (c rpcCarrier) CarryFirst(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
 	return c.d.SendRaw(ctx, contract.Node, firstBatches(subscriber), batch, take)
 }
 
-func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *events.Direct {
-	c := carrier{d: d, remote: o.Remote, affinity: make(map[string]string)}
-	for _, s := range p.subscribers() {
-		if s.Timeout == 0 && s.Concurrency == 0 {
+// NewCarrier returns the Carrier of a node. remote is nil on a node that knows no others. Subscribers are those of every module of the binary.
+func NewCarrier(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Carrier {
+	c := rpcCarrier{d: d, remote: remote, affinity: make(map[string]string)}
+	for _, s := range subscribers {
+		if concurrencyOf(s) == 0 {
 			c.affinity[s.Name] = s.Name
 		}
 	}
-	return events.NewDirect(l, c)
+	return c
 }
 
-// receive takes the batches that other nodes carry here for the subscribers of placed modules.
-func receive(d *rpc.Dispatcher, l *events.Local, m Module) error {
+// Register takes the batches that other nodes carry here for subscribers, while the dispatcher serves their module.
+func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
 	var errs []error
-	for _, s := range m.Subscribers {
+	for _, s := range subscribers {
 		take := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
 			err := l.ReceiveFrom(ctx, s.Name, r.Peer.Speaks, r.Body, reply)
-			if errors.Is(err, events.ErrNobody) {
+			if errors.Is(err, ErrNobody) {
 				return wire.NotBegun(err)
 			}
 			return err
