@@ -20,9 +20,12 @@ var (
 	fence   = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
+	// goName is the text of a link that names a function, a method or a type.
+	goName = regexp.MustCompile("^`(\\w+(?:\\.\\w+)?)`$")
 )
 
-// TestLinks checks every relative link and anchor in the pages, and that the README leads to each page.
+// TestLinks checks every relative link and anchor in the pages, and that the README leads to each page. A link to a Go file
+// whose text is a name, such as `Type.Method`, must lead to the file that declares it.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	root := os.DirFS("..")
@@ -49,6 +52,14 @@ func TestLinksBite(t *testing.T) {
 		"d/b.md": {Data: []byte("## Twice\n## Twice\n[x](../a.md) [x](a.md) [x](../a.md#e) [x](#twice-2) [x](../../a.md)\n")},
 	}, []string{"a.md", "d/b.md"})
 	require.Equal(t, []string{"d/b.md: a.md", "d/b.md: ../a.md#e", "d/b.md: #twice-2", "d/b.md: ../../a.md"}, faults)
+
+	for text, found := range map[string]bool{"`T`": true, "`T.Run`": true, "`run`": true, "`a.go`": true, "`Run`": false, "`U.Run`": false, "`T.Ru`": false} {
+		faults, _ = check(fstest.MapFS{
+			"a.md": {Data: []byte("[" + text + "](a.go)")},
+			"a.go": {Data: []byte("package a\ntype T int\nfunc (t *T) Run() {}\nfunc run() {}\n")},
+		}, []string{"a.md"})
+		require.Equal(t, found, len(faults) == 0, text)
+	}
 }
 
 // check returns the links that lead nowhere, and the files that each page links to.
@@ -70,12 +81,29 @@ func check(root fs.FS, pages []string) (faults []string, linked map[string][]str
 			}
 			linked[page] = append(linked[page], to)
 			_, err := fs.Stat(root, to)
-			if err != nil || anchor != "" && !slices.Contains(anchors(root, to), anchor) {
+			if err != nil || anchor != "" && !slices.Contains(anchors(root, to), anchor) || !declares(root, to, found[1]) {
 				faults = append(faults, page+": "+found[2])
 			}
 		}
 	}
 	return faults, linked
+}
+
+// declares reports whether a Go file declares what the text of a link names. It is true for all other links.
+func declares(root fs.FS, file, text string) bool {
+	name := goName.FindStringSubmatch(text)
+	if name == nil || path.Ext(file) != ".go" || path.Ext(name[1]) == ".go" {
+		return true
+	}
+	source, err := fs.ReadFile(root, file)
+	if err != nil {
+		return false
+	}
+	declaration := `(func|type) ` + name[1]
+	if receiver, method, is := strings.Cut(name[1], "."); is {
+		declaration = `func \((\w+ )?\*?` + receiver + `(\[.*\])?\) ` + method
+	}
+	return regexp.MustCompile(`(?m)^` + declaration + `\b`).Match(source)
 }
 
 // anchors returns those of a page's headings, by GitHub's rules.

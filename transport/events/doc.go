@@ -1,31 +1,35 @@
-// Package events carries facts from the module that committed them to those that listen: event log, deliveries, relay,
-// inbox, retry, dead letters. It speaks to other programs and backends through watermill's messages. It does not know
-// where rows are kept (Log and Inbox are what it asks of a database) nor any module.
+// Package events delivers events from the module that committed them to their subscribers, with retries and dead letters. Events travel
+// as watermill messages. The package knows no module and no database: [Store] is what it needs of a database, and [Publisher] what it
+// needs to reach a subscriber.
 //
 // # The life of an event
 //
-// A module announces a fact inside the transaction that makes it true. The fact becomes a row of the module's event
-// log and one delivery for each subscriber of its topic; committed means it will be delivered. The module's relay
-// learns of the commit, hands due deliveries to a watermill Publisher, and settles them when the subscriber has
-// answered: done, to be tried again on a schedule, or parked as a dead letter. The subscriber's watermill Router runs
-// the handler in one transaction with a row of its inbox, so a delivery that comes again does nothing.
+// A module calls [Outbox.Announce] inside the transaction that makes a fact true. The fact becomes a row of the module's event log, and
+// one delivery for each subscriber of its topic. After the commit, the outbox's relay publishes the deliveries. The subscriber's [Intake]
+// runs the handler in one transaction with a receipt in its inbox, so a delivery that comes again does nothing. The relay then records
+// the result: done, to be retried, or parked as a dead letter. docs/design/events.md names the function of each step.
 //
 // # Order
 //
 // A subscriber gets the events of one key one after the other, in the order they were committed, whatever their topics.
-// One that is retried holds back its own key and no other; one that is parked lets its key go on.
+// An event that is retried holds back only its own key. After a parked event, its key goes on.
 //
-// # Not now
+// # When a subscriber is unavailable
 //
-// When a subscriber's side can take nothing, because its disk is full or its module is away, the line to it rests: no
-// attempt is counted, and a few events are handed over from time to time until one is taken. Office.Lines says which
-// lines rest and why. An event that comes back while others are taken is put off by itself, and lets the others go first.
+// When a subscriber can take no events, because its disk is full or its module does not run, the relay pauses its deliveries and counts no
+// attempt. It sends a few events from time to time until one is taken. [Office.Lines] lists such pauses with their reasons. If the
+// subscriber takes other events, only the event that it could not take is postponed.
+//
+// # Restarts
+//
+// An [Outbox] and an [Intake] belong to one run of a module, and the next run makes new ones. [Local], [Direct], [Clock] and [Metrics]
+// belong to the node. To replace an intake, stop it, start the new one, and call [Office.Wake].
 //
 // # Releases
 //
-// Nodes of several releases work together while a cluster is upgraded. An event of a topic that its subscriber's node does not
-// know, or with a higher schema, waits until that node is upgraded (handle.go). A subscriber that the publisher's node does not know
-// yet gets what was announced meanwhile once that one is upgraded (catchup.go). batch.go has the forms in which events cross.
+// Nodes of several releases work together while a cluster is upgraded. If the subscriber's node does not know an event's topic or schema,
+// the event waits until that node is upgraded (handle.go). If the publisher's node does not know a subscriber yet, it delivers the
+// missed events after its own upgrade (catchup.go). batch.go has the formats in which events travel between nodes.
 //
 // # The envelope
 //
