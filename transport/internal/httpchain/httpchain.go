@@ -20,7 +20,7 @@ func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Han
 		if o, ok := r.Context().Value(outerKey{}).(*outer); ok && w != http.ResponseWriter(o) {
 			w = &inner{ResponseWriter: w, outer: o}
 		}
-		h.ServeHTTP(w, r)
+		serve(h, w, r)
 	}))
 	for _, m := range slices.Backward(middleware) {
 		next = m(next)
@@ -28,8 +28,19 @@ func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Han
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		o := &outer{ResponseWriter: w}
 		defer o.finish()
-		next.ServeHTTP(o, r.WithContext(context.WithValue(r.Context(), outerKey{}, o)))
+		serve(next, o, r.WithContext(context.WithValue(r.Context(), outerKey{}, o)))
 	})
+}
+
+// serve removes the temporary files of a form that h has parsed. The server does that only for its own request, and r is a copy.
+func serve(h http.Handler, w http.ResponseWriter, r *http.Request) {
+	before := r.MultipartForm
+	defer func() {
+		if r.MultipartForm != nil && r.MultipartForm != before {
+			_ = r.MultipartForm.RemoveAll() // as net/http does
+		}
+	}()
+	h.ServeHTTP(w, r)
 }
 
 type outerKey struct{}
