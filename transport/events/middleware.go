@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/status"
 )
 
 // Middleware runs outside the transaction. Each call of the innermost handler is a whole attempt, with its own transaction and receipt. So
@@ -73,6 +75,8 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 		return w.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
+	case err != nil && w.failed == nil && slices.Contains(breakerOpen, err.Error()):
+		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").Because(err)
 	case err != nil:
 		return false, err
 	case w.failed != nil && judge(w.failed) == notNow:
@@ -81,6 +85,9 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 	// The middleware has dropped the event. Without a receipt it would come again after the next start.
 	return js.write(ctx, r, func(context.Context) error { return nil })
 }
+
+// breakerOpen are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
+var breakerOpen = []string{"circuit breaker is open", "too many requests"}
 
 // unsupported returns an error for what a middleware has asked of watermill's router by other means than an error.
 func unsupported(m *message.Message, produced []*message.Message) error {

@@ -1,0 +1,326 @@
+package events_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
+	"github.com/sony/gobreaker"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+var (
+	errBadSale = errors.New("bad sale")
+	oneSale    = sale{Key: "a", Version: 1}
+)
+
+// wrap builds and starts the house with middleware around one handler.
+func (h *house) wrap(t *testing.T, handler events.Handler, around ...message.HandlerMiddleware) {
+	t.Helper()
+	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}
+	h.subscribers = []contract.Subscriber{s, mirror}
+	h.build(t)
+	p := h.intakeParams()
+	p.Declared, p.Subscriptions, p.Middleware = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}, around
+	var err error
+	h.in, err = events.NewIntake(p)
+	require.NoError(t, err)
+	h.subscribe(t)
+	h.relay(t)
+}
+
+// bothKinds runs a test with a transactional handler and with a prepared one.
+func bothKinds(t *testing.T, test func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler)) {
+	t.Helper()
+	t.Parallel()
+	t.Run("On", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			test(t, newHouse(t), func(handle func(context.Context, sale) error) events.Handler { return events.On(sold, handle) })
+		})
+	})
+	t.Run("OnPrepared", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			test(t, newHouse(t), func(handle func(context.Context, sale) error) events.Handler {
+				return events.OnPrepared(sold, func(context.Context, sale) error { return nil }, handle)
+			})
+		})
+	})
+}
+
+// postAndFail writes, and then fails.
+func (h *house) postAndFail(ctx context.Context, s sale) error {
+	if err := h.post(ctx, s); err != nil {
+		return err
+	}
+	return errBadSale
+}
+
+func (h *house) parkedWith(t *testing.T, reason string) {
+	t.Helper()
+	pass(time.Minute)
+	parked := h.entries(t, events.Parked)
+	require.Len(t, parked, 1)
+	require.Contains(t, parked[0].Reason, reason)
+	require.Empty(t, h.postings(t))
+}
+
+// TestRetryRollsBackEachAttempt also has Duplicator ask for a second effect.
+func TestRetryRollsBackEachAttempt(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		var runs atomic.Int32
+		h.wrap(t, on(func(ctx context.Context, s sale) error {
+			if runs.Add(1) < 3 {
+				return h.postAndFail(ctx, s)
+			}
+			return h.post(ctx, s)
+		}), middleware.Duplicator, middleware.Retry{MaxRetries: 2, InitialInterval: time.Millisecond}.Middleware)
+		h.sell(t, oneSale)
+		pass(500 * time.Millisecond) // the relay's own retry comes after a second
+		require.Len(t, h.postings(t), 1)
+		require.EqualValues(t, 3, runs.Load())
+		require.Empty(t, h.logs.of("subscriber returned an error"))
+	})
+}
+
+// TestRetryAfterAnAbortedTransaction fails a statement on PostgreSQL, which then refuses all others of that transaction.
+func TestRetryAfterAnAbortedTransaction(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	database, err := postgres.Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	_, err = postgres.Prepare(t.Context(), database, database, []string{"till"})
+	require.NoError(t, err)
+	db, err := storage.New(storage.Params{
+		Module: "till", Dir: t.TempDir(), Migrations: nothing, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+	})
+	require.NoError(t, err)
+	h := newHouse(t)
+	h.till = &module{Log: eventlog.New(db), db: db}
+	h.till.queries = storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	h.settings.Retry = []time.Duration{time.Hour}
+
+	var mended atomic.Bool
+	retry := middleware.Retry{MaxRetries: 1, ShouldRetry: func(middleware.RetryParams) bool { return !mended.Swap(true) }}
+	h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+		if err := h.post(ctx, s); err != nil || mended.Load() {
+			return err
+		}
+		tx, err := h.till.queries.Within(ctx)
+		if err == nil {
+			_, err = tx.ExecContext(ctx, "SELECT 1/0")
+		}
+		return err
+	}), retry.Middleware)
+	h.sell(t, oneSale)
+	require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == 1 }, time.Minute, 10*time.Millisecond)
+	require.True(t, mended.Load())
+	require.Len(t, h.postings(t), 1)
+}
+
+// TestTimeoutEndsTheHandler counts each timeout as an attempt, also inside a Retry that goes on with the context that has ended.
+func TestTimeoutEndsTheHandler(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		h.wrap(t, on(func(ctx context.Context, s sale) error {
+			if err := h.post(ctx, s); err != nil {
+				return err
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		}), middleware.Retry{MaxRetries: 1}.Middleware, middleware.Timeout(time.Second))
+		h.sell(t, oneSale)
+		h.parkedWith(t, "the time limit of a middleware has passed")
+	})
+}
+
+// TestThrottleOutlastsHandOvers has a backlog wait much longer than a delivery may take. No event takes two turns, and none fails.
+func TestThrottleOutlastsHandOvers(t *testing.T) {
+	nearAndFar(t, func(t *testing.T, h *house) {
+		var entered atomic.Int32
+		h.wrap(t, events.On(sold, h.post), before(func(*message.Message) { entered.Add(1) }), middleware.NewThrottle(1, 5*time.Second).Middleware)
+		var sales []sale
+		for i := range 20 {
+			sales = append(sales, sale{Key: strconv.Itoa(i), Version: 1})
+		}
+		h.sell(t, sales...)
+		pass(52 * time.Second)
+		require.Len(t, h.postings(t), 10)
+		pass(time.Minute)
+		require.Len(t, h.entries(t, events.Delivered), 20)
+		require.EqualValues(t, 20, entered.Load())
+		require.Empty(t, h.logs.of("subscriber returned an error"))
+	})
+}
+
+func before(do func(*message.Message)) message.HandlerMiddleware {
+	return func(next message.HandlerFunc) message.HandlerFunc {
+		return func(m *message.Message) ([]*message.Message, error) {
+			do(m)
+			return next(m)
+		}
+	}
+}
+
+// TestDroppedEventHasAReceipt checks that an event whose error is swallowed has no effect, now or when it is delivered again.
+func TestDroppedEventHasAReceipt(t *testing.T) {
+	dropped := func(t *testing.T, h *house) {
+		t.Helper()
+		h.sell(t, oneSale)
+		pass(500 * time.Millisecond)
+		require.Len(t, h.entries(t, events.Delivered), 1)
+		require.Empty(t, h.postings(t))
+		has, err := h.till.Has(t.Context(), events.Receipt{Subscriber: ledger.Name, Event: h.sales(t)[0].ID})
+		require.NoError(t, err)
+		require.True(t, has)
+	}
+	t.Parallel()
+	t.Run("IgnoreErrors", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			h := newHouse(t)
+			refuse := func(context.Context, sale) error { return errBadSale }
+			h.wrap(t, events.OnPrepared(sold, refuse, h.post), middleware.NewIgnoreErrors([]error{errBadSale}).Middleware)
+			dropped(t, h)
+		})
+	})
+	t.Run("PoisonQueue", func(t *testing.T) {
+		bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+			queue := gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{})
+			defer queue.Close()
+			poisoned, err := queue.Subscribe(t.Context(), "poison")
+			require.NoError(t, err)
+			poison, err := middleware.PoisonQueue(queue, "poison")
+			require.NoError(t, err)
+			h.wrap(t, on(h.postAndFail), poison)
+			dropped(t, h)
+			m := <-poisoned
+			m.Ack()
+			require.Equal(t, h.sales(t)[0].ID, m.UUID)
+			require.Contains(t, m.Metadata.Get(middleware.ReasonForPoisonedKey), errBadSale.Error())
+			require.Equal(t, ledger.Name, m.Metadata.Get(middleware.PoisonedHandlerKey))
+		})
+	})
+}
+
+func TestMiddlewareCannotSwallowNotNow(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		away := status.New(status.Unavailable, "", "a module is away")
+		var back atomic.Bool
+		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+			if !back.Load() {
+				return away
+			}
+			return h.post(ctx, s)
+		}), middleware.NewIgnoreErrors([]error{away}).Middleware)
+		h.sell(t, oneSale)
+		pass(time.Minute)
+		back.Store(true)
+		pass(time.Minute)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+// TestOpenBreakerCostsNoAttempt keeps the breaker open for longer than all of the relay's retries.
+func TestOpenBreakerCostsNoAttempt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		breaker := middleware.NewCircuitBreaker(gobreaker.Settings{Timeout: time.Minute, ReadyToTrip: func(gobreaker.Counts) bool { return true }})
+		var failed atomic.Bool
+		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+			if !failed.Swap(true) {
+				return errBadSale
+			}
+			return h.post(ctx, s)
+		}), breaker.Middleware)
+		h.sell(t, oneSale)
+		pass(3 * time.Minute)
+		require.Empty(t, h.entries(t, events.Parked))
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+// TestFailuresThroughMiddleware parks the event with a reason, and keeps nothing that the handler wrote.
+func TestFailuresThroughMiddleware(t *testing.T) {
+	t.Parallel()
+	instead := func(h message.HandlerFunc) message.HandlerMiddleware {
+		return func(message.HandlerFunc) message.HandlerFunc { return h }
+	}
+	for reason, around := range map[string]message.HandlerMiddleware{
+		"bad sale":                       middleware.InstantAck,
+		"panic: oops":                    before(func(*message.Message) { panic("oops") }),
+		"replaced the message's context": before(func(m *message.Message) { m.SetContext(context.Background()) }),
+		"decode shop.sold":               before(func(m *message.Message) { m.Payload = []byte("[") }),
+		"called Nack":                    instead(func(m *message.Message) ([]*message.Message, error) { m.Nack(); return nil, nil }),
+		"returned 1 messages":            instead(func(m *message.Message) ([]*message.Message, error) { return []*message.Message{m}, nil }),
+	} {
+		t.Run(reason, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newHouse(t)
+				h.wrap(t, events.On(sold, h.postAndFail), around)
+				h.sell(t, oneSale)
+				h.parkedWith(t, reason)
+			})
+		})
+	}
+}
+
+func TestRetryAfterAPanic(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"prepare", "handle"} {
+		t.Run(where, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newHouse(t)
+				var panicked atomic.Bool
+				once := func(here string) {
+					if here == where && !panicked.Swap(true) {
+						panic("oops")
+					}
+				}
+				h.wrap(t, events.OnPrepared(sold,
+					func(context.Context, sale) error { once("prepare"); return nil },
+					func(ctx context.Context, s sale) error { defer once("handle"); return h.post(ctx, s) },
+				), middleware.Retry{MaxRetries: 1}.Middleware, middleware.Recoverer)
+				h.sell(t, oneSale)
+				pass(500 * time.Millisecond)
+				require.Len(t, h.postings(t), 1)
+			})
+		})
+	}
+}
+
+func TestMessagesReturnedAfterTheCommitAreLogged(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		h.wrap(t, events.On(sold, h.post), middleware.CorrelationID, func(next message.HandlerFunc) message.HandlerFunc {
+			return func(m *message.Message) ([]*message.Message, error) {
+				_, err := next(m)
+				return []*message.Message{m.Copy()}, err
+			}
+		})
+		h.sell(t, oneSale)
+		pass(time.Minute)
+		require.Len(t, h.postings(t), 1)
+		require.Len(t, h.entries(t, events.Delivered), 1)
+		logged := h.logs.of("a middleware failed after the event's effect was committed")
+		require.Len(t, logged, 1)
+		require.Equal(t, slog.LevelError, logged[0].level)
+	})
+}
