@@ -129,11 +129,10 @@ func isNil(v any) bool {
 }
 
 func wrongType[Want any](what string, got any) error {
-	kind := fmt.Sprintf("a %T", got)
 	if isNil(got) {
-		kind = "nil"
+		return fmt.Errorf("%s nil, and not a value of type %s", what, reflect.TypeFor[Want]())
 	}
-	return fmt.Errorf("%s %s, and not a %s", what, kind, reflect.TypeFor[Want]())
+	return fmt.Errorf("%s a value of type %T, and not of type %s", what, got, reflect.TypeFor[Want]())
 }
 
 // Errors that are known by their text: x/time/rate has no value for its error, and holon does not import the three libraries of

@@ -1,0 +1,300 @@
+package modules_test
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/go-kit/kit/endpoint"
+	"github.com/go-kit/kit/ratelimit"
+	"github.com/sony/gobreaker"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+	"golang.org/x/time/rate"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+// sightings is what middleware and handlers have seen, in order. It is a log too.
+type sightings struct {
+	mu  sync.Mutex
+	all []string
+}
+
+func (n *sightings) add(words ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.all = append(n.all, strings.Join(words, " "))
+}
+
+func (n *sightings) Write(p []byte) (int, error) {
+	n.add(string(p))
+	return len(p), nil
+}
+
+func (n *sightings) take() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := n.all
+	n.all = nil
+	return all
+}
+
+func (n *sightings) errors() modulestest.Option {
+	return modulestest.Log(slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelError})))
+}
+
+// eachMode is modulestest.Each for tests whose modules have state of their own.
+func eachMode(t *testing.T, test func(*testing.T, modulestest.Mode)) {
+	t.Helper()
+	t.Parallel()
+	for _, mode := range modulestest.Modes() {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			test(t, mode)
+		})
+	}
+}
+
+var fromGateway = []contract.Caller{contract.Gateway}
+
+func pingerOf(n *modulestest.Node, module string) *pinger {
+	return modulestest.Client[*pinger](n, module, contract.Gateway)
+}
+
+// signing adds its name and the call to the request's way in and the reply's way out.
+func signing(name string) endpoint.Middleware {
+	return func(next endpoint.Endpoint) endpoint.Endpoint {
+		return func(ctx context.Context, request any) (any, error) {
+			call := rpc.CallOf(ctx)
+			reply, err := next(ctx, ping{Text: request.(ping).Text + " " + name})
+			return pong{From: reply.(pong).From + " " + name + "(" + call.Method + "," + string(call.Caller) + ")"}, err
+		}
+	}
+}
+
+// served is a toy module with this handler.
+func served(name string, h rpc.Handler, offers ...fx.Option) modules.Module {
+	m := toy(name, fromGateway)
+	m.Offer = fx.Options(append(offers, modules.Methods(func() []rpc.Handler { return []rpc.Handler{h} }))...)
+	return m
+}
+
+func echoing(name string) rpc.Handler {
+	return rpc.Handle(method(name, contract.Gateway), func(_ context.Context, p ping) (pong, error) { return pong{From: p.Text + " |"}, nil })
+}
+
+func TestCallMiddlewareRunsOnceAndInOrder(t *testing.T) {
+	t.Parallel()
+	type settings struct{ Name string }
+	a := served("a", echoing("a"), modules.CallMiddleware(func(s *settings) []endpoint.Middleware {
+		return []endpoint.Middleware{signing(s.Name), signing("own2")}
+	}))
+	a.Settings = func() any { return &settings{Name: "own1"} }
+	program := modules.Middleware{Calls: []endpoint.Middleware{signing("p1"), signing("p2")}}
+	all := program.Wrap(a, served("b", echoing("b")), served("c", echoing("c").WithoutMiddleware()), served("registry", echoing("registry")))
+	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
+		for module, want := range map[string]string{
+			"a":        "in p1 p2 own1 own2 | own2(a.ping,gateway) own1(a.ping,gateway) p2(a.ping,gateway) p1(a.ping,gateway)",
+			"b":        "in p1 p2 | p2(b.ping,gateway) p1(b.ping,gateway)",
+			"c":        "in |",
+			"registry": "in |",
+		} {
+			got, err := pingerOf(n, module).ping(t.Context(), ping{Text: "in"})
+			require.NoError(t, err)
+			require.Equal(t, want, got.From)
+		}
+	})
+}
+
+func TestLimiterOfGoKit(t *testing.T) {
+	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
+		var log sightings
+		limited := func(m endpoint.Middleware) fx.Option {
+			return modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{m} })
+		}
+		n := modulestest.Start(t, mode, []modules.Module{
+			toy("erroring", fromGateway, limited(ratelimit.NewErroringLimiter(rate.NewLimiter(rate.Every(time.Hour), 2)))),
+			toy("delaying", fromGateway, limited(ratelimit.NewDelayingLimiter(rate.NewLimiter(rate.Every(time.Hour), 2)))),
+		}, log.errors())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, module := range []string{"erroring", "delaying"} {
+			for range 2 {
+				_, err := pingerOf(n, module).ping(ctx, ping{})
+				require.NoError(t, err)
+			}
+			_, err := pingerOf(n, module).ping(ctx, ping{})
+			require.ErrorIs(t, err, status.New(status.Exhausted, "rate_limited", ""))
+		}
+		require.Empty(t, log.take())
+	})
+}
+
+// kitResponse is a response as go-kit's examples have them.
+type kitResponse struct {
+	V   string
+	Err error
+}
+
+func (r kitResponse) Failed() error { return r.Err }
+
+type kitRefusal struct{}
+
+func (kitRefusal) Error() string   { return "who are you" }
+func (kitRefusal) StatusCode() int { return http.StatusUnauthorized }
+
+// TestResultsOfEndpointsAndMiddleware has an endpoint and a middleware return what the request names.
+func TestResultsOfEndpointsAndMiddleware(t *testing.T) {
+	cases := map[string]struct {
+		response any
+		err      error
+		code     status.Code
+		logged   string
+	}{
+		"failer":         {response: kitResponse{Err: status.New(status.Conflict, "", "taken")}, code: status.Conflict},
+		"failer of ours": {response: kitResponse{Err: errors.New("disk broke")}, code: status.Internal, logged: "disk broke"},
+		"limited":        {err: ratelimit.ErrLimited, code: status.Exhausted},
+		"breaker":        {err: gobreaker.ErrOpenState, code: status.Unavailable},
+		"status coder":   {err: kitRefusal{}, code: status.Unauthenticated},
+		"wrong type":     {response: 7, code: status.Internal, logged: "ping returned a value of type int, and not of type modules_test."},
+		"nil":            {code: status.Internal, logged: "ping returned nil, and not"},
+		"nil pointer":    {response: (*kitResponse)(nil), code: status.Internal, logged: "ping returned nil, and not"},
+		"panic":          {code: status.Internal, logged: "panic: oops"},
+	}
+	answer := func(ctx context.Context, text string) (any, error) {
+		if text == "panic" {
+			panic("oops")
+		}
+		if c, ok := cases[text]; ok {
+			return c.response, c.err
+		}
+		return kitResponse{V: text + " " + rpc.CallOf(ctx).Method}, nil
+	}
+	kit := served("kit", rpc.HandleEndpoint(method("kit", contract.Gateway),
+		func(ctx context.Context, request any) (any, error) { return answer(ctx, request.(string)) },
+		func(p ping) string { return p.Text }, func(r kitResponse) pong { return pong{From: r.V} }))
+	own := rpc.Handle(method("mid", contract.Gateway), func(context.Context, ping) (pong, error) { return pong{}, gobreaker.ErrOpenState })
+	mid := served("mid", own, modules.CallMiddleware(func() []endpoint.Middleware {
+		return []endpoint.Middleware{func(next endpoint.Endpoint) endpoint.Endpoint {
+			return func(ctx context.Context, request any) (any, error) {
+				switch text := request.(ping).Text; text {
+				case "wrong request":
+					return next(ctx, text)
+				case "pass":
+					return next(ctx, request)
+				default:
+					return answer(ctx, text)
+				}
+			}
+		}}
+	}))
+	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
+		var log sightings
+		n := modulestest.Start(t, mode, []modules.Module{kit, mid}, log.errors())
+		fails := func(module, text string, code status.Code, logged string) {
+			_, err := pingerOf(n, module).ping(t.Context(), ping{Text: text})
+			require.Equal(t, code, status.CodeOf(err), "%s, %s: %v", module, text, err)
+			lines := strings.Join(log.take(), "")
+			require.Contains(t, lines, logged)
+			require.Equal(t, logged == "", lines == "", lines)
+		}
+		for text, c := range cases {
+			fails("kit", text, c.code, c.logged)
+			fails("mid", text, c.code, c.logged)
+		}
+		fails("mid", "wrong request", status.Internal, "a middleware of mid.ping passed on a value of type string")
+		fails("mid", "pass", status.Internal, "circuit breaker is open") // the handler has run: trying again may not be safe
+		got, err := pingerOf(n, "kit").ping(t.Context(), ping{Text: "hello"})
+		require.NoError(t, err)
+		require.Equal(t, "hello kit.ping", got.From)
+	})
+}
+
+func TestUnusedMiddlewareAllocatesNothing(t *testing.T) {
+	testenv.SkipIfRace(t)
+	others := modules.Middleware{Events: []message.HandlerMiddleware{middleware.Recoverer}}
+	n := modulestest.Start(t, modulestest.Modes()[0], others.Wrap(toy("a", fromGateway)))
+	call, ctx := pingerOf(n, "a").ping, t.Context()
+	require.Zero(t, testing.AllocsPerRun(1000, func() { _, _ = call(ctx, ping{Text: "x"}) }))
+}
+
+type tenantKey struct{}
+
+func TestEventMiddlewareSeesEachEvent(t *testing.T) {
+	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
+		var seen sightings
+		noting := func(name string) message.HandlerMiddleware {
+			return func(next message.HandlerFunc) message.HandlerFunc {
+				return func(m *message.Message) ([]*message.Message, error) {
+					seen.add(name, message.HandlerNameFromCtx(m.Context()), m.Metadata.Get("type"), m.Metadata.Get("subject"), string(m.Payload))
+					m.SetContext(context.WithValue(m.Context(), tenantKey{}, m.UUID))
+					return next(m)
+				}
+			}
+		}
+		listens := contract.Subscriber{Name: "town.ears", Topics: []contract.AnyTopic{rang}}
+		var failed sync.Map
+		town := modules.Module{Name: "town", Subscribers: []contract.Subscriber{listens}, Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) {
+				return fstest.MapFS{"00001_town.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}, nil
+			}),
+			modules.EventMiddleware(func() []message.HandlerMiddleware {
+				return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 1, ShouldRetry: func(p middleware.RetryParams) bool {
+					failed.Store(p.Err.Error(), true)
+					return true
+				}}.Middleware, noting("own")}
+			}),
+			modules.Subscriptions(func() []events.Subscription {
+				return []events.Subscription{events.Subscribe(listens, events.On(rang, func(ctx context.Context, _ ring) error {
+					id := ctx.Value(tenantKey{}).(string)
+					if _, before := failed.Load(id); !before {
+						return errors.New(id)
+					}
+					return nil
+				}))}
+			}),
+		)}
+		w := &tower{}
+		all := slices.Concat([]modules.Module{w.module()}, modules.Middleware{Events: []message.HandlerMiddleware{noting("program")}}.Wrap(town))
+		n := modulestest.Start(t, mode, all)
+		require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
+			return errors.Join(w.outbox.Announce(ctx, rang.Fact(ring{Bell: "a", N: 1})), w.outbox.Announce(ctx, rang.Fact(ring{Bell: "a", N: 2})))
+		}))
+		n.Settled(t)
+		first, second := ` town.ears bell.rang a {"bell":"a","n":1}`, ` town.ears bell.rang a {"bell":"a","n":2}`
+		require.Equal(t, []string{"program" + first, "own" + first, "own" + first, "program" + second, "own" + second, "own" + second}, seen.take())
+	})
+}
+
+func TestMiddlewareThatCannotBeWired(t *testing.T) {
+	t.Parallel()
+	type missing struct{}
+	for says, option := range map[string]fx.Option{
+		"modules.CallMiddleware takes a constructor such as func() []endpoint.Middleware": modules.CallMiddleware(signing("a")),
+		"modules.EventMiddleware takes a constructor":                                     modules.EventMiddleware(nil),
+		"modules_test.missing": modules.CallMiddleware(func(missing) []endpoint.Middleware { return nil }),
+		"is nil: leave it out": modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{nil} }),
+	} {
+		var h *modules.Host
+		err := build(t, modules.Placement{All: []modules.Module{toy("a", nil, option)}, Placed: []string{"a"}}, t.TempDir(), &h)
+		require.ErrorContains(t, err, says)
+	}
+}
