@@ -11,6 +11,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"holon/cluster/clustertest"
+	"holon/cmd/holon/testdata/calc"
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
 	"holon/modules/gateway/gatewayfx"
@@ -54,7 +55,7 @@ func TestMain(m *testing.M) {
 	crowded := tested
 	crowded.Modules = append(four(), many()...)
 	testscript.Main(leakless{m}, map[string]func(){"holon": runAs(tested), "holon-of-many": runAs(crowded),
-		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()),
+		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-as-listed": runAs(program.Program{Name: "holon", Modules: all()}), "holon-of-secrets": runAs(programOfSecrets()),
 		"shop-with-export": runAs(withExport()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
 }

@@ -1,0 +1,161 @@
+// Package calc is the program of docs/middleware.md: a go-kit service and a plain handler, with middleware of each kind.
+package calc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"testing/fstest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/go-kit/kit/endpoint"
+	"github.com/go-kit/kit/ratelimit"
+	"go.uber.org/fx"
+	"golang.org/x/time/rate"
+
+	"holon/cmd"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// Main runs the program.
+func Main() int {
+	program := cmd.Program{
+		Modules: []modules.Module{gatewayfx.Module(), userfx.Module(), calc(), pages()},
+		Middleware: modules.Middleware{
+			Calls:  []endpoint.Middleware{ratelimit.NewErroringLimiter(rate.NewLimiter(5000, 5000))},
+			Events: []message.HandlerMiddleware{middleware.Timeout(2 * time.Second)},
+			Routes: []func(http.Handler) http.Handler{http.NewCrossOriginProtection().Handler},
+		},
+	}
+	return program.Main()
+}
+
+// The contract.
+type (
+	Terms struct {
+		A int `json:"a"`
+		B int `json:"b"`
+	}
+	Total struct {
+		Sum int `json:"sum"`
+	}
+)
+
+var (
+	Add     = contract.Method[Terms, Total]{Name: "calc.add", Callers: []contract.Caller{contract.Gateway}}
+	welcome = contract.Subscriber{Name: "calc.welcome", Topics: []contract.AnyTopic{user.WasCreated}}
+)
+
+// The service, as it was written for go-kit.
+type (
+	sumRequest  struct{ A, B int }
+	sumResponse struct {
+		V   int
+		Err error
+	}
+)
+
+func (r sumResponse) Failed() error { return r.Err }
+
+func sumEndpoint(_ context.Context, request any) (any, error) {
+	r := request.(sumRequest)
+	if r.A == 0 && r.B == 0 {
+		return sumResponse{Err: status.New(status.Invalid, "two_zeroes", "there is nothing to add")}, nil
+	}
+	return sumResponse{V: r.A + r.B}, nil
+}
+
+// Settings are the module's.
+type Settings struct {
+	PerHour int `yaml:"per_hour" help:"how many sums each node serves in an hour"`
+}
+
+type client func(context.Context, Terms) (Total, error)
+
+func calc() modules.Module {
+	return modules.Module{
+		Name: "calc", About: "sums", Contract: contract.Contract{Module: "calc", Major: 1, Methods: []contract.Described{Add}},
+		Subscribers: []contract.Subscriber{welcome},
+		Settings:    func() any { return &Settings{PerHour: 3} },
+		Client:      func(l rpc.Link) client { return rpc.Bind(l, Add) },
+		Surface:     surface,
+		Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) {
+				return fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}, nil
+			}),
+			modules.Methods(methods),
+			modules.Subscriptions(subscriptions),
+			modules.CallMiddleware(func(s *Settings, log *slog.Logger) []endpoint.Middleware {
+				limit := rate.NewLimiter(rate.Limit(s.PerHour)/3600, s.PerHour)
+				return []endpoint.Middleware{logging(log), ratelimit.NewErroringLimiter(limit)}
+			}),
+			modules.EventMiddleware(func() []message.HandlerMiddleware {
+				return []message.HandlerMiddleware{middleware.Retry{MaxRetries: 2, InitialInterval: 10 * time.Millisecond}.Middleware}
+			}),
+		),
+	}
+}
+
+func logging(log *slog.Logger) endpoint.Middleware {
+	return func(next endpoint.Endpoint) endpoint.Endpoint {
+		return func(ctx context.Context, request any) (any, error) {
+			call := rpc.CallOf(ctx)
+			log.InfoContext(ctx, "called", "method", call.Method, "caller", call.Caller)
+			return next(ctx, request)
+		}
+	}
+}
+
+func methods() []rpc.Handler {
+	return []rpc.Handler{
+		rpc.HandleEndpoint(Add, sumEndpoint,
+			func(t Terms) sumRequest { return sumRequest(t) },
+			func(r sumResponse) Total { return Total{Sum: r.V} }),
+	}
+}
+
+// subscriptions has a handler that fails the first time.
+func subscriptions(log *slog.Logger) []events.Subscription {
+	var tried atomic.Bool
+	return []events.Subscription{events.Subscribe(welcome, events.On(user.WasCreated, func(ctx context.Context, _ user.Changed) error {
+		if !tried.Swap(true) {
+			return errors.New("not yet")
+		}
+		log.InfoContext(ctx, "welcomed")
+		return nil
+	}))}
+}
+
+func surface(add client) web.Surface {
+	routes := func(a *web.API) {
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sums", ID: "add", Access: web.Public},
+			func(ctx context.Context, in *struct{ Body Terms }) (*struct{ Body Total }, error) {
+				total, err := add(ctx, in.Body)
+				return &struct{ Body Total }{total}, err
+			})
+	}
+	small := func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 100) }
+	return web.Surface{Module: "calc", Routes: routes, Middleware: []func(http.Handler) http.Handler{small}}
+}
+
+func pages() modules.Module {
+	return modules.FromHTTP(modules.HTTP{Name: "pages", About: "a page", Version: "1.0.0", Prefix: "/pages/", Access: web.Public,
+		Handler: func() http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") })
+		},
+	})
+}
