@@ -2,9 +2,12 @@ package modules
 
 import "context"
 import "holon/transport/contract"
+import "github.com/go-kit/kit/endpoint"
 import "holon/transport/events"
 import "io/fs"
 import "go.uber.org/fx"
+import "net/http"
+import "github.com/ThreeDotsLabs/watermill/message"
 import "net"
 import "holon/modules/storage/schedule"
 import "holon/modules/storage"
@@ -25,9 +28,13 @@ func (*Board) LeavingBy(ask func() bool)
 func (*Board) Look(ctx context.Context) []Standing
 func (*Board) Set(module string, s State)
 
+func CallMiddleware(constructor any) fx.Option
+
 func Contracts(all []Module) []contract.Contract
 
 var ErrSilent error
+
+func EventMiddleware(constructor any) fx.Option
 
 func Fitted(all []Module) []Module
 
@@ -80,6 +87,14 @@ func (*Host) Stores() []*storage.DB
 func (*Host) Withdraw(module string)
 
 func Methods(constructor any) fx.Option
+
+type Middleware struct {
+	Calls  []endpoint.Middleware
+	Events []message.HandlerMiddleware
+	Routes []func(http.Handler) http.Handler
+}
+
+func (Middleware) Wrap(all ...Module) []Module
 
 type Module struct {
 	Name        string

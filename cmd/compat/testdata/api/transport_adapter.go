@@ -65,3 +65,5 @@ func Streams(h http.Header)
 func Unhop(h http.Header)
 
 func Vouch(h http.Header, by *trust.Door)
+
+func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Handler

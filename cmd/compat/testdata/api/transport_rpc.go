@@ -4,6 +4,7 @@ import "holon/transport/balance"
 import "bytes"
 import "context"
 import "holon/transport/contract"
+import "github.com/go-kit/kit/endpoint"
 import "github.com/prometheus/client_golang/prometheus"
 import "github.com/go-kit/kit/sd"
 import "log/slog"
@@ -14,6 +15,13 @@ import "holon/transport/wire"
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error)
 
 func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error)
+
+type Call struct {
+	Method string
+	Caller contract.Caller
+}
+
+func CallOf(ctx context.Context) Call
 
 type Dispatcher struct {
 	_ [0]func() // no ==
@@ -36,11 +44,15 @@ var ErrUnknownMethod error
 
 func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler
 
+func HandleEndpoint[Req, Resp, In, Out any](m contract.Method[Req, Resp], e endpoint.Endpoint, decode func(Req) In, encode func(Out) Resp) Handler
+
 type Handler struct {
 	_ [0]func() // no ==
 }
 
 func (Handler) Info() contract.Info
+func (Handler) WithoutMiddleware() Handler
+func (Handler) Wrap(middleware ...endpoint.Middleware) Handler
 
 type Link struct {
 }

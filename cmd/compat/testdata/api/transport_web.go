@@ -284,8 +284,9 @@ func (*Stream) Wait(news <-chan struct{}, d time.Duration) error
 func (*Stream) Write(p []byte) (int, error)
 
 type Surface struct {
-	Module string
-	Routes func(*API)
+	Module     string
+	Routes     func(*API)
+	Middleware []func(http.Handler) http.Handler
 }
 
 func TokenOfPage(r *http.Request) bool
