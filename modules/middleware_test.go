@@ -17,6 +17,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/ratelimit"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/sony/gobreaker"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
@@ -145,6 +146,24 @@ func TestLimiterOfGoKit(t *testing.T) {
 			require.ErrorIs(t, err, status.New(status.Exhausted, "rate_limited", ""))
 		}
 		require.Empty(t, log.take())
+	})
+}
+
+// TestMiddlewareAfterARestart builds the module's middleware anew, with its metric, and keeps the state of the program's.
+func TestMiddlewareAfterARestart(t *testing.T) {
+	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
+		limit := func(n int) []endpoint.Middleware {
+			return []endpoint.Middleware{ratelimit.NewErroringLimiter(rate.NewLimiter(0, n))}
+		}
+		a := toy("a", fromGateway, modules.CallMiddleware(func(r prometheus.Registerer) ([]endpoint.Middleware, error) {
+			return limit(1), r.Register(prometheus.NewCounter(prometheus.CounterOpts{Name: "a_calls_total"}))
+		}))
+		n := modulestest.Start(t, mode, modules.Middleware{Calls: limit(2)}.Wrap(a))
+		for _, want := range []status.Code{0, 0, status.Exhausted} {
+			_, err := pingerOf(n, "a").ping(t.Context(), ping{})
+			require.Equal(t, want, status.CodeOf(err), "%v", err)
+			n.Restart(t, "a")
+		}
 	})
 }
 
