@@ -31,6 +31,7 @@ type API struct {
 	Gateway   *GatewayHandler
 	Level     *LevelHandler
 	Registry  *RegistryHandler
+	Restart   *RestartHandler
 	Schedules *ScheduleHandler
 	Users     *UserHandler
 }

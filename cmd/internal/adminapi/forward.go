@@ -25,6 +25,7 @@ func (a *API) mountDesks(mux *http.ServeMux) {
 	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
 	mux.HandleFunc("GET /log-level", a.Level.showLevel)
 	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
+	mux.HandleFunc("POST /restart", a.Auth.verb("restart", ordered(a.Restart.restart)))
 	a.Events.mountEvents(mux)
 }
 
@@ -45,7 +46,7 @@ func (a *API) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (a
 	mux := http.NewServeMux()
 	a.mountDesks(mux)
 	if _, known := mux.Handler(req); known == "" {
-		return admin.DeskReply{}, status.New(status.NotFound, "", "nodes answer each other for /requests, /routes, /events and /log-level, not for %s %.64q", r.Method, r.Path)
+		return admin.DeskReply{}, status.New(status.NotFound, "", "nodes answer each other for /requests, /routes, /events, /log-level and /restart, not for %s %.64q", r.Method, r.Path)
 	}
 	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
 	mux.ServeHTTP(answer, req)

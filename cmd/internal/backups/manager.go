@@ -49,6 +49,8 @@ type Manager struct {
 	stopped bool
 	under   sync.WaitGroup
 	end     chan struct{}
+	// steady is read-locked by each backup, and locked while a module's store is replaced.
+	steady sync.RWMutex
 }
 
 // NewManager reads the record of the last backup and registers the metrics.
@@ -73,8 +75,13 @@ func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
 	return d.last.Load(), d.fault.Load()
 }
 
+// Hold has new backups wait until release is called. It fails while one runs.
+func (d *Manager) Hold() (release func(), ok bool) { return d.steady.Unlock, d.steady.TryLock() }
+
 // Take is the verb.
 func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
+	d.steady.RLock()
+	defer d.steady.RUnlock()
 	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
 	switch {
 	case !filepath.IsAbs(o.To):

@@ -37,7 +37,7 @@ func calledNode(tb testing.TB) *pulse.Counter {
 	require.NoError(tb, err)
 	n := &pulse.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	var host *modules.Host
-	_, err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
+	err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
 	n.Events = host.Events
 	for _, caller := range tested.Names() {

@@ -6,13 +6,10 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/dig"
 	"go.uber.org/fx"
-	"go.uber.org/fx/fxevent"
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/telemetry"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/registry"
@@ -48,35 +45,14 @@ type graph struct {
 	Registry *registryfx.Desk `optional:"true"`
 }
 
-// assemble makes the one graph of a process. Constructors only validate and allocate, so this opens no file and no
-// port; extra options decide whether the graph is run or only looked at.
-func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) (*fx.App, error) {
-	placed, err := s.Placement().Options()
-	if err != nil {
-		return nil, err
-	}
+// assemble makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
+// from it what they need; the modules are wired if they take the Host.
+func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// The API is optional to the node, and to fx an optional value is absent also when something in it is missing.
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
-	app := fx.New(
-		fx.WithLogger(func() fxevent.Logger { return telemetry.QuietFx(log) }),
-		fx.Supply(s, n, log),
-		fx.Provide(newMetrics),
-		placed,
-		fx.Options(extra...),
-	)
-	return app, plainly(app.Err(), log)
-}
-
-// plainly leaves of an error of wiring what is wrong. The way there, through constructors that nobody wrote by hand, is
-// for the log at debug level.
-func plainly(err error, log *slog.Logger) error {
-	if err == nil {
-		return nil
-	}
-	log.Debug("wiring failed", "err", err)
-	return dig.RootCause(err)
+	return s.Placement().Wire(log, fx.Supply(s, n), fx.Provide(newMetrics), fx.Options(extra...))
 }
 
 // operator has the clients that the admin API uses. A client is nil where the program has no such module.

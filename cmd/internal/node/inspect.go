@@ -33,9 +33,11 @@ func Inspect(s *settings.Settings) (*web.API, error) {
 }
 
 // InspectAll puts the graph together without running it, and returns what it has.
-func InspectAll(s *settings.Settings) (found Inspected, err error) {
+func InspectAll(s *settings.Settings) (Inspected, error) { return inspect(s) }
+
+func inspect(s *settings.Settings, extra ...fx.Option) (found Inspected, err error) {
 	n := modules.Node{Name: "inspected", Version: s.Program.Version, DataDir: s.Config.Data.Dir}
-	_, err = assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
+	err = assemble(s, n, slog.New(slog.DiscardHandler), append(extra, fx.Populate(&found))...)
 	return found, err
 }
 
@@ -51,7 +53,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := settings.DatabaseOf(s); err != nil {
 		return err
 	}
-	found, err := InspectAll(s)
+	found, err := inspect(s, fx.Invoke(func(*modules.Host) {}))
 	if err != nil || found.Routes == nil {
 		return err
 	}
@@ -103,7 +105,7 @@ func stores(s *settings.Settings, dataDir string, server *storage.Server) ([]*st
 	n := modules.Node{
 		Name: "inspected", Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
 	}
-	if _, err := assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+	if err := assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
 		return nil, err
 	}
 	return host.Stores(), nil

@@ -3,14 +3,16 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/exit"
 	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
@@ -21,11 +23,21 @@ import (
 
 // startTimeout is for a start that hangs: migrations, and the check of large files after an unclean stop, take as long as
 // they take, and one that is cut short would be cut short the next time too. StopTimeout is all the time a stop has, beside
-// what lb_grace adds; its steps have less each.
+// what lb_grace and modules add; its steps have less each.
 const (
 	startTimeout = 24 * time.Hour
 	StopTimeout  = 60 * time.Second
 )
+
+func stopTimeout(s *settings.Settings) time.Duration {
+	sum := StopTimeout + s.Config.LBGrace
+	for _, m := range s.Program.Modules {
+		if slices.Contains(s.Placed, m.Name) {
+			sum += m.StopTimeout
+		}
+	}
+	return sum
+}
 
 // node is one attempt of a process to run its modules. It connects the parts, and starts and stops them.
 type node struct {
@@ -39,7 +51,6 @@ type node struct {
 
 	// The step "wiring" makes the rest.
 	boot    *boot
-	app     *fx.App
 	graph   graph
 	traces  telemetry.Traces
 	state   *readiness.State
@@ -77,7 +88,6 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	}
 	host, grace := n.graph.Host, n.settings.Config.LBGrace
 	stopped, err = n.boot.start(ctx, []step{
-		{name: "hooks", start: n.app.Start, stop: n.app.Stop, budget: n.boot.stopTimeout},
 		{name: "traces", start: nothing, stop: n.traces.Stop, budget: time.Second},
 		{name: "gossip", start: nothing, stop: n.member.leave, budget: 2 * time.Second},
 		{name: "locks", start: n.inFolder(host.ClaimStores), stop: host.CloseStores, budget: time.Second},
@@ -91,10 +101,11 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "node port", start: n.member.startNodePort, stop: n.member.closeNodePort, budget: time.Second},
 		{name: "cluster", start: n.member.join, stop: n.member.stopCalls, budget: time.Second},
 		{name: "homes", start: n.claims.Settle, stop: n.claims.Unsettle, budget: time.Second},
-		{name: "modules", start: host.Start, stop: stopping(host.Stop), budget: 2 * time.Second},
+		{name: "modules", start: host.Start, stop: host.Shutdown, budget: host.StopTimeout()},
 		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
+		{name: "restarts", start: n.api.Restart.Start, stop: n.api.Restart.Stop, budget: n.boot.stopTimeout},
 		{name: "readiness", start: n.state.AnnounceReady, stop: n.state.AnnounceStopping, budget: grace + 2*time.Second},
 	})
 	n.refused = n.claims.Refused()
@@ -139,6 +150,12 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 			return nil
 		case <-n.asked:
 			n.log.Info("stopping on an operator's command; a signal stops at once", "within", within.String())
+			return nil
+		case r := <-n.graph.Host.StopRequests():
+			n.log.Info("stopping because a module asks for it; a signal stops at once", "module", r.Module, "within", within.String())
+			if r.ExitCode != exit.OK {
+				return &exit.Error{Code: r.ExitCode, Text: fmt.Sprintf("module %s stopped the node with exit code %d", r.Module, r.ExitCode)}
+			}
 			return nil
 		case fault = <-n.fault:
 			return fault

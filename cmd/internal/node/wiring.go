@@ -28,7 +28,7 @@ func (n *node) wire(ctx context.Context) error {
 		return err
 	}
 	n.traces = telemetry.TracesOf(ctx, n.identity, n.outside.Env, n.log)
-	if n.app, err = assemble(s, n.identity, n.log, fx.Supply(n.credentials), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
+	if err := assemble(s, n.identity, n.log, fx.Supply(n.credentials), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
 		return err
 	}
 	w, fellows := g.Network, admin.NewFellows(g.Calls.For(contract.Node))
@@ -44,7 +44,7 @@ func (n *node) wire(ctx context.Context) error {
 	}
 	g.Board.LeavingBy(n.state.SendsAway)
 	g.Board.AwaitedBy(n.state.Awaited)
-	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: StopTimeout + s.Config.LBGrace, log: n.log}
+	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: stopTimeout(s), log: n.log}
 	renewer := &credentials.Renewer{
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
 	}
@@ -94,6 +94,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Public: n.public, Ready: n.state.Ready, Log: n.log},
 		Level:     &adminapi.LevelHandler{Level: n.level},
 		Registry:  services,
+		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, State: n.state, HoldBackups: n.backups.Hold, Log: n.log},
 		Schedules: &adminapi.ScheduleHandler{Host: g.Host},
 		Users:     &adminapi.UserHandler{Users: g.Operator.users},
 	}

@@ -31,10 +31,24 @@ func (s *State) AnnounceReady(context.Context) error {
 
 // tellHealth tells everybody of a module whose health has turned. Before the node is ready it tells of all at once.
 func (s *State) tellHealth(module string, fault error) {
+	s.tell(module, func() cluster.State { return stateFor(fault) })
+}
+
+// AnnounceModule tells everybody that a module is away between two runs, or serves again.
+func (s *State) AnnounceModule(module string, serves bool) {
+	s.tell(module, func() cluster.State {
+		if !serves {
+			return cluster.Starting
+		}
+		return stateFor(s.Handlers.Faults()[module])
+	})
+}
+
+func (s *State) tell(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
 	if s.ready.Load() {
-		if err := s.Cluster.SetModule(module, stateFor(fault)); err != nil {
+		if err := s.Cluster.SetModule(module, state()); err != nil {
 			s.Log.Error("could not publish a module's health", "module", module, "err", err)
 		}
 	}

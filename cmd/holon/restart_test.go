@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestModuleRestartsUnderLoad stops and starts order 100 times on the last of three nodes.
+func TestModuleRestartsUnderLoad(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for _, row := range []struct {
+		name         string
+		groups       []string
+		server, long bool
+	}{
+		{name: "beside a gateway", groups: []string{"gateway,registry", "user", "gateway,order"}},
+		{name: "beside user", groups: []string{"gateway,registry", "gateway", "user,order"}, long: true},
+		{name: "alone on PostgreSQL", groups: []string{"gateway,registry", "user", "gateway,order"}, server: true, long: true},
+		{name: "one of two on PostgreSQL", groups: []string{"gateway,registry", "order", "gateway,user,order"}, server: true, long: true},
+	} {
+		if row.long && !testenv.Proving() {
+			continue
+		}
+		t.Run(row.name, func(t *testing.T) {
+			t.Parallel()
+			var flags, urls []string
+			if row.server {
+				flags = []string{"--database", directDatabase(t)}
+				initDatabase(t, flags[1])
+			}
+			nodes := startGroups(t, binary, row.groups, flags...)
+			for i, modules := range row.groups {
+				if strings.HasPrefix(modules, "gateway") {
+					urls = append(urls, nodes[i].URL)
+				}
+			}
+			restartUnderLoad(t, openShop(t, urls...), nodes)
+		})
+	}
+}
+
+func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
+	t.Helper()
+	node := nodes[len(nodes)-1]
+	s.awaitAnswers(200)
+	series, goroutines := node.series(), node.goroutines()
+
+	var scraper sync.WaitGroup
+	defer scraper.Wait()
+	scraping, stop := context.WithCancel(t.Context())
+	defer stop()
+	scraper.Go(func() {
+		for tick := time.Tick(50 * time.Millisecond); scraping.Err() == nil; <-tick {
+			if a, err := (&person{t: t, url: "http://" + node.Admin}).try("GET", "/metrics", ""); err != nil || a.code != 200 {
+				t.Errorf("/metrics during a restart: %v %d %.300s", err, a.code, a.raw)
+			}
+		}
+	})
+	token, err := os.ReadFile(filepath.Join(node.dir, admin.NodesDir, node.name, admin.TokenFile))
+	require.NoError(t, err)
+	operator := admin.Target{Name: node.name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
+	var took []float64
+	for range 99 {
+		var r admin.Restarted
+		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node.output)
+		require.Empty(t, r.StopError)
+		took = append(took, r.TookMS)
+		s.awaitAnswers(4)
+	}
+	var last admin.Restarted
+	out := runBinary(t, binary, "restart", "order", node.name, "-o", "json", "--config", "none", "--data-dir", node.dir, "--node", nodes[0].name)
+	require.NoError(t, json.Unmarshal(out, &last))
+	require.Equal(t, node.name, last.Node, "another node passes the command on")
+
+	s.awaitAnswers(200)
+	stop()
+	s.requireExact(nodes...)
+	s.requireNone("failures", func(r clientResponse) bool { return r.code != 200 && r.code != 201 })
+	after := node.series()
+	for name := range series {
+		require.Contains(t, after, name)
+	}
+	const slack = 10 // for connections that open with the load; what each run left behind would be 100
+	require.Less(t, after["process_open_fds"], series["process_open_fds"]+64+slack, "64 clients may keep a connection")
+	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
+	require.NotContains(t, node.output.String(), "level=ERROR")
+	require.NotContains(t, node.output.String(), "level=WARN")
+	slices.Sort(took)
+	slowest := slices.MaxFunc(s.responses, func(a, b clientResponse) int { return int(a.ended.Sub(a.began) - b.ended.Sub(b.began)) })
+	t.Logf("a restart took %.0f ms (median), at most %.0f; slowest request %s; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",
+		took[len(took)/2], took[len(took)-1], slowest.ended.Sub(slowest.began), goroutines, node.goroutines(),
+		series["process_open_fds"], after["process_open_fds"], len(series), len(after))
+	for _, n := range nodes {
+		n.stop()
+	}
+}
+
+// goroutines counts those of the node, without HTTP connections and the pool of workers for calls: both grow with waiting clients.
+func (p *process) goroutines() (n int) {
+	p.t.Helper()
+	dump := (&person{t: p.t, url: "http://" + p.Admin}).ask(200, "GET", "/debug/pprof/goroutine?debug=2", "").raw
+	for stack := range strings.SplitSeq(string(dump), "\n\n") {
+		if !strings.Contains(stack, "created by net/http.") && !strings.Contains(stack, "wire.(*workers).work") {
+			n++
+		}
+	}
+	return n
+}
