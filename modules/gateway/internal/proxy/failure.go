@@ -14,6 +14,10 @@ import (
 	"holon/transport/web"
 )
 
+// mostRefusedHere is how often a handler of this process may refuse a request although it serves. One that has restarted in
+// that moment takes it the next time; one that has no room refuses each time.
+const mostRefusedHere = 5
+
 // fail answers in the place of the upstream. What that said is not passed on.
 func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, errHere) {
@@ -21,11 +25,14 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		if h.serveHere(w.(*watched), e.in, e, e.body) {
 			return
 		}
-		if !h.service.live() { // it has just stopped again, and is waited for again
+		if h.service.live() {
+			e.trip.refusedHere++
+		}
+		if e.trip.refusedHere < mostRefusedHere { // a handler that has just stopped is waited for again
 			h.proxy.ServeHTTP(w, e.in)
 			return
 		}
-		err = &errNobody{} // it has no room for more requests
+		err = &errNobody{}
 	}
 	nobody, isNobody := errors.AsType[*errNobody](err)
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)

@@ -32,6 +32,8 @@ type trip struct {
 	patience time.Duration
 	// repeated says that it was made again.
 	repeated bool
+	// refusedHere is how often the handler of this process has refused it although it serves.
+	refusedHere int
 	// more says that there are instances which were not tried.
 	more atomic.Bool
 	// tried are the instances that were asked; ran is why it is not known of one what it has done, nil where none can have
