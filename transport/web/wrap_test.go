@@ -73,9 +73,7 @@ func TestMiddlewareThatMakesANewRequest(t *testing.T) {
 			if r.PathValue("id") == "lost" {
 				ctx = context.Background()
 			}
-			fresh, err := http.NewRequestWithContext(ctx, r.Method, r.URL.String(), nil)
-			require.NoError(t, err)
-			next.ServeHTTP(w, fresh)
+			next.ServeHTTP(w, (&http.Request{Method: r.Method, URL: r.URL, Header: r.Header}).WithContext(ctx))
 		})
 	})
 	require.JSONEq(t, `"1 for ada"`, e.do(t, http.MethodPost, "/books/1", nil, "Authorization", "Bearer ada").Body.String())
