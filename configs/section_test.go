@@ -22,7 +22,7 @@ func TestImpossibleSections(t *testing.T) {
 		{`configs: section "http": the name is taken`, []configs.Section{{Key: "http", Into: &one{}}}},
 		{`configs: section "name": the name is taken`, []configs.Section{{Key: "name", Into: &one{}}}},
 		{`configs: section "s": the name is taken`, []configs.Section{{Key: "s", Into: &one{}}, {Key: "s", Into: &one{}}}},
-		{`configs: section "My-Shop": a name is lower-case letters, digits and underscores`,
+		{`configs: section "My-Shop": a name is lower-case letters, digits, dashes and underscores`,
 			[]configs.Section{{Key: "My-Shop", Into: &one{}}}},
 		{`configs: section "s": Into is configs_test.one, want a pointer to a struct`,
 			[]configs.Section{{Key: "s", Into: one{}}}},
@@ -41,7 +41,7 @@ func TestImpossibleSections(t *testing.T) {
 			A string `yaml:"a" help:"h"`
 			B string `yaml:"a" help:"h"`
 		}{}}}},
-		{`configs: s.b_c and s_b.c would both be HOLON_S_B_C`, []configs.Section{
+		{`configs: s.b_c and s_b.c would both be HOLON_S_B_C: rename one of them`, []configs.Section{
 			{Key: "s", Into: &struct {
 				A string `yaml:"b_c" help:"h"`
 			}{}},

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"holon/transport/contract"
 )
 
 // Section is the settings of one module.
@@ -50,8 +52,8 @@ func newSettings(core *Config, sections []Section) (*settings, error) {
 		switch {
 		case slices.Contains(st.names[""], s.Key):
 			return nil, fmt.Errorf("configs: section %q: the name is taken", s.Key)
-		case !validName.MatchString(s.Key):
-			return nil, fmt.Errorf("configs: section %q: a name is lower-case letters, digits and underscores", s.Key)
+		case !contract.IsModuleName(s.Key) && !validName.MatchString(s.Key):
+			return nil, fmt.Errorf("configs: section %q: a name is lower-case letters, digits, dashes and underscores", s.Key)
 		case v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct:
 			return nil, fmt.Errorf("configs: section %q: Into is %T, want a pointer to a struct", s.Key, s.Into)
 		}
@@ -155,7 +157,7 @@ func (st *settings) checkNames() error {
 			continue
 		}
 		if other, taken := owner[env]; taken {
-			return fmt.Errorf("configs: %s and %s would both be %s", other, key, env)
+			return fmt.Errorf("configs: %s and %s would both be %s: rename one of them", other, key, env)
 		}
 		owner[env] = key
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/contract"
 )
 
 // Params are what New needs.
@@ -130,17 +132,17 @@ var Suffixes = [...]string{"-wal", "-shm", "-journal"}
 // LockFile returns the path of the lock that is held by whoever has the module's file.
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
-// IsModule reports whether name could be a module's.
-func IsModule(name string) bool { return moduleName.MatchString(name) }
+// IsModule reports whether name could be a module's: see contract.IsModuleName. A name in snake_case may have 63 characters here.
+func IsModule(name string) bool { return contract.IsModuleName(name) || snakeCase.MatchString(name) }
 
-var moduleName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+var snakeCase = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 // New returns a database that Open will open. It touches no file; it fails on a missing parameter, on a module name
-// that is not lower-case snake_case, and when the metrics of this module are registered already.
+// that IsModule refuses, and when the metrics of this module are registered already.
 func New(p Params) (*DB, error) {
 	switch {
-	case !moduleName.MatchString(p.Module):
-		return nil, fmt.Errorf("storage: module name %q is not lower-case snake_case of at most 63 characters", p.Module)
+	case !IsModule(p.Module):
+		return nil, fmt.Errorf("storage: a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", p.Module)
 	case p.Dir == "":
 		return nil, fmt.Errorf("storage of %s: no data dir is given", p.Module)
 	case p.Migrations == nil:

@@ -76,7 +76,7 @@ func (d *DB) histories() ([]history, error) {
 	var all []history
 	names := map[string]bool{moduleHistory: true}
 	for _, p := range d.parts {
-		if !moduleName.MatchString(p.name) || names[p.name] {
+		if !snakeCase.MatchString(p.name) || names[p.name] {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
 		names[p.name] = true

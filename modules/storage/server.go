@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"holon/modules/storage/internal/presence"
@@ -32,11 +33,14 @@ type Server struct {
 // maxName is how many bytes of a name the server keeps. It cuts off the rest without an error.
 const maxName = 63
 
-// Schema returns the name of a module's schema, and an error if that is too long for the server.
+// Schema returns the name of a module's schema, and an error if the server does not allow it.
 func (p Server) Schema(module string) (string, error) {
 	name := p.Prefix + module
 	if len(name) > maxName {
 		return "", fmt.Errorf("the schema name %s has %d bytes, and PostgreSQL allows %d: use a shorter prefix", name, len(name), maxName)
+	}
+	if strings.HasPrefix(name, "pg_") {
+		return "", fmt.Errorf("the schema name %s begins with pg_, which PostgreSQL reserves: use a prefix that begins otherwise", name)
 	}
 	return name, nil
 }

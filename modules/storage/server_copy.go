@@ -68,8 +68,7 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 
 // ReplacedSchema returns the name for a module's schema that is moved out of the way. aside is that of a folder as Aside names it.
 func ReplacedSchema(module, aside string) string {
-	name := module[:min(len(module), maxReplaced)] + "_" + aside
-	return strings.ToLower(strings.ReplaceAll(name, "-", "_"))
+	return module[:min(len(module), maxReplaced)] + "_" + strings.ToLower(strings.ReplaceAll(aside, "-", "_"))
 }
 
 // maxReplaced is how much of a module's name fits: a server's names have 63 bytes at most, and those of folders 25.

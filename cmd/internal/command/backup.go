@@ -115,7 +115,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 		return err
 	}
 	dir := s.Config.Data.Dir
-	modules, err := storedIn(dir, b.only, "the same with")
+	modules, err := storedIn(c.Context(), dir, b.only, "the same with")
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"context"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -32,7 +34,7 @@ func newCompact(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			modules, err := storedIn(s.Config.Data.Dir, only, "holon compact")
+			modules, err := storedIn(c.Context(), s.Config.Data.Dir, only, "holon compact")
 			if err != nil {
 				return err
 			}
@@ -64,14 +66,14 @@ func newCompact(e program.Environment) *cobra.Command {
 }
 
 // storedIn returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
-func storedIn(dir string, only []string, verb string) ([]string, error) {
+func storedIn(ctx context.Context, dir string, only []string, verb string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, exit.Errorf("name the folder that has the data with --data-dir", "look for data: %v", err)
 	}
 	var stored []string
 	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) {
+		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isCopy(ctx, dir, module) {
 			stored = append(stored, module)
 		}
 	}
@@ -87,4 +89,14 @@ func storedIn(dir string, only []string, verb string) ([]string, error) {
 		return only, nil
 	}
 	return stored, nil
+}
+
+// isCopy reports whether a file with a dash in its name, such as order-old.db, holds something other than a module of that name.
+func isCopy(ctx context.Context, dir, name string) bool {
+	if !strings.Contains(name, "-") {
+		return false
+	}
+	err := storage.Peek(ctx, dir, name, func(context.Context, storage.DBTX) error { return nil })
+	_, foreign := errors.AsType[*storage.ForeignError](err)
+	return foreign
 }

@@ -58,6 +58,10 @@ func checkTarget(dir string, stores []*storage.DB) error {
 // isDataName reports whether a name in a data dir is, or may become, that of something else than a backup.
 func isDataName(name string) bool {
 	module, _, dotted := strings.Cut(name, ".")
+	if strings.Contains(module, "-") { // only a module's own files have such names, and a backup may be called before-v1.2
+		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.NoteOf(module), storage.LockFile("", module)},
+			func(file string) bool { return strings.HasPrefix(name, file) })
+	}
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, storage.ReplacedPrefix) ||
 		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", filepath.Base(storage.Restoring(""))}, name)
 }

@@ -65,6 +65,8 @@ type Info struct {
 func (Info) Allows(c Caller) bool
 func (Info) Module() string
 
+func IsModuleName(name string) bool
+
 func IsText(s string) bool
 
 type Journal struct {

@@ -1,0 +1,9 @@
+package contract
+
+import "regexp"
+
+var moduleName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,39}$`)
+
+// IsModuleName reports whether a module may have the name: 1 to 40 lower-case letters, digits, dashes and underscores, beginning with a
+// letter. Such a name works on the command line, in file names, as a PostgreSQL schema, as a section of settings and as a metric's label.
+func IsModuleName(name string) bool { return moduleName.MatchString(name) }
