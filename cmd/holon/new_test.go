@@ -47,9 +47,9 @@ func TestProgramOfItsOwn(t *testing.T) {
 	require.Contains(t, out, "cd shop && go run . run")
 	shop := filepath.Join(home, "shop")
 	require.DirExists(t, filepath.Join(shop, ".git"))
-	in(shop, binary, "new", "module", "invoice")
-	in(shop, binary, "new", "module", "parcel", "--plain")
-	for _, migrations := range []string{"modules/invoice/internal/store/migrations", "modules/parcel/migrations"} {
+	in(shop, binary, "new", "module", "gift-card")
+	in(shop, binary, "new", "module", "time_window", "--plain")
+	for _, migrations := range []string{"modules/gift-card/internal/store/migrations", "modules/time_window/migrations"} {
 		addServerFolder(t, filepath.Join(shop, migrations))
 	}
 	in(shop, "go", "test", "./...")
@@ -58,7 +58,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path = filepath.Join(shop, "shop") }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
 	node.await()
 	client := &person{t: t, url: node.URL}
-	for _, path := range []string{"/notes/", "/invoices", "/parcels/"} {
+	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
 		client.ask(201, "POST", path, `{"name":"first"}`)
 		require.Contains(t, string(client.ask(200, "GET", path, "").raw), `"name":"first"`)
 	}
@@ -67,7 +67,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 	database := postgrestest.Database(t)
 	in(shop, "./shop", "db", "init", database)
 	client.url = startBinary(t, filepath.Join(shop, "shop"), t.TempDir(), "--database", database).URL
-	for _, path := range []string{"/notes/", "/invoices", "/parcels/"} {
+	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
 		client.ask(201, "POST", path, `{"name":"first"}`)
 		client.ask(422, "POST", path, `{"name":"a\u0000b"}`)
 	}

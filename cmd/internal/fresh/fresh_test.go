@@ -48,7 +48,7 @@ func TestLists(t *testing.T) {
 func TestNames(t *testing.T) {
 	t.Parallel()
 	const main = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
-	for _, name := range []string{"it", "invoice", "abcdefghijklmnopqrstuvwxyz1234"} {
+	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
 		for _, kind := range []Kind{Plain, Whole} {
 			dir := programIn(t, "main.go", main)
 			files, err := Module(dir, name, kind)
@@ -71,8 +71,8 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 	t.Parallel()
 	dir := programIn(t, "main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n")
 	for name, says := range map[string]string{
-		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay-out": "cannot be the name",
-		"there": "already exists",
+		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay.out": "cannot be the name",
+		"us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
 	} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "modules", "there"), 0o755))
 		_, err := Module(dir, name, Whole)

@@ -10,11 +10,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/mod/modfile"
+
+	"holon/transport/contract"
 )
 
 //go:embed all:thing all:plain program deploy
@@ -32,9 +33,6 @@ const (
 	Whole Kind = "thing"
 )
 
-// validModule is a name that also is a Go package, a table and a path.
-var validModule = regexp.MustCompile(`^[a-z][a-z0-9]{1,29}$`)
-
 // taken are names that the code of a new module uses for something else.
 var taken = []string{
 	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
@@ -44,27 +42,20 @@ var taken = []string{
 
 // Module adds a module to the program whose go.mod is in a folder, and to its list of modules. It returns the files that it wrote.
 func Module(root, name string, kind Kind) (files []string, err error) {
-	if slices.Contains(taken, name) {
-		return nil, fmt.Errorf("%q cannot be the name of a new module: holon or Go has something of that name already; choose another one", name)
-	}
-	if !validModule.MatchString(name) || token.IsKeyword(name) {
-		return nil, fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 30 lower-case letters and digits, such as invoice", name)
+	if err := checkName(root, name); err != nil {
+		return nil, err
 	}
 	own, err := modulePath(root)
 	if err != nil {
 		return nil, err
 	}
-	folder := filepath.Join(root, "modules", name)
-	if _, err := os.Stat(folder); err == nil {
-		return nil, fmt.Errorf("%s already exists", folder)
-	}
 	list, err := findList(root)
 	if err != nil {
 		return nil, err
 	}
-	imported, element := path.Join(own, "modules", name), name+".Module()"
+	imported, element := path.Join(own, "modules", name), packageOf(name)+".Module()"
 	if kind == Whole {
-		imported, element = path.Join(imported, name+"fx"), name+"fx.Module()"
+		imported, element = path.Join(imported, packageOf(name)+"fx"), packageOf(name)+"fx.Module()"
 	}
 	changed, err := list.with(imported, element)
 	if err != nil {
@@ -89,6 +80,28 @@ func Module(root, name string, kind Kind) (files []string, err error) {
 	return append(files, list.path), os.WriteFile(list.path, changed, 0o644) //nolint:gosec // source code is for everybody
 }
 
+// checkName refuses a name that no module may have, or with which the program would not compile.
+func checkName(root, name string) error {
+	pkg := packageOf(name)
+	switch {
+	case !contract.IsModuleName(name) || len(pkg) < 2: // one letter may be a variable's name
+		return fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 40 lower-case letters, digits, "+
+			"dashes and underscores, such as invoice or gift-card", name)
+	case slices.Contains(taken, pkg) || token.IsKeyword(pkg):
+		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
+	}
+	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no such folder
+	for _, other := range others {
+		switch folder := filepath.Join(root, "modules", other.Name()); {
+		case other.Name() == name:
+			return fmt.Errorf("%s already exists", folder)
+		case packageOf(other.Name()) == pkg:
+			return fmt.Errorf("%q cannot be the name of a new module: it and %s would both be the Go package %s; choose another one", name, folder, pkg)
+		}
+	}
+	return nil
+}
+
 // modulePath reads the name of the Go module in a folder.
 func modulePath(root string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
@@ -104,20 +117,6 @@ func modulePath(root string) (string, error) {
 	}
 	return own, nil
 }
-
-// renaming turns a pattern into a module of another name.
-type renaming struct{ of, to, own string }
-
-func (w renaming) name(text string) string {
-	text = regexp.MustCompile(`(^|[^a-z])`+w.of).ReplaceAllString(text, "${1}"+w.to)
-	return strings.ReplaceAll(text, capital(w.of), capital(w.to))
-}
-
-func (w renaming) text(text string) string {
-	return w.name(strings.ReplaceAll(text, here+w.of, path.Join(w.own, "modules", w.of)))
-}
-
-func capital(word string) string { return strings.ToUpper(word[:1]) + word[1:] }
 
 // write makes a file, and formats it where it is Go: names of other lengths need other blanks.
 func write(to, text string) error {
