@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
 )
 
 // BenchmarkWrite measures durable writes of one row of about 300 bytes, in transactions of up to
@@ -61,8 +62,24 @@ func benchmarkCallers(b *testing.B, s store, callers int) {
 
 // BenchmarkRead measures reads of one row by its key, with a context that can end, as every request's can.
 func BenchmarkRead(b *testing.B) {
-	s := openStore(b, params(b.TempDir()))
+	benchmarkReads(b, openStore(b, params(b.TempDir())))
+}
+
+// BenchmarkServer measures the same writes and reads on PostgreSQL.
+func BenchmarkServer(b *testing.B) {
+	open := func(b *testing.B) store { return openStore(b, onServer(b, postgrestest.Database(b))) }
+	b.Run("write", func(b *testing.B) {
+		s := open(b)
+		b.ReportAllocs()
+		b.ResetTimer()
+		benchmarkCallers(b, s, 1)
+	})
+	b.Run("read", func(b *testing.B) { benchmarkReads(b, open(b)) })
+}
+
+func benchmarkReads(b *testing.B, s store) {
 	require.NoError(b, s.insert(b.Context(), "1", strings.Repeat("x", 280)))
+	b.ResetTimer()
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		ctx, cancel := context.WithCancel(b.Context())
