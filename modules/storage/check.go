@@ -23,27 +23,28 @@ func (d *DB) Check(ctx context.Context) error {
 		return d.notOpen()
 	}
 	defer d.gate.leave()
-	if d.server != nil {
-		return d.explain(d.server.check(ctx))
-	}
+	return d.engine.check(ctx)
+}
+
+func (f *file) check(ctx context.Context) error {
 	now := time.Now()
-	if last := d.probed.Load(); last != nil && now.Sub(*last) < probeEvery {
+	if last := f.probed.Load(); last != nil && now.Sub(*last) < probeEvery {
 		return nil
 	}
-	switch info, err := os.Stat(d.path); {
+	switch info, err := os.Stat(f.path); {
 	case err != nil:
 		return fmt.Errorf("look at database file: %w", err)
-	case !os.SameFile(info, d.file):
-		return errors.New("database file " + d.path + " was replaced while open")
+	case !os.SameFile(info, f.opened):
+		return errors.New("database file " + f.path + " was replaced while open")
 	}
-	err := d.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
+	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
 		_, err := q.probe.ExecContext(ctx, now.UnixMicro())
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	d.probed.Store(&now)
+	f.probed.Store(&now)
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 )
 
@@ -22,57 +21,57 @@ type Compacted struct {
 // Errors: *LockedError when a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError,
 // StorageFull, ctx's, and those of the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
-	d := &DB{module: module, dir: dataDir, path: fileIn(dataDir, module), log: slog.New(slog.DiscardHandler)}
+	f := unopened(dataDir, module)
 	defer func() {
-		if err = errors.Join(err, d.release()); err != nil {
-			err = fmt.Errorf("compact the storage of %s: %w", module, d.explain(err))
+		if err = errors.Join(err, f.release()); err != nil {
+			err = fmt.Errorf("compact the storage of %s: %w", module, f.explain(err))
 		}
 	}()
-	if _, err := os.Stat(d.path); err != nil {
+	if _, err := os.Stat(f.path); err != nil {
 		return c, err
 	}
-	if d.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
+	if f.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
 		return c, err
 	}
-	if err := errors.Join(d.checkRestored(), d.checkWhole(ctx)); err != nil {
+	if err := errors.Join(f.checkRestored(), f.checkWhole(ctx)); err != nil {
 		return c, err
 	}
-	c = Compacted{Module: module, Before: sizeOf(d.path) + sizeOf(journalOf(d.path))}
-	if err := d.spill(ctx); err != nil {
+	c = Compacted{Module: module, Before: sizeOf(f.path) + sizeOf(journalOf(f.path))}
+	if err := f.spill(ctx); err != nil {
 		return c, err
 	}
-	if d.write, err = openPool(writerDSN(d.path), 1); err != nil {
+	if f.write, err = openPool(writerDSN(f.path), 1); err != nil {
 		return c, err
 	}
 	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {
-		if _, err := d.write.ExecContext(ctx, statement); err != nil {
+		if _, err := f.write.ExecContext(ctx, statement); err != nil {
 			return c, fmt.Errorf("%s: %w", statement, err)
 		}
 	}
-	c.After = sizeOf(d.path)
+	c.After = sizeOf(f.path)
 	return c, nil
 }
 
 // checkWhole refuses a file that is damaged or another store: it must not be written anew as if all were well.
-func (d *DB) checkWhole(ctx context.Context) error {
-	known, err := d.recall()
+func (f *file) checkWhole(ctx context.Context) error {
+	known, err := f.db.recall()
 	if err != nil {
 		return err
 	}
-	pool, err := d.openToLook()
+	pool, err := f.openToLook()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = pool.Close() }() // it only read
-	id, err := readIdentity(ctx, pool, d.path, d.module)
+	id, err := readIdentity(ctx, pool, f.path, f.db.module)
 	if err == nil {
-		err = d.recognise(known, id)
+		err = f.recognise(known, id)
 	}
 	if err == nil && id == nil {
-		err = &ForeignError{Path: d.path, Module: d.module}
+		err = &ForeignError{Path: f.path, Module: f.db.module}
 	}
 	if err == nil {
 		err = findDamage(ctx, pool, "integrity_check")
 	}
-	return corrupt(d.module, d.path, err)
+	return corrupt(f.db.module, f.path, err)
 }

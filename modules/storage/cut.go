@@ -41,7 +41,7 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 		}
 	}()
 	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
-		s, err := d.connect(ctx) // all that takes time is done before anybody is held up
+		s, err := d.engine.connect(ctx) // all that takes time is done before anybody is held up
 		if err != nil {
 			return nil, err
 		}
@@ -82,13 +82,13 @@ func (c *Cut) hold(ctx context.Context) error {
 	pauses := make([]*pause, 0, len(c.Snapshots))
 	defer func() {
 		for i, p := range pauses {
-			c.Snapshots[i].db.endPause(p)
+			c.Snapshots[i].file.endPause(p)
 		}
 		c.Held = time.Since(began)
 	}()
 	for _, s := range c.Snapshots {
 		p := newPause()
-		if !s.db.askPause(p) {
+		if !s.file.askPause(p) {
 			return s.db.unpaused(errors.New("another backup is being taken"))
 		}
 		pauses = append(pauses, p)

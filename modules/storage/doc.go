@@ -1,6 +1,14 @@
-// Package storage gives a module its own database: one file, one writer, many readers. It keeps the promises that
+// Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. It keeps the promises that
 // every module leans on (committed means durable, one process a file, a full disk is an error and never a loss) and
 // knows nothing of what is stored. It is not a query builder: statements come from generated code, bound with Bind.
+//
+// # Engines
+//
+// DB has what does not depend on where the data is: the bound queries, the parts, the store's identity, the metrics, and the steps
+// from New to Close (life.go). It leaves the rest to its engine (engine.go), which is file for SQLite (file.go) or server for
+// PostgreSQL (server*.go). The sections below describe the file; Server and Queries.Write say what differs on a server.
+//
+// A DB is opened once. After Close, a new DB may open the same data in the same process.
 //
 // # Writing
 //

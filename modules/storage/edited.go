@@ -19,11 +19,6 @@ const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest T
 // warnEdited warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
 // where it counts on it. The store opens nevertheless, as it may be what an earlier release has left.
 func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
-	if !d.Shared() { // on a server it is one of serverTables
-		if _, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
-			return fmt.Errorf("make the table of migrations: %w", err)
-		}
-	}
 	has, _, err := p.GetVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)

@@ -76,38 +76,35 @@ func code(err error) int {
 
 // explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
 // store has put into the closed set already among them, are returned as they are.
-func (d *DB) explain(err error) error {
-	if d.server != nil {
-		return d.server.explain(err)
-	}
+func (f *file) explain(err error) error {
 	var full bool
 	switch c := code(err); c & 0xff {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
-		return cmp.Or(d.denied(), err)
+		return cmp.Or(f.denied(), err)
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
 		if errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		return d.spoil(err)
+		return f.spoil(err)
 	case codes.SQLITE_FULL:
 		full = true
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
 		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
-		if full = d.noRoom(); !full {
-			return cmp.Or(d.denied(), err)
+		if full = f.noRoom(); !full {
+			return cmp.Or(f.denied(), err)
 		}
 	default:
 		full = isFull(err)
 	}
 	if _, known := errors.AsType[*status.Error](err); full && !known {
-		return d.full(err)
+		return f.db.full(err)
 	}
 	return err
 }
 
 // denied finds out which of the files this user may not write to, nil for none: the database says only that it could not.
-func (d *DB) denied() error {
-	for _, path := range []string{filepath.Dir(d.path), d.path, d.path + "-wal", d.path + "-shm"} {
+func (f *file) denied() error {
+	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
 		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
 			return &fs.PathError{Op: "write to", Path: path, Err: err}
 		}
@@ -116,11 +113,11 @@ func (d *DB) denied() error {
 }
 
 // spoil remembers that the file is damaged, so that nothing is written to it any more.
-func (d *DB) spoil(err error) error { return d.refuse(corrupt(d.module, d.path, err)) }
+func (f *file) spoil(err error) error { return f.refuse(corrupt(f.db.module, f.path, err)) }
 
 // refuse remembers what is wrong with the file.
-func (d *DB) refuse(err error) error {
-	d.corrupt.CompareAndSwap(nil, &err)
+func (f *file) refuse(err error) error {
+	f.corrupt.CompareAndSwap(nil, &err)
 	return err
 }
 
@@ -148,8 +145,8 @@ func (d *DB) full(cause error) error {
 }
 
 // busy is the error of a write that could not begin because another process holds the file's write lock.
-func (d *DB) busy(cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", d.module).
+func (f *file) busy(cause error) error {
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.db.module).
 		With(status.DetailRetryAfter, "1").
 		Because(cause)
 }

@@ -6,10 +6,10 @@ import (
 )
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
-func SetBatch(db *DB, n int) { db.batch = n }
+func SetBatch(db *DB, n int) { db.engine.(*file).batch = n }
 
 // Queued returns how many writes wait in the queue of db.
-func Queued(db *DB) int { return len(db.queue) }
+func Queued(db *DB) int { return len(db.engine.(*file).queue) }
 
 // QueueLimit is how many may.
 const QueueLimit = queueLimit
@@ -18,16 +18,18 @@ const QueueLimit = queueLimit
 var Unname = unname
 
 // CheckUnclean looks for damage in the file of db, of which it is told the size.
-func CheckUnclean(db *DB, ctx context.Context, bytes int64) error { return db.checkUnclean(ctx, bytes) }
+func CheckUnclean(db *DB, ctx context.Context, bytes int64) error {
+	return db.engine.(*file).checkUnclean(ctx, bytes)
+}
 
 // Probed returns when Check last saw a write reach the disk.
-func Probed(db *DB) time.Time { return *db.probed.Load() }
+func Probed(db *DB) time.Time { return *db.engine.(*file).probed.Load() }
 
 // JournalLimit is how large a journal may become.
 const JournalLimit = journalLimit
 
 // Shrinks reports whether the file of db can give space back.
-func Shrinks(db *DB) bool { return db.shrinks }
+func Shrinks(db *DB) bool { return db.engine.(*file).shrinks }
 
 // KnownKeys returns for how many keys k has something.
 func KnownKeys[V any](k *Known[V]) int {
@@ -39,6 +41,6 @@ func KnownKeys[V any](k *Known[V]) int {
 // AgeLease has db find that its lease has run out, as after a freeze.
 func AgeLease(db *DB) {
 	then := time.Now().Add(-trustFor)
-	db.server.lease.held.Store(&then)
-	db.server.lease.allowed.Store(&then)
+	db.engine.(*server).lease.held.Store(&then)
+	db.engine.(*server).lease.allowed.Store(&then)
 }

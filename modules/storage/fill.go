@@ -10,12 +10,12 @@ import (
 
 // Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
 func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	d := &DB{module: module, path: fileIn(dataDir, module)}
-	pool, err := d.openToLook()
+	f := unopened(dataDir, module)
+	pool, err := f.openToLook()
 	if err != nil {
 		return err
 	}
-	return corrupt(module, d.path, errors.Join(fn(ctx, pool), pool.Close()))
+	return corrupt(module, f.path, errors.Join(fn(ctx, pool), pool.Close()))
 }
 
 // Fill has fn write the data of another store to a new file of a module that nobody has open, and gives it that store's id. References

@@ -25,11 +25,12 @@ const maxMarks = 1000
 // Settle records that this store is the home of its module since a time, to the microsecond, and gives it a mark. Of times
 // only the first counts: it is the home's age. On a server, where a module has no home, it does nothing.
 func (d *DB) Settle(ctx context.Context, since time.Time, mark string) error {
-	if d.server != nil {
-		return nil
-	}
+	return d.engine.settle(ctx, since, mark)
+}
+
+func (f *file) settle(ctx context.Context, since time.Time, mark string) error {
 	var first int64
-	err := d.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
+	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
 		if err := q.settle.QueryRowContext(ctx, since.UnixMicro()).Scan(&first); err != nil {
 			return err
 		}
@@ -42,11 +43,11 @@ func (d *DB) Settle(ctx context.Context, since time.Time, mark string) error {
 	if err != nil {
 		return err
 	}
-	t := Tenure{Since: time.UnixMicro(first).UTC(), Marks: slices.Clone(d.Tenure().Marks)}
+	t := Tenure{Since: time.UnixMicro(first).UTC(), Marks: slices.Clone(f.db.Tenure().Marks)}
 	if !slices.Contains(t.Marks, mark) {
 		t.Marks = append(t.Marks, mark)
 	}
-	d.identity.Store(&identity{storeID: d.StoreID(), tenure: t})
+	f.db.identity.Store(&identity{storeID: f.db.StoreID(), tenure: t})
 	return nil
 }
 

@@ -51,86 +51,86 @@ type querier interface {
 
 // inspect looks at the file before anything may write to it, and makes it when it is not there and never was. It
 // refuses a damaged file, another module's and another store than the one that is known.
-func (d *DB) inspect(ctx context.Context, known *note) error {
-	info, err := os.Stat(d.path)
+func (f *file) inspect(ctx context.Context, known *note) error {
+	info, err := os.Stat(f.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("look at database file: %w", err)
 	}
 	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
-		if err := d.inspectFile(ctx, known); err != nil {
+		if err := f.inspectFile(ctx, known); err != nil {
 			return err
 		}
-		return d.checkUnclean(ctx, info.Size())
+		return f.checkUnclean(ctx, info.Size())
 	}
 	what := "is missing"
 	if err == nil {
 		what = "is empty"
 	}
 	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
-	journal := sizeOf(journalOf(d.path)) > 0
+	journal := sizeOf(journalOf(f.path)) > 0
 	switch {
 	case known != nil:
-		return d.lost(known, what, journal)
+		return f.lost(known, what, journal)
 	case journal:
-		return d.refuse(&CorruptError{Module: d.module, Path: d.path,
+		return f.refuse(&CorruptError{Module: f.db.module, Path: f.path,
 			Err: errors.New("it " + what + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
 	}
-	f, err := os.OpenFile(d.path, os.O_RDWR|os.O_CREATE, 0o600)
+	made, err := os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(f.Close(), SyncDir(filepath.Dir(resolve(d.path))))
+	return errors.Join(made.Close(), SyncDir(filepath.Dir(resolve(f.path))))
 }
 
 // openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
 // one that may be refused.
-func (d *DB) openToLook() (*sql.DB, error) {
-	if sizeOf(journalOf(d.path)) == 0 && sizeOf(resolve(d.path)+"-journal") == 0 {
-		return openPool(imageDSN(d.path), 1)
+func (f *file) openToLook() (*sql.DB, error) {
+	if sizeOf(journalOf(f.path)) == 0 && sizeOf(resolve(f.path)+"-journal") == 0 {
+		return openPool(imageDSN(f.path), 1)
 	}
-	return openPool(readerDSN(d.path, onceThrough), 1)
+	return openPool(readerDSN(f.path, onceThrough), 1)
 }
 
-func (d *DB) inspectFile(ctx context.Context, known *note) error {
-	pool, err := d.openToLook()
+func (f *file) inspectFile(ctx context.Context, known *note) error {
+	pool, err := f.openToLook()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = pool.Close() }() // it only read
-	id, err := readIdentity(ctx, pool, d.path, d.module)
+	id, err := readIdentity(ctx, pool, f.path, f.db.module)
 	switch {
 	case code(err)&0xff == codes.SQLITE_READONLY:
 		return nil // a crash left a rollback journal that only a writer can play back; identify looks again
 	case err != nil:
 		return err
 	default:
-		return errors.Join(d.recognise(known, id), d.checkNeeds(id))
+		return errors.Join(f.recognise(known, id), f.db.checkNeeds(id))
 	}
 }
 
 // identify gives a new file its identity, or reads that of a file that has one.
-func (d *DB) identify(ctx context.Context, known *note) error {
-	tx, err := d.write.BeginTx(ctx, nil)
+func (f *file) identify(ctx context.Context, known *note) error {
+	tx, err := f.write.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("open database file: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-	id, err := readIdentity(ctx, tx, d.path, d.module)
+	id, err := readIdentity(ctx, tx, f.path, f.db.module)
 	if err == nil {
-		err = errors.Join(d.recognise(known, id), d.checkNeeds(id))
+		err = errors.Join(f.recognise(known, id), f.db.checkNeeds(id))
 	}
 	if err != nil {
 		return err
 	}
 	whole := id != nil && !id.early && !id.unasking
 	if id == nil {
-		id, err = d.writeIdentity(ctx, tx)
+		id, err = f.writeIdentity(ctx, tx)
 	}
 	if err == nil && id.early {
 		_, err = tx.ExecContext(ctx, marksTable)
 	}
 	if err == nil && id.unasking {
-		err = d.writeNeeds(ctx, tx)
+		err = f.writeNeeds(ctx, tx)
 	}
 	if err == nil && !whole {
 		err = tx.Commit()
@@ -138,8 +138,8 @@ func (d *DB) identify(ctx context.Context, known *note) error {
 	if err != nil {
 		return fmt.Errorf("give the database file its identity: %w", err)
 	}
-	d.identity.Store(id)
-	if d.file, err = os.Stat(d.path); err != nil {
+	f.db.identity.Store(id)
+	if f.opened, err = os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}
 	return nil
@@ -203,7 +203,7 @@ func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, e
 	return id.String(), err
 }
 
-func (d *DB) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
+func (f *file) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return nil, err
@@ -212,16 +212,16 @@ func (d *DB) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
 		return nil, err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
-		d.module, id.String(), time.Now().UnixMicro())
+		f.db.module, id.String(), time.Now().UnixMicro())
 	return &identity{storeID: id.String(), early: true, unasking: true}, err
 }
 
 // writeNeeds gives a file its format.
-func (d *DB) writeNeeds(ctx context.Context, tx *sql.Tx) error {
+func (f *file) writeNeeds(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, needsTable); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, d.version)
+	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, f.db.version)
 	return err
 }
 

@@ -46,7 +46,7 @@ func AfterCommit(ctx context.Context, fn func()) error {
 // The database must be one that a server keeps.
 func WithCommit(ctx context.Context, last postgres.Last) error {
 	r := joined(ctx)
-	if r == nil || !r.db.Shared() {
+	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errOutside)
 	}
 	if !pgdriver.IsInAnyOrder(ctx) { // in a group, the statements of other writes would come between

@@ -45,7 +45,7 @@ func (w *writer) moveSooner(ctx context.Context, near bool) {
 	if near {
 		pages = journalPagesNear
 	}
-	if _, err := w.db.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA wal_autocheckpoint = %d", pages)); err != nil {
+	if _, err := w.file.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA wal_autocheckpoint = %d", pages)); err != nil {
 		w.db.log.Debug("it stays as it was when the journal is moved", "err", err)
 		return
 	}
@@ -60,7 +60,7 @@ func (w *writer) boundJournal(ctx context.Context, now time.Time) {
 		return
 	}
 	w.journal.next = now.Add(journalLook)
-	if sizeOf(w.journal.path) <= journalLimit || w.db.snapshots.Load() > 0 || w.db.corrupt.Load() != nil {
+	if sizeOf(w.journal.path) <= journalLimit || w.file.snapshots.Load() > 0 || w.file.corrupt.Load() != nil {
 		return
 	}
 	wait := max(w.journal.wait, resetWait)
@@ -81,7 +81,7 @@ func (w *writer) reset(ctx context.Context, wait time.Duration) (busy bool, err 
 		return false, err
 	}
 	var inJournal, moved int
-	err = w.db.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
+	err = w.file.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
 	if again := w.setPatience(ctx, busyTimeout); err == nil {
 		err = again
 	}
@@ -91,5 +91,5 @@ func (w *writer) reset(ctx context.Context, wait time.Duration) (busy bool, err 
 // setPatience sets how long the writer's connection waits for locks of others.
 func (w *writer) setPatience(ctx context.Context, d time.Duration) error {
 	var set int
-	return w.db.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
+	return w.file.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
 }

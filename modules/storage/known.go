@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"holon/transport/contract"
 )
@@ -11,8 +12,9 @@ import (
 // A reader gets what it would read: a write that has returned is seen, and one that was undone never. On a server, where other nodes
 // write too, nothing is remembered.
 type Known[V any] struct {
-	db   *DB
-	size int
+	// ended counts the transactions of the only writer, and is nil where there are others.
+	ended *atomic.Uint64
+	size  int
 
 	mu    sync.RWMutex
 	found map[string]*finding[V]
@@ -29,12 +31,12 @@ type finding[V any] struct {
 
 // NewKnown makes room for what was found for a number of keys.
 func NewKnown[V any](db *DB, size int) *Known[V] {
-	return &Known[V]{db: db, size: size, found: make(map[string]*finding[V])}
+	return &Known[V]{ended: db.engine.transactions(), size: size, found: make(map[string]*finding[V])}
 }
 
 // Get returns what find finds for the key. All who ask for it get the same value, so nobody may change it.
 func (m *Known[V]) Get(ctx context.Context, key string, find func(ctx context.Context, key string) (V, error)) (V, error) {
-	if m.db.Shared() || contract.InTransaction(ctx) {
+	if m.ended == nil || contract.InTransaction(ctx) {
 		return find(ctx, key)
 	}
 	m.mu.RLock()
@@ -53,12 +55,12 @@ func (m *Known[V]) Get(ctx context.Context, key string, find func(ctx context.Co
 
 // Changed is called by a write function that changes what is found for a key, in the same transaction.
 func (m *Known[V]) Changed(key string) {
-	if m.db.Shared() {
+	if m.ended == nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.put(key, &finding[V]{changedBy: m.db.ended.Load() + 1})
+	m.put(key, &finding[V]{changedBy: m.ended.Load() + 1})
 }
 
 // put is called with mu held. Where there is no room it drops others, any will do: the map begins somewhere else each time.
@@ -102,4 +104,4 @@ func (m *Known[V]) end(key string, reading *finding[V], value V, err error) {
 	}
 }
 
-func (m *Known[V]) changing(f *finding[V]) bool { return f.changedBy > m.db.ended.Load() }
+func (m *Known[V]) changing(f *finding[V]) bool { return f.changedBy > m.ended.Load() }

@@ -30,10 +30,6 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 	}
 	defer d.gate.leave()
 	for _, h := range append(slices.Clone(d.parts), part{d.module, d.migrations}) {
-		var db querier = d.read
-		if d.server != nil {
-			db = d.server.upkeep
-		}
 		knows, err := d.knows(h.name)
 		if err != nil {
 			return err
@@ -46,11 +42,11 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 			table = goose.DefaultTablename
 		}
 		var has int64
-		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(table)).Scan(&has); err != nil {
+		if err := d.engine.querier().QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(table)).Scan(&has); err != nil {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			return &LaterSchemaError{Module: d.module, Part: h.name, Path: d.where(), Has: has, Knows: knows}
+			return &LaterSchemaError{Module: d.module, Part: h.name, Path: d.engine.location(), Has: has, Knows: knows}
 		}
 	}
 	return nil

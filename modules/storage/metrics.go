@@ -108,20 +108,20 @@ func newMetrics(d *DB) *metrics {
 	own := collectors{
 		writes, m.commits, m.retries, late{m.batch, &m.used}, late{m.commit, &m.used}, late{m.wait, &m.used},
 		gauge("holon_storage_server_busy", "Connections to the database server that a transaction has now.", func() int64 {
-			if d.server == nil {
-				return 0
+			if s := d.Stats().Server; s != nil {
+				return int64(s.Busy)
 			}
-			return int64(d.server.stats().Busy)
+			return 0
 		}),
-		gauge("holon_storage_queue_length", "Writes that wait for the writer.", func() int64 { return int64(len(d.queue)) }),
-		gauge("holon_storage_file_bytes", "Size of the database file.", func() int64 { return sizeOf(d.path) }),
+		gauge("holon_storage_queue_length", "Writes that wait for the writer.", func() int64 { return int64(d.Stats().Queued) }),
+		gauge("holon_storage_file_bytes", "Size of the database file.", func() int64 { return d.Stats().File }),
 		gauge("holon_storage_reusable_bytes", "Free space in the database file, which the module can use again.", d.Reusable),
 		gauge("holon_storage_journal_bytes", "Size of the journal. It grows while a backup or a long read uses it.",
-			func() int64 { return sizeOf(journalOf(d.path)) }),
+			func() int64 { return d.Stats().Journal }),
 	}
 	m.all = collectors{
 		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
-		capacity.Of("writes", d.module, d.uses), // no label module, as it shares its families with other packages
+		capacity.Of("writes", d.module, d.engine.uses), // no label module, as it shares its families with other packages
 	}
 	return m
 }
@@ -132,15 +132,6 @@ func (m *metrics) register(to prometheus.Registerer) error {
 	}
 	m.unregister = sync.OnceFunc(func() { to.Unregister(&m.all) })
 	return to.Register(&m.all)
-}
-
-// uses is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
-func (d *DB) uses() (used, limit int) {
-	if d.server != nil {
-		s := d.server.stats()
-		return s.Busy, s.Writers
-	}
-	return len(d.queue), cap(d.queue)
 }
 
 // Stats is what is known of a database without asking it.
@@ -170,22 +161,7 @@ type ServerStats struct {
 }
 
 // Stats returns the state of the database now. It may be asked at any time and waits for nobody.
-func (d *DB) Stats() Stats {
-	if d.server != nil {
-		server := d.server.stats()
-		server.Schema = d.server.schema()
-		return Stats{Free: -1, Server: server}
-	}
-	s := Stats{File: sizeOf(d.path), Journal: sizeOf(journalOf(d.path)), Queued: len(d.queue)}
-	var err error
-	if s.Free, err = d.Free(); err != nil {
-		s.Free = -1
-	}
-	if err := d.corrupt.Load(); err != nil {
-		s.Corrupt = (*err).Error()
-	}
-	return s
-}
+func (d *DB) Stats() Stats { return d.engine.stats() }
 
 // sizeOf asks for the file by its name: opening and closing it would drop the database's locks.
 func sizeOf(path string) int64 {

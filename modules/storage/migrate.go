@@ -39,17 +39,17 @@ type history struct {
 // migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
 // accepted: releases first add and only later remove, so the one before can still work on it. Where it cannot, the file says so
 // (see needs.go) and was refused before.
-func (d *DB) migrate(ctx context.Context) error {
-	histories, err := d.histories()
+func (f *file) migrate(ctx context.Context) error {
+	histories, err := f.histories()
 	if err != nil {
 		return err
 	}
 	for _, h := range histories {
-		if err := d.apply(ctx, h); err != nil {
+		if err := f.apply(ctx, h); err != nil {
 			return fmt.Errorf("migrate %s: %w", h.name, err)
 		}
 	}
-	if err := d.checkReferences(ctx); err != nil {
+	if err := f.checkReferences(ctx); err != nil {
 		return err
 	}
 	for _, h := range histories {
@@ -58,9 +58,12 @@ func (d *DB) migrate(ctx context.Context) error {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			d.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
+			f.db.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
 		}
-		if err := d.warnEdited(ctx, d.write, h.name, h.migrations, h.provider); err != nil {
+		if _, err := f.write.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
+			return fmt.Errorf("make the table of migrations: %w", err)
+		}
+		if err := f.db.warnEdited(ctx, f.write, h.name, h.migrations, h.provider); err != nil {
 			return err
 		}
 	}
@@ -72,66 +75,66 @@ func (d *DB) migrate(ctx context.Context) error {
 const moduleHistory = "goose_db"
 
 // histories returns those of the parts and then the module's.
-func (d *DB) histories() ([]history, error) {
+func (f *file) histories() ([]history, error) {
 	var all []history
 	names := map[string]bool{moduleHistory: true}
-	for _, p := range d.parts {
+	for _, p := range f.db.parts {
 		if !snakeCase.MatchString(p.name) || names[p.name] {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
 		names[p.name] = true
-		h, err := d.history(p.name, p.migrations, p.name+versionSuffix)
+		h, err := f.history(p.name, p.migrations, p.name+versionSuffix)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, h)
 	}
-	own, err := d.history(d.module, d.migrations, goose.DefaultTablename)
+	own, err := f.history(f.db.module, f.db.migrations, goose.DefaultTablename)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return all, nil // a module that only listens keeps no tables but those of its parts
 	}
 	return append(all, own), err
 }
 
-func (d *DB) history(name string, migrations fs.FS, table string) (history, error) {
+func (f *file) history(name string, migrations fs.FS, table string) (history, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, table)
 	if err != nil {
 		return history{}, fmt.Errorf("note the migrations of %s: %w", name, err)
 	}
 	h := history{name: name, migrations: migrations}
-	told := telling{versions, func(version int64) { d.migrating(h, version) }}
-	h.provider, err = goose.NewProvider(goose.DialectCustom, d.write, migrations, goose.WithStore(told), goose.WithDisableGlobalRegistry(true))
+	told := telling{versions, func(version int64) { f.db.migrating(h, version) }}
+	h.provider, err = goose.NewProvider(goose.DialectCustom, f.write, migrations, goose.WithStore(told), goose.WithDisableGlobalRegistry(true))
 	if err != nil {
 		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
 	}
 	return h, nil
 }
 
-func (d *DB) apply(ctx context.Context, h history) error {
+func (f *file) apply(ctx context.Context, h history) error {
 	pending, err := h.provider.HasPending(ctx)
 	if err != nil {
 		return err
 	}
 	if pending {
-		if err := d.setUnchecked(ctx, true); err != nil {
+		if err := f.setUnchecked(ctx, true); err != nil {
 			return err
 		}
 		has, _, err := h.provider.GetVersions(ctx)
 		if err != nil {
 			return err
 		}
-		d.migrating(h, has)
+		f.db.migrating(h, has)
 	}
 	// Before, so that no older binary finds a store that is migrated and does not say so.
-	if err := d.demandFor(ctx, d.write, d.module, h, pending); err != nil {
+	if err := f.db.demandFor(ctx, f.write, f.db.module, h, pending); err != nil {
 		return err
 	}
 	applied, err := h.provider.Up(ctx)
 	if err != nil { // also when ctx has ended: nothing breaking was done
-		err = errors.Join(err, d.demandFor(context.WithoutCancel(ctx), d.write, d.module, h, false))
+		err = errors.Join(err, f.db.demandFor(context.WithoutCancel(ctx), f.write, f.db.module, h, false))
 	}
 	for _, m := range applied {
-		d.log.Debug("migration applied", "version", m.Source.Version, "of", h.name, "took", m.Duration.String())
+		f.db.log.Debug("migration applied", "version", m.Source.Version, "of", h.name, "took", m.Duration.String())
 	}
 	return err
 }
@@ -157,20 +160,20 @@ func (d *DB) demandFor(ctx context.Context, db *sql.DB, owner string, h history,
 
 // checkReferences looks for what migrations may have left behind, as they run with foreign keys off. It looks again at
 // every start until all is well, and then not before the next migration, because it reads every row that refers.
-func (d *DB) checkReferences(ctx context.Context) error {
-	d.doing("checking references", 0)
+func (f *file) checkReferences(ctx context.Context) error {
+	f.db.doing("checking references", 0)
 	var unchecked bool
-	if err := d.write.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
+	if err := f.write.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
 		return fmt.Errorf("check references: %w", err)
 	}
 	if !unchecked {
 		return nil
 	}
 	var table, parent string
-	err := d.write.QueryRowContext(ctx, `SELECT "table", "parent" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table, &parent)
+	err := f.write.QueryRowContext(ctx, `SELECT "table", "parent" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table, &parent)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return d.setUnchecked(ctx, false)
+		return f.setUnchecked(ctx, false)
 	case err != nil:
 		return fmt.Errorf("check references: %w", err)
 	default:
@@ -178,8 +181,8 @@ func (d *DB) checkReferences(ctx context.Context) error {
 	}
 }
 
-func (d *DB) setUnchecked(ctx context.Context, unchecked bool) error {
-	if _, err := d.write.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
+func (f *file) setUnchecked(ctx context.Context, unchecked bool) error {
+	if _, err := f.write.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("note the state of references: %w", err)
 	}
 	return nil
@@ -191,11 +194,11 @@ func (d *DB) setUnchecked(ctx context.Context, unchecked bool) error {
 // connection, which would remove the journal when it closes.
 //
 // A failure changes nothing but the time of that commit.
-func (d *DB) takeIn(ctx context.Context) {
-	if d.corrupt.Load() != nil {
+func (f *file) takeIn(ctx context.Context) {
+	if f.corrupt.Load() != nil {
 		return
 	}
-	pool, err := openPool(dsn(d.path, url.Values{
+	pool, err := openPool(dsn(f.path, url.Values{
 		"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"},
 	}), 1)
 	if err == nil {
@@ -203,6 +206,6 @@ func (d *DB) takeIn(ctx context.Context) {
 		err = errors.Join(err, pool.Close())
 	}
 	if err != nil {
-		d.log.Debug("journal not moved into the database file after a snapshot", "err", err)
+		f.db.log.Debug("journal not moved into the database file after a snapshot", "err", err)
 	}
 }

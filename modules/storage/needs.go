@@ -80,7 +80,7 @@ func (d *DB) checkNeeds(id *identity) error {
 			return err
 		case n.version > knows:
 			return &NewerStoreError{
-				Module: d.module, Path: d.where(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
+				Module: d.module, Path: d.engine.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
 			}
 		}
 	}
@@ -101,20 +101,10 @@ func (d *DB) knows(part string) (last int64, err error) {
 	if migrations == nil {
 		return 0, nil
 	}
-	if d.Shared() {
-		if migrations, err = forServer(migrations); err != nil {
-			return 0, err
-		}
+	if migrations, err = d.engine.migrationsIn(migrations); err != nil {
+		return 0, err
 	}
 	return lastOf(migrations)
-}
-
-// where names the file or the database.
-func (d *DB) where() string {
-	if d.Shared() {
-		return d.server.where.Where()
-	}
-	return d.path
 }
 
 const (

@@ -109,14 +109,7 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	if !q.ready {
 		return q.unbound()
 	}
-	if s := q.db.server; s != nil {
-		return q.db.explain(s.look(ctx, func(ctx context.Context) error { return fn(ctx, q.reads) }))
-	}
-	err := fn(ctx, q.reads)
-	if replaced := q.db.confirm(ctx); replaced != nil {
-		return replaced // also where nothing was found: the other store may have it
-	}
-	return q.db.explain(err)
+	return read(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.reads) })
 }
 
 // MayRepeat says that a write function of these queries may run more than once before its outcome counts, as it may on a server: it

@@ -73,15 +73,15 @@ func (d *DB) recall() (*note, error) {
 }
 
 // recognise refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
-func (d *DB) recognise(known *note, id *identity) error {
+func (f *file) recognise(known *note, id *identity) error {
 	switch {
 	case known == nil:
 		return nil
 	case id == nil:
-		return d.lost(known, "holds no store", false)
+		return f.lost(known, "holds no store", false)
 	case id.storeID != known.StoreID:
-		return d.refuse(&OtherStoreError{
-			Module: d.module, Path: d.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
+		return f.refuse(&OtherStoreError{
+			Module: f.db.module, Path: f.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
 		})
 	}
 	return nil
@@ -90,9 +90,9 @@ func (d *DB) recognise(known *note, id *identity) error {
 // mark is what a note says of this release.
 func (d *DB) mark() formats.Mark { return formats.Mark{Release: d.version} }
 
-func (d *DB) lost(known *note, what string, journal bool) error {
-	return d.refuse(&LostStoreError{
-		Module: d.module, Path: d.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
+func (f *file) lost(known *note, what string, journal bool) error {
+	return f.refuse(&LostStoreError{
+		Module: f.db.module, Path: f.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
 		Server: known.Server,
 	})
 }
@@ -103,7 +103,7 @@ func (d *DB) remember() error {
 	known, unreadable := readNote(d.dir, d.module)
 	same := known != nil && known.StoreID == d.StoreID()
 	d.placed.Store(d.newStore || same && known.Placed)
-	if same && known.Server == d.serverAt() {
+	if same && known.Server == d.engine.serverAt() {
 		return nil
 	}
 	err := remember(d.dir, d.note(d.Placed()))
@@ -116,13 +116,5 @@ func (d *DB) remember() error {
 
 // note is what the data dir is to remember of the open store.
 func (d *DB) note(placed bool) note {
-	return note{Mark: d.mark(), Module: d.module, StoreID: d.StoreID(), Placed: placed, Server: d.serverAt()}
-}
-
-// serverAt returns where the server is that has the data, "" for a file.
-func (d *DB) serverAt() string {
-	if d.server == nil {
-		return ""
-	}
-	return d.server.where.Where()
+	return note{Mark: d.mark(), Module: d.module, StoreID: d.StoreID(), Placed: placed, Server: d.engine.serverAt()}
 }

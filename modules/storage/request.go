@@ -33,8 +33,9 @@ type request struct {
 	after []func()
 	// last are statements that go with the commit, on a server.
 	last []pgdriver.Last
-	// slot is the connection that run writes on.
-	slot int
+	// slot is the connection that run writes on, and session that connection on a server.
+	slot    int
+	session *writeSlot
 }
 
 const (
@@ -74,7 +75,7 @@ func (r *request) again() {
 	r.after, r.ctx = r.after[:0], transactionOf(r.ctx, r)
 }
 
-// submit queues r and waits for its outcome. It reports whether r may be used again: not when the caller left while r
+// submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
 // was queued, because then the writer still meets it.
 func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) {
 	if contract.InTransaction(ctx) {
@@ -88,40 +89,42 @@ func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) 
 	}
 	defer d.gate.leave()
 	d.metrics.note(ctx)
-	if d.server != nil {
-		r.db = d
-		return true, d.explain(d.server.write(ctx, r))
-	}
-	if err := d.admit(ctx); err != nil {
+	r.db = d
+	return d.engine.submit(ctx, r)
+}
+
+// submit queues r for the writer.
+func (f *file) submit(ctx context.Context, r *request) (reusable bool, err error) {
+	if err := f.admit(ctx); err != nil {
 		return true, err
 	}
 
 	// The transaction outlives the caller's patience, so it must not feel it.
 	r.ctx = transactionOf(context.WithoutCancel(ctx), r)
-	r.db, r.after = d, r.after[:0]
+	r.after = r.after[:0]
 	r.state.Store(waiting)
 	r.queued = time.Now()
 	select {
-	case d.queue <- r:
+	case f.queue <- r:
 	default: // full
 		select {
-		case d.queue <- r:
+		case f.queue <- r:
 		case <-ctx.Done():
-			d.metrics.abandoned.Inc()
-			return true, d.left(ctx.Err())
+			f.db.metrics.abandoned.Inc()
+			return true, f.db.left(ctx.Err())
 		}
 	}
 	select {
 	case <-r.done:
 	case <-ctx.Done():
 		if r.abandon() {
-			d.metrics.abandoned.Inc()
-			return false, d.left(ctx.Err())
+			f.db.metrics.abandoned.Inc()
+			return false, f.db.left(ctx.Err())
 		}
 		<-r.done
 	}
-	d.metrics.wait.Observe(r.begun.Sub(r.queued).Seconds())
-	return true, d.explain(r.err)
+	f.db.metrics.wait.Observe(r.begun.Sub(r.queued).Seconds())
+	return true, f.explain(r.err)
 }
 
 // transactionOf marks a context as that of a request's write function, for its next run.

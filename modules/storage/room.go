@@ -10,15 +10,9 @@ import (
 )
 
 // Free returns how many bytes the disk that holds the database has left for this process.
-func (d *DB) Free() (int64, error) {
-	if d.server != nil {
-		return 0, errNotOurs
-	}
-	return Free(filepath.Dir(resolve(d.path)))
-}
+func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 
-// errNotOurs is the error of asking for the disk of a server.
-var errNotOurs = errors.New("the data is on a server, whose disk is not known here")
+func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(resolve(f.path))) }
 
 // Free returns how many bytes the disk that holds dir has left for this process.
 func Free(dir string) (int64, error) {
@@ -33,22 +27,22 @@ func Free(dir string) (int64, error) {
 const roomLimit = 1 << 20
 
 // noRoom reports whether the disk has no room for what the database needs: space or, where they are counted, files.
-func (d *DB) noRoom() bool {
-	s, err := statfs(filepath.Dir(resolve(d.path)))
+func (f *file) noRoom() bool {
+	s, err := statfs(filepath.Dir(resolve(f.path)))
 	if err != nil {
 		return false
 	}
-	return room(s) < roomLimit || s.Files > 0 && s.Ffree == 0 || d.overQuota()
+	return room(s) < roomLimit || s.Files > 0 && s.Ffree == 0 || f.overQuota()
 }
 
 // overQuota finds out whether this user may write no more, of which the disk's free space says nothing: it tries.
-func (d *DB) overQuota() bool {
-	f, err := os.CreateTemp(filepath.Dir(resolve(d.path)), spillPrefix+"*")
+func (f *file) overQuota() bool {
+	trial, err := os.CreateTemp(filepath.Dir(resolve(f.path)), spillPrefix+"*")
 	if err == nil {
-		err = os.Remove(f.Name()) // first: so nothing is left of it in whatever way this ends
-		_, written := f.Write(make([]byte, roomLimit))
+		err = os.Remove(trial.Name()) // first: so nothing is left of it in whatever way this ends
+		_, written := trial.Write(make([]byte, roomLimit))
 		// Shares say so late: when it is synced, or closed.
-		err = errors.Join(err, written, f.Sync(), f.Close())
+		err = errors.Join(err, written, trial.Sync(), trial.Close())
 	}
 	return isFull(err)
 }
@@ -73,11 +67,11 @@ type freeing struct{}
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeing{}, true) }
 
 // admit refuses a write that would take what is reserved.
-func (d *DB) admit(ctx context.Context) error {
-	if !d.cramped.Load() || ctx.Value(freeing{}) != nil || !d.lookAtRoom() {
+func (f *file) admit(ctx context.Context) error {
+	if !f.cramped.Load() || ctx.Value(freeing{}) != nil || !f.lookAtRoom() {
 		return nil
 	}
-	return d.full(errReserved)
+	return f.db.full(errReserved)
 }
 
 // watchRoom is called by the writer after each transaction. The closer the reserve is the more often it looks.
@@ -85,13 +79,13 @@ func (w *writer) watchRoom(ctx context.Context) {
 	if w.began.Before(w.nextRoom) {
 		return
 	}
-	if w.db.nearReserve.Load() { // free pages that were used meanwhile must not count as room
-		if _, err := w.db.countSpace(ctx); err != nil {
+	if w.file.nearReserve.Load() { // free pages that were used meanwhile must not count as room
+		if _, err := w.file.countSpace(ctx); err != nil {
 			w.db.log.Debug("free pages not counted", "err", err)
 		}
 	}
-	w.db.lookAtRoom()
-	near := w.db.nearReserve.Load()
+	w.file.lookAtRoom()
+	near := w.file.nearReserve.Load()
 	if !near {
 		w.nextRoom = w.began.Add(journalLook)
 	}
@@ -100,25 +94,25 @@ func (w *writer) watchRoom(ctx context.Context) {
 
 // lookAtRoom reports whether nothing is left but the reserve. What the file has free is room too, as long as the journal
 // has some.
-func (d *DB) lookAtRoom() bool {
-	s, err := statfs(d.disk)
+func (f *file) lookAtRoom() bool {
+	s, err := statfs(f.disk)
 	if err != nil {
 		return false // the write itself will tell
 	}
 	free, kept := room(s), min(reserve, int64(s.Blocks)*int64(s.Bsize)/reserveShare) //nolint:unconvert // as in room
-	cramped := free+d.Reusable() < kept || free < kept/4
-	d.nearReserve.Store(free < nearReserve)
-	d.cramped.Store(cramped)
+	cramped := free+f.fileFree() < kept || free < kept/4
+	f.nearReserve.Store(free < nearReserve)
+	f.cramped.Store(cramped)
 	return cramped
 }
 
 // hasRoom notes that something reached the disk.
-func (d *DB) hasRoom() {
-	if d.cramped.Load() {
+func (f *file) hasRoom() {
+	if f.cramped.Load() {
 		return
 	}
-	if d.wasFull.Load() && d.wasFull.CompareAndSwap(true, false) {
-		d.log.Info("the disk has room again: writes are taken")
+	if f.db.wasFull.Load() && f.db.wasFull.CompareAndSwap(true, false) {
+		f.db.log.Info("the disk has room again: writes are taken")
 	}
 }
 

@@ -1,12 +1,15 @@
 package storage
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
@@ -45,7 +48,7 @@ func (p Server) Schema(module string) (string, error) {
 	return name, nil
 }
 
-// server is a database on a server, as one module of one node has it. All transactions are in one order,
+// server is the engine for PostgreSQL: a database on a server, as one module of one node has it. All transactions are in one order,
 // as if there were one writer; the server refuses what would break it, and then the work is run again.
 type server struct {
 	db    *DB
@@ -82,8 +85,31 @@ func (s *server) schema() string { return s.prefix + s.db.module }
 // table returns the name of a table in the schema, as SQL takes it.
 func (s *server) table(name string) string { return quoted(s.schema()) + "." + quoted(name) }
 
-// close ends the node's use of the schema.
-func (s *server) close() error {
+func (s *server) location() string { return s.where.Where() }
+func (s *server) serverAt() string { return s.where.Where() }
+func (s *server) querier() querier { return s.upkeep }
+
+func (*server) migrationsIn(all fs.FS) (fs.FS, error) { return forServer(all) }
+
+// errNotOurs is the error of asking for the disk of a server.
+var errNotOurs = errors.New("the data is on a server, whose disk is not known here")
+
+// The server has the files and the cache, and takes writes from all nodes: none of them is the module's home.
+
+func (*server) diskFree() (int64, error)                        { return 0, errNotOurs }
+func (*server) fileFree() int64                                 { return 0 }
+func (*server) limitCache(int64)                                {}
+func (*server) transactions() *atomic.Uint64                    { return nil }
+func (*server) settle(context.Context, time.Time, string) error { return nil }
+
+func (s *server) connect(context.Context) (*Snapshot, error) {
+	return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", s.db.module)
+}
+
+func (s *server) stop(context.Context) error { return s.release() }
+
+// release ends the node's use of the schema.
+func (s *server) release() error {
 	if s.lease.end != nil {
 		s.lease.end()
 	}

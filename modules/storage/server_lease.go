@@ -58,8 +58,10 @@ func (s *server) mayWrite(ctx context.Context) error {
 	return s.lease.ask(ctx)
 }
 
-// check reports whether the server takes this node's writes. A renewal is such a write, so the last one answers while it is recent.
-func (s *server) check(ctx context.Context) error {
+func (s *server) check(ctx context.Context) error { return s.explain(s.takesWrites(ctx)) }
+
+// takesWrites reports whether the server takes this node's writes. A renewal is such a write, so the last one answers while it is recent.
+func (s *server) takesWrites(ctx context.Context) error {
 	if within(s.lease.allowed.Load(), renewEvery+time.Second) && !s.lease.doubted.Load() {
 		return nil
 	}
@@ -98,7 +100,7 @@ func (l *lease) ask(ctx context.Context) error {
 	}
 }
 
-// takeLease starts the renewals, and waits for the first. server.close ends them, also after an error.
+// takeLease starts the renewals, and waits for the first. server.release ends them, also after an error.
 func (s *server) takeLease(ctx context.Context) error {
 	if err := s.sweep(ctx); err != nil {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)

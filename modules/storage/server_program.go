@@ -72,10 +72,12 @@ func (s *server) recordBeside(ctx context.Context, db *sql.DB, programs []string
 // Admit decides on a schema of another program, which Open leaves undecided for Server.Joining. shared says that a node of the same
 // cluster has this store open: then the two programs are parts of one system. Otherwise the error is an *OtherProgramError, and the
 // caller closes the database. For all other stores it does nothing.
-func (d *DB) Admit(ctx context.Context, shared bool) error {
-	s := d.server
+func (d *DB) Admit(ctx context.Context, shared bool) error { return d.engine.admitProgram(ctx, shared) }
+
+func (s *server) admitProgram(ctx context.Context, shared bool) error {
+	d := s.db
 	switch {
-	case s == nil || s.undecided == nil:
+	case s.undecided == nil:
 		return nil
 	case !shared:
 		return s.undecided

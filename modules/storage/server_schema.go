@@ -110,7 +110,7 @@ func (s *server) vet(ctx context.Context, db querier, known *note) (found, error
 }
 
 func (s *server) refusal(ctx context.Context, db querier, f found, known *note) error {
-	module, where := s.db.module, s.where.Where()
+	module, where, path := s.db.module, s.where.Where(), fileIn(s.db.dir, s.db.module)
 	other := known != nil && known.StoreID != f.storeID
 	switch {
 	case !f.schema && f.replaced != "":
@@ -119,8 +119,8 @@ func (s *server) refusal(ctx context.Context, db querier, f found, known *note) 
 		return &UnfinishedCopyError{Module: module, Where: where}
 	case f.owner != "" && f.owner != s.owner(), f.has(goose.DefaultTablename) && !f.has("holon_store"):
 		return &ForeignError{Path: where, Module: module, Owner: f.owner}
-	case other && sizeOf(s.db.path) > 0:
-		return &InFileError{Module: module, Path: s.db.path, Where: where}
+	case other && sizeOf(path) > 0:
+		return &InFileError{Module: module, Path: path, Where: where}
 	case other:
 		return &OtherStoreError{Module: module, Path: where, StoreID: f.storeID, Known: known.StoreID, Since: known.Since}
 	case !f.schema && f.grant != "":

@@ -114,8 +114,11 @@ func (s *server) closeSessions() error {
 	return errors.Join(errs...)
 }
 
-func (s *server) stats() *ServerStats {
-	return &ServerStats{At: s.where.Where(), Writers: len(s.slots), Busy: len(s.slots) - len(s.free), Retries: s.retries.Load()}
+func (s *server) uses() (used, limit int) { return len(s.slots) - len(s.free), len(s.slots) }
+
+func (s *server) stats() Stats {
+	busy, writers := s.uses()
+	return Stats{Free: -1, Server: &ServerStats{At: s.where.Where(), Schema: s.schema(), Writers: writers, Busy: busy, Retries: s.retries.Load()}}
 }
 
 // withSession runs work with a session of a pool, and ends its transaction.

@@ -12,14 +12,11 @@ import (
 // awaitEvery is the pause between two tries to reach a server when a node starts.
 const awaitEvery = time.Second
 
-// Vet returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
-// modules calls it for all before it opens the first, so that a refusal leaves no new schemas behind. It waits for a server as Open
-// does. For a file it does nothing.
-func (d *DB) Vet(ctx context.Context) error {
-	s := d.server
-	if s == nil {
-		return nil
-	}
+// claim takes nothing: other nodes of this data dir may have the module too.
+func (*server) claim() error { return nil }
+
+func (s *server) vetStart(ctx context.Context) error {
+	d := s.db
 	if err := d.takeLife(ctx); err != nil {
 		return err
 	}
@@ -35,7 +32,7 @@ func (d *DB) Vet(ctx context.Context) error {
 			return err
 		})
 	}
-	if err = errors.Join(d.explain(err), s.close()); err != nil {
+	if err = errors.Join(s.explain(err), s.release()); err != nil {
 		return fmt.Errorf("open storage of %s: %w", d.module, err)
 	}
 	return nil
@@ -92,7 +89,7 @@ func (s *server) await(ctx context.Context, work func() error) error {
 		if ctx.Err() != nil || kind != postgres.Away && kind != postgres.Again && !busy && !errors.Is(err, errLockLost) {
 			return s.explainStart(s.explainDenied(ctx, err))
 		}
-		_ = s.close() // its connections are lost, or better left to other nodes
+		_ = s.release() // its connections are lost, or better left to other nodes
 		switch {
 		case kind != postgres.Away:
 			s.db.log.Info("another session was in the way of the start, trying again", "err", err)

@@ -19,6 +19,10 @@ const patience = 10 * time.Second
 // returns without having needed the server, its statements are committed in a group. After a wrong guess it runs again, without guesses and
 // in a transaction of its own, as all other functions do.
 
+func (s *server) submit(ctx context.Context, r *request) (reusable bool, err error) {
+	return true, s.explain(s.write(ctx, r))
+}
+
 // write runs a request, and again as long as others come first.
 func (s *server) write(ctx context.Context, r *request) error {
 	m := s.db.metrics
@@ -108,7 +112,8 @@ func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err
 	clear(r.after)
 	clear(r.last)
 	ctx = context.WithoutCancel(ctx) // a statement that is cut short would cost the connection; the server bounds its time
-	r.after, r.last, r.slot, r.ctx = r.after[:0], r.last[:0], slot.n, transactionOf(ctx, r)
+	r.after, r.last, r.ctx = r.after[:0], r.last[:0], transactionOf(ctx, r)
+	r.slot, r.session = slot.n, slot
 	err = r.call()
 	closed = slot.use(func(session *pgdriver.Session) {
 		if err == nil && !loose {
@@ -125,7 +130,7 @@ func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err
 func (r *request) stopGuessing() {
 	if r.guesses {
 		r.guesses = false
-		_ = r.db.server.slots[r.slot].use((*pgdriver.Session).StopGuessing) // the next statement tells that it is closed
+		_ = r.session.use((*pgdriver.Session).StopGuessing) // the next statement tells that it is closed
 	}
 }
 

@@ -14,28 +14,29 @@ import (
 // Snapshot is a database as it was when its Cut was taken, whatever is written since. It is for one goroutine.
 type Snapshot struct {
 	db   *DB
+	file *file
 	cut  *Cut
 	pool *sql.DB
 	conn *sql.Conn
 }
 
 // connect lets the snapshot into the gate and prepares its connection.
-func (d *DB) connect(ctx context.Context) (_ *Snapshot, err error) {
-	if !d.gate.enter() {
-		return nil, d.notOpen()
+func (f *file) connect(ctx context.Context) (_ *Snapshot, err error) {
+	if !f.db.gate.enter() {
+		return nil, f.db.notOpen()
 	}
-	d.snapshots.Add(1)
-	s := &Snapshot{db: d}
+	f.snapshots.Add(1)
+	s := &Snapshot{db: f.db, file: f}
 	defer func() {
 		if err != nil {
-			err = errors.Join(d.explain(err), s.Close(ctx))
+			err = errors.Join(f.explain(err), s.Close(ctx))
 		}
 	}()
-	if s.pool, err = openPool(readerDSN(d.path, onceThrough), 1); err != nil {
+	if s.pool, err = openPool(readerDSN(f.path, onceThrough), 1); err != nil {
 		return nil, err
 	}
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
-		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
+		return nil, fmt.Errorf("connect to the storage of %s: %w", f.db.module, err)
 	}
 	// Reads the schema, which would take time later.
 	if err := s.touch(ctx); err != nil {
@@ -47,7 +48,7 @@ func (d *DB) connect(ctx context.Context) (_ *Snapshot, err error) {
 // begin begins the transaction. It is the first read and not BEGIN that fixes what is seen.
 func (s *Snapshot) begin(ctx context.Context) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN"); err != nil {
-		return s.db.explain(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
+		return s.file.explain(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
 	}
 	return s.touch(ctx)
 }
@@ -55,7 +56,7 @@ func (s *Snapshot) begin(ctx context.Context) error {
 func (s *Snapshot) touch(ctx context.Context) error {
 	var n int
 	if err := s.conn.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&n); err != nil {
-		return s.db.explain(fmt.Errorf("read the schema of %s: %w", s.db.module, err))
+		return s.file.explain(fmt.Errorf("read the schema of %s: %w", s.db.module, err))
 	}
 	return nil
 }
@@ -76,7 +77,7 @@ func (s *Snapshot) Size(ctx context.Context) (bytes int64, err error) {
 
 // Read runs fn with a connection that sees the snapshot and cannot write.
 func (s *Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) error) error {
-	return s.db.explain(fn(ctx, s.conn))
+	return s.file.explain(fn(ctx, s.conn))
 }
 
 // Close ends the snapshot, and has what the journal has gathered because of it moved into the file, also when ctx has
@@ -92,8 +93,8 @@ func (s *Snapshot) Close(ctx context.Context) error {
 	if s.pool != nil {
 		errs = append(errs, s.pool.Close()) // and with the connection its transaction
 	}
-	s.db.snapshots.Add(-1)
-	s.db.takeIn(context.WithoutCancel(ctx))
+	s.file.snapshots.Add(-1)
+	s.file.takeIn(context.WithoutCancel(ctx))
 	s.db.gate.leave()
 	s.db = nil
 	return errors.Join(errs...)
@@ -137,7 +138,7 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	}
 	// Closed last: it would take the database's locks along.
 	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("copy the storage of %s: %w", s.db.module, corrupt(s.db.module, s.db.path, err))
+		return fmt.Errorf("copy the storage of %s: %w", s.db.module, corrupt(s.db.module, s.file.path, err))
 	}
 	return nil
 }

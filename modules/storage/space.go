@@ -31,32 +31,34 @@ type space struct {
 func newSpace() space { return space{look: time.NewTimer(spaceLook)} }
 
 // Reusable returns how many bytes the module can store without taking any from the disk: they are free in its file.
-func (d *DB) Reusable() int64 { return d.reusable.Load() }
+func (d *DB) Reusable() int64 { return d.engine.fileFree() }
+
+func (f *file) fileFree() int64 { return f.reusable.Load() }
 
 // incremental is what a file says of itself that can give space back.
 const incremental = 2
 
 // lookAtSpace finds out what there is to know of the free space before anybody writes.
-func (d *DB) lookAtSpace(ctx context.Context) error {
+func (f *file) lookAtSpace(ctx context.Context) error {
 	var mode int
-	if err := d.conn.QueryRowContext(ctx, "PRAGMA auto_vacuum").Scan(&mode); err != nil {
+	if err := f.conn.QueryRowContext(ctx, "PRAGMA auto_vacuum").Scan(&mode); err != nil {
 		return fmt.Errorf("ask whether the file can give space back: %w", err)
 	}
-	d.shrinks = mode == incremental
-	_, err := d.countSpace(ctx)
+	f.shrinks = mode == incremental
+	_, err := f.countSpace(ctx)
 	return err
 }
 
 // countSpace notes what is free in the file, and returns how much of that is more than it should keep.
-func (d *DB) countSpace(ctx context.Context) (spare int64, err error) {
+func (f *file) countSpace(ctx context.Context) (spare int64, err error) {
 	var free, pages, size int64
-	err = d.conn.QueryRowContext(ctx,
+	err = f.conn.QueryRowContext(ctx,
 		"SELECT freelist_count, page_count, page_size FROM pragma_freelist_count, pragma_page_count, pragma_page_size").
 		Scan(&free, &pages, &size)
 	if err != nil {
 		return 0, fmt.Errorf("count the free pages: %w", err)
 	}
-	d.reusable.Store(free * size)
+	f.reusable.Store(free * size)
 	return free*size - max(spareLeast, pages*size/spareShare), nil
 }
 
@@ -65,18 +67,18 @@ func (d *DB) countSpace(ctx context.Context) (spare int64, err error) {
 func (w *writer) giveBack(ctx context.Context) {
 	rest := spaceLook
 	defer func() { w.space.look.Reset(rest) }()
-	if w.db.corrupt.Load() != nil {
+	if w.file.corrupt.Load() != nil {
 		return
 	}
 	w.boundJournal(ctx, time.Now())
 	if w.space.idle {
 		return
 	}
-	spare, err := w.db.countSpace(ctx)
+	spare, err := w.file.countSpace(ctx)
 	w.space.idle = err == nil && spare <= 0
 	var gave bool
 	// What is moved goes through the journal, which only grows while a backup holds it.
-	if err == nil && spare > 0 && w.db.shrinks && sizeOf(w.journal.path) <= journalLimit {
+	if err == nil && spare > 0 && w.file.shrinks && sizeOf(w.journal.path) <= journalLimit {
 		gave, err = w.vacuum(ctx)
 	}
 	switch {
@@ -87,7 +89,7 @@ func (w *writer) giveBack(ctx context.Context) {
 	case w.space.given:
 		// The file itself gets shorter when the journal is moved into it.
 		w.space.given = false
-		if _, err := w.db.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
+		if _, err := w.file.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
 			w.db.log.Debug("journal not moved into the database file", "err", err)
 		}
 	}
@@ -100,7 +102,7 @@ func (w *writer) vacuum(ctx context.Context) (gave bool, err error) {
 		return false, err
 	}
 	began := time.Now()
-	rows, err := w.db.conn.QueryContext(ctx, "PRAGMA incremental_vacuum")
+	rows, err := w.file.conn.QueryContext(ctx, "PRAGMA incremental_vacuum")
 	if err == nil {
 		for rows.Next() { // each is a page
 			gave = true

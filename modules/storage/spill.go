@@ -49,10 +49,10 @@ func SpillTo(ctx context.Context, dir string) error {
 func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }
 
 // spill makes the folder in the data dir and has it used.
-func (d *DB) spill(ctx context.Context) error {
-	dir := filepath.Join(d.dir, spillDir)
+func (f *file) spill(ctx context.Context) error {
+	dir := filepath.Join(f.db.dir, spillDir)
 	if err := os.Mkdir(dir, 0o700); err == nil {
-		heir, err := HeirOf(d.dir)
+		heir, err := HeirOf(f.db.dir)
 		if err == nil {
 			err = heir.GiveDir(dir)
 		}

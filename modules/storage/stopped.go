@@ -18,26 +18,27 @@ import (
 // use's, ctx's, and those of the file system.
 func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
 	c := &Cut{}
+	var files []*file
 	defer func() {
 		err = errors.Join(err, c.Close(ctx))
-		for _, d := range c.dbs {
-			err = errors.Join(err, d.release())
+		for _, f := range files {
+			err = errors.Join(err, f.release())
 		}
 	}()
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
-		d := unopened(dataDir, module)
-		if d.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
+		f := unopened(dataDir, module)
+		if f.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
 			return err
 		}
-		c.dbs = append(c.dbs, d)
+		files, c.dbs = append(files, f), append(c.dbs, f.db)
 	}
 	c.At = time.Now().UTC()
-	for _, d := range c.dbs {
-		if err := d.checkStopped(ctx); err != nil {
-			return d.explain(err)
+	for _, f := range files {
+		if err := f.checkStopped(ctx); err != nil {
+			return f.explain(err)
 		}
-		d.gate.unlock()
-		s, err := d.connect(ctx)
+		f.db.gate.unlock()
+		s, err := f.connect(ctx)
 		if err != nil {
 			return err
 		}
@@ -49,19 +50,21 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-func unopened(dataDir, module string) *DB {
-	return &DB{module: module, dir: dataDir, path: fileIn(dataDir, module), log: slog.New(slog.DiscardHandler)}
+func unopened(dataDir, module string) *file {
+	f := &file{db: &DB{module: module, dir: dataDir, log: slog.New(slog.DiscardHandler)}, path: fileIn(dataDir, module)}
+	f.db.engine = f
+	return f
 }
 
 // checkStopped refuses a file that a node would refuse at its start, whatever the node's release.
-func (d *DB) checkStopped(ctx context.Context) error {
-	if err := d.checkRestored(); err != nil {
+func (f *file) checkStopped(ctx context.Context) error {
+	if err := f.checkRestored(); err != nil {
 		return err
 	}
-	if err := d.peek(ctx, func(context.Context, DBTX) error { return nil }); err != nil {
+	if err := f.peek(ctx, func(context.Context, DBTX) error { return nil }); err != nil {
 		return err
 	}
-	return d.checkUnclean(ctx, sizeOf(d.path))
+	return f.checkUnclean(ctx, sizeOf(f.path))
 }
 
 // Peek runs fn on the file of a module in a data dir, with all that was committed to it. A node may have the file open, or may have
@@ -72,28 +75,28 @@ func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, 
 	return unopened(dataDir, module).peek(ctx, fn)
 }
 
-func (d *DB) peek(ctx context.Context, fn func(context.Context, DBTX) error) (err error) {
-	if _, err := os.Stat(d.path); err != nil {
+func (f *file) peek(ctx context.Context, fn func(context.Context, DBTX) error) (err error) {
+	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}
-	known, err := d.recall()
+	known, err := f.db.recall()
 	if err != nil {
 		return err
 	}
-	pool, err := d.openToLook()
+	pool, err := f.openToLook()
 	if err != nil {
 		return err
 	}
-	defer func() { err = corrupt(d.module, d.path, errors.Join(err, pool.Close())) }()
-	id, err := readIdentity(ctx, pool, d.path, d.module)
+	defer func() { err = corrupt(f.db.module, f.path, errors.Join(err, pool.Close())) }()
+	id, err := readIdentity(ctx, pool, f.path, f.db.module)
 	if err == nil {
-		err = d.recognise(known, id)
+		err = f.recognise(known, id)
 	}
 	switch {
 	case err != nil:
 		return err
 	case id == nil:
-		return &ForeignError{Path: d.path, Module: d.module}
+		return &ForeignError{Path: f.path, Module: f.db.module}
 	}
 	return fn(ctx, pool)
 }

@@ -21,6 +21,7 @@ var errLost = errors.New("the database gave up the transaction")
 type transaction struct {
 	begins, commits, rollbacks, savepoint, release, undo *sql.Stmt
 
+	twice      bool // see Params.Twice
 	lost       bool // a rollback happened since begin
 	committing bool // the commit that comes is ours
 }
@@ -31,8 +32,8 @@ type hooks interface {
 	RegisterRollbackHook(sqlite.RollbackHookFn)
 }
 
-func newTransaction(ctx context.Context, conn *pinned) (*transaction, error) {
-	t := &transaction{}
+func newTransaction(ctx context.Context, conn *pinned, twice bool) (*transaction, error) {
+	t := &transaction{twice: twice}
 	for text, stmt := range map[string]**sql.Stmt{
 		"BEGIN IMMEDIATE":    &t.begins,
 		"COMMIT":             &t.commits,
@@ -77,13 +78,13 @@ func (t *transaction) begin(ctx context.Context) error {
 // member runs r within the transaction and undoes it alone when it fails. The first error is r's own; the second says
 // why the transaction cannot go on.
 func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, fatal error) {
-	alone = alone && !r.db.twice
+	alone = alone && !t.twice
 	if !alone {
 		if _, err := t.savepoint.ExecContext(ctx); err != nil {
 			return nil, gaveUp(err)
 		}
 	}
-	if own = r.call(); own == nil && r.db.twice && !t.lost {
+	if own = r.call(); own == nil && t.twice && !t.lost {
 		if _, err := t.undo.ExecContext(ctx); err != nil {
 			return own, gaveUp(err)
 		}

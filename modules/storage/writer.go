@@ -16,8 +16,9 @@ var errExited = errors.New("a write function ended its goroutine")
 
 // writer is the one goroutine that writes to a database.
 type writer struct {
-	db *DB
-	tx *transaction
+	db   *DB
+	file *file
+	tx   *transaction
 	// gathered[next:] wait for their turn; members are in the present transaction.
 	gathered, members []*request
 	next              int
@@ -31,10 +32,10 @@ type writer struct {
 	stopped  chan struct{} // closed when the queue is closed and all its writes are settled
 }
 
-func newWriter(d *DB, tx *transaction) *writer {
+func newWriter(f *file, tx *transaction) *writer {
 	return &writer{
-		db: d, tx: tx, journal: journal{path: journalOf(d.path)}, space: newSpace(),
-		gathered: make([]*request, 0, d.batch), members: make([]*request, 0, d.batch),
+		db: f.db, file: f, tx: tx, journal: journal{path: journalOf(f.path)}, space: newSpace(),
+		gathered: make([]*request, 0, f.batch), members: make([]*request, 0, f.batch),
 		stopped: make(chan struct{}),
 	}
 }
@@ -52,7 +53,7 @@ func (w *writer) loop(ctx context.Context) {
 		go w.loop(ctx)
 	}()
 	for w.gather(ctx) {
-		w.db.standStill()
+		w.file.standStill()
 		w.transact(ctx)
 		w.boundJournal(ctx, w.began)
 		w.watchRoom(ctx)
@@ -73,9 +74,9 @@ func (w *writer) gather(ctx context.Context) bool {
 		return false
 	}
 	w.gathered, w.next = append(w.gathered[:0], first), 0
-	for len(w.gathered) < w.db.batch {
+	for len(w.gathered) < w.file.batch {
 		select {
-		case r, ok := <-w.db.queue:
+		case r, ok := <-w.file.queue:
 			if !ok {
 				return true
 			}
@@ -91,7 +92,7 @@ func (w *writer) gather(ctx context.Context) bool {
 func (w *writer) await(ctx context.Context) (*request, bool) {
 	for {
 		select {
-		case r, ok := <-w.db.queue:
+		case r, ok := <-w.file.queue:
 			w.space.idle = false
 			return r, ok
 		case <-w.space.look.C:
@@ -139,7 +140,7 @@ func (w *writer) mayRepeat(first *request) bool {
 		w.careful--
 		return false
 	}
-	return !w.db.twice && first.repeats && !slices.ContainsFunc(w.gathered[w.next:], func(r *request) bool { return !r.repeats })
+	return !w.file.twice && first.repeats && !slices.ContainsFunc(w.gathered[w.next:], func(r *request) bool { return !r.repeats })
 }
 
 // repeat undoes what the members have written and runs them again, each with a savepoint.
@@ -155,7 +156,7 @@ func (w *writer) repeat(ctx context.Context) (fatal error) {
 }
 
 func (w *writer) begin(ctx context.Context) error {
-	if err := w.db.corrupt.Load(); err != nil {
+	if err := w.file.corrupt.Load(); err != nil {
 		return *err
 	}
 	if err := w.db.confirm(ctx); err != nil {
@@ -163,7 +164,7 @@ func (w *writer) begin(ctx context.Context) error {
 	}
 	err := w.tx.begin(ctx)
 	if code(err)&0xff == codes.SQLITE_BUSY {
-		return w.db.busy(err)
+		return w.file.busy(err)
 	}
 	return err
 }
@@ -197,7 +198,7 @@ func (w *writer) conclude(ctx context.Context, fatal error) {
 	} else {
 		w.tx.rollback(ctx)
 	}
-	w.db.ended.Add(1)
+	w.file.ended.Add(1)
 	if err == nil {
 		// This process may have stood still meanwhile. What was written or found then is of no use to anybody.
 		if err = w.db.confirm(ctx); err != nil {
@@ -210,7 +211,7 @@ func (w *writer) conclude(ctx context.Context, fatal error) {
 	case err != nil:
 		m.lost.Add(float64(good))
 	case good > 0:
-		w.db.hasRoom()
+		w.file.hasRoom()
 		m.commits.Inc()
 		m.committed.Add(float64(good))
 	}
@@ -239,28 +240,28 @@ func newPause() *pause { return &pause{begun: make(chan struct{}), over: make(ch
 
 // askPause asks the writer to stand still before its next transaction, and reports false when another has asked
 // already. The caller is inside the gate and calls endPause, whether or not the writer stands still by then.
-func (d *DB) askPause(p *pause) bool {
-	if !d.pause.CompareAndSwap(nil, p) {
+func (f *file) askPause(p *pause) bool {
+	if !f.pause.CompareAndSwap(nil, p) {
 		return false
 	}
 	// A writer without work is woken by a request that it has nothing to do for. With a full queue it is not without.
 	nudge := &request{}
 	nudge.state.Store(abandoned)
 	select {
-	case d.queue <- nudge:
+	case f.queue <- nudge:
 	default:
 	}
 	return true
 }
 
-func (d *DB) endPause(p *pause) {
-	d.pause.Store(nil) // first, so that the writer does not meet the same pause again
+func (f *file) endPause(p *pause) {
+	f.pause.Store(nil) // first, so that the writer does not meet the same pause again
 	close(p.over)
 }
 
 // standStill is called by the writer between its transactions. It costs one load when nobody asks.
-func (d *DB) standStill() {
-	if p := d.pause.Load(); p != nil {
+func (f *file) standStill() {
+	if p := f.pause.Load(); p != nil {
 		close(p.begun)
 		<-p.over
 	}

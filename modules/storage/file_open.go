@@ -17,144 +17,123 @@ import (
 	codes "modernc.org/sqlite/lib"
 )
 
-// Open makes the data dir, takes the module's lock, opens the file or makes it, checks that it belongs to this
-// module, migrates it, prepares the bound queries and starts the writer. On an error everything is as before, but for
-// migrations that were applied.
-//
-// After a process that did not close the file, all of it is read once before anything may write to it.
-//
-// The data dir remembers which store it holds. When that one is gone or another is in its place, Open touches nothing
-// and says so, unless Params.NewStore allows it.
-//
-// Errors: *LockedError when another process has the module, *UnfinishedRestoreError when a restore has exchanged some
-// of its files and not all, *ForeignError for a file of another module, *CorruptError for a damaged one,
-// *LostStoreError and *OtherStoreError for a store that is not there any more, the three with ErrCorrupt in their chain,
-// StorageFull, and those of the file system and of migrations.
-func (d *DB) Open(ctx context.Context) error {
-	if err := d.takeLife(ctx); err != nil {
-		return err
+func (f *file) claim() (err error) {
+	if f.lock == nil {
+		f.lock, err = Acquire(LockFile(f.db.dir, f.db.module), ThisProcess(f.db.node))
 	}
-	defer d.giveLife()
-	if d.phase != phaseNew {
-		return fmt.Errorf("open storage of %s: it was opened before", d.module)
-	}
-	defer d.progress.Store(nil)
-	if err := d.start(ctx); err != nil {
-		return fmt.Errorf("open storage of %s: %w", d.module, errors.Join(d.explain(err), d.release()))
-	}
-	d.phase = phaseOpen
-	d.gate.unlock()
-	return nil
-}
-
-// Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
-// dir. Close gives the lock back. Errors: *LockedError and those of the file system.
-func (d *DB) Claim(ctx context.Context) error {
-	if err := d.takeLife(ctx); err != nil {
-		return err
-	}
-	defer d.giveLife()
-	if d.phase != phaseNew {
-		return fmt.Errorf("claim storage of %s: it was opened before", d.module)
-	}
-	if err := d.claim(); err != nil {
-		return fmt.Errorf("open storage of %s: %w", d.module, err)
-	}
-	return nil
-}
-
-func (d *DB) claim() (err error) {
-	if d.lock != nil {
-		return nil
-	}
-	if err := MkdirAllSynced(d.dir); err != nil {
-		return fmt.Errorf("make data dir: %w", err)
-	}
-	if d.server != nil {
-		return nil // other nodes of this data dir may have the module too
-	}
-	d.lock, err = Acquire(LockFile(d.dir, d.module), ThisProcess(d.node))
 	return err
 }
 
-func (d *DB) start(ctx context.Context) (err error) {
-	d.corrupt.Store(nil) // by an earlier attempt; the file may have been restored since
-	if err := d.claim(); err != nil {
+func (f *file) start(ctx context.Context) (err error) {
+	f.corrupt.Store(nil) // by an earlier attempt; the file may have been restored since
+	f.db.doing("reading its journal", 0)
+	if err := f.checkRestored(); err != nil {
 		return err
 	}
-	if err := d.warnNotOnServer(); err != nil {
-		return err
-	}
-	if d.server != nil {
-		return d.server.start(ctx)
-	}
-	d.doing("reading its journal", 0)
-	if err := d.checkRestored(); err != nil {
-		return err
-	}
-	known, err := d.recall()
+	known, err := f.db.recall()
 	if err != nil {
 		return err
 	}
-	if err := d.inspect(ctx, known); err != nil {
+	if err := f.inspect(ctx, known); err != nil {
 		return err
 	}
-	if err := d.spill(ctx); err != nil {
+	if err := f.spill(ctx); err != nil {
 		return err
 	}
-	if d.write, err = openPool(writerDSN(d.path), 1); err != nil {
+	if f.write, err = openPool(writerDSN(f.path), 1); err != nil {
 		return err
 	}
-	if err := d.identify(ctx, known); err != nil {
+	if err := f.identify(ctx, known); err != nil {
 		return err
 	}
-	if err := d.migrate(ctx); err != nil {
+	if err := f.migrate(ctx); err != nil {
 		return err
 	}
-	conn, err := d.write.Conn(ctx)
+	conn, err := f.write.Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("take the writer's connection: %w", err)
 	}
-	d.conn = &pinned{Conn: conn}
+	f.conn = &pinned{Conn: conn}
 	for _, pragma := range settled {
-		if _, err := d.conn.ExecContext(ctx, pragma); err != nil {
+		if _, err := f.conn.ExecContext(ctx, pragma); err != nil {
 			return fmt.Errorf("set up the writer's connection: %s: %w", pragma, err)
 		}
 	}
-	if _, err := d.conn.ExecContext(ctx, "PRAGMA "+d.writerCache.pragma()); err != nil {
+	if _, err := f.conn.ExecContext(ctx, "PRAGMA "+f.writerCache.pragma()); err != nil {
 		return fmt.Errorf("limit the writer's cache: %w", err)
 	}
-	if _, err := d.conn.ExecContext(ctx, "PRAGMA wal_autocheckpoint = "+strconv.Itoa(journalPages)); err != nil {
+	if _, err := f.conn.ExecContext(ctx, "PRAGMA wal_autocheckpoint = "+strconv.Itoa(journalPages)); err != nil {
 		return fmt.Errorf("set when the journal is moved: %w", err)
 	}
-	if err := d.lookAtSpace(ctx); err != nil {
+	if err := f.lookAtSpace(ctx); err != nil {
 		return err
 	}
-	d.disk = filepath.Dir(resolve(d.path))
-	d.lookAtRoom()
-	if d.read, err = openPool(readerDSN(d.path, d.readerCache), readers); err != nil {
+	f.disk = filepath.Dir(resolve(f.path))
+	f.lookAtRoom()
+	if f.read, err = openPool(readerDSN(f.path, f.readerCache), readers); err != nil {
 		return err
 	}
-	for _, b := range d.binds {
+	for _, b := range f.db.binds {
 		b.room(1)
-		if err := b.bindWriter(ctx, 0, unnamed{d.conn}); err != nil {
+		if err := b.bindWriter(ctx, 0, unnamed{f.conn}); err != nil {
 			return err
 		}
-		if err := b.bindReaders(ctx, unnamed{d.read}, unnamed{d.read}); err != nil {
+		if err := b.bindReaders(ctx, unnamed{f.read}, unnamed{f.read}); err != nil {
 			return err
 		}
 	}
-	tx, err := newTransaction(ctx, d.conn)
+	tx, err := newTransaction(ctx, f.conn, f.twice)
 	if err != nil {
 		return err
 	}
 	// Last: the file is on disk with its identity, and was taken for what it is.
-	if err := d.remember(); err != nil {
+	if err := f.db.remember(); err != nil {
 		return err
 	}
-	d.writer = newWriter(d, tx)
-	go d.writer.loop(context.WithoutCancel(ctx))
+	f.writer = newWriter(f, tx)
+	go f.writer.loop(context.WithoutCancel(ctx))
 	return nil
+}
+
+func (f *file) stop(ctx context.Context) error {
+	close(f.queue)
+	<-f.writer.stopped
+	f.checkpoint(ctx)
+	if err := f.release(); err != nil {
+		return fmt.Errorf("close storage of %s: %w", f.db.module, err)
+	}
+	return nil
+}
+
+// checkpoint moves the journal's content into the file, so that the file by itself is whole. What it cannot move
+// stays safe in the journal, so a failure is no error of Close.
+func (f *file) checkpoint(ctx context.Context) {
+	if f.corrupt.Load() != nil {
+		return
+	}
+	if _, err := f.conn.ExecContext(context.WithoutCancel(ctx), "PRAGMA wal_checkpoint(TRUNCATE)"); err != nil {
+		f.db.log.Warn("journal not moved into the database file", "err", err)
+	}
+}
+
+// release gives back all that start took, readers first: the last connection to close tidies up, and only the
+// writer's can.
+func (f *file) release() error {
+	var errs []error
+	if f.read != nil {
+		errs = append(errs, f.read.Close())
+	}
+	if f.conn != nil {
+		errs = append(errs, f.conn.Close())
+	}
+	if f.write != nil {
+		errs = append(errs, f.write.Close())
+	}
+	if f.lock != nil {
+		errs = append(errs, f.lock.Release())
+	}
+	f.read, f.conn, f.write, f.lock = nil, nil, nil, nil
+	return errors.Join(errs...)
 }
 
 // busyTimeout is how long a statement waits for another program that looks into the file.
@@ -228,8 +207,8 @@ const (
 // It is the quick check: it reads every page and row, but does not compare indexes with their tables, so an index that
 // lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
 // was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
-func (d *DB) checkUnclean(ctx context.Context, bytes int64) error {
-	switch journal, err := os.Stat(journalOf(d.path)); {
+func (f *file) checkUnclean(ctx context.Context, bytes int64) error {
+	switch journal, err := os.Stat(journalOf(f.path)); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
@@ -240,23 +219,23 @@ func (d *DB) checkUnclean(ctx context.Context, bytes int64) error {
 		bytes += journal.Size()
 	}
 	if bytes > largeFile {
-		d.log.Info("checking the database, which was not closed", "bytes", bytes)
+		f.db.log.Info("checking the database, which was not closed", "bytes", bytes)
 	}
 	began := time.Now()
-	pool, err := openPool(readerDSN(d.path, onceThrough), 1)
+	pool, err := openPool(readerDSN(f.path, onceThrough), 1)
 	if err != nil {
 		return err
 	}
-	d.doing("checking", bytes)
+	f.db.doing("checking", bytes)
 	err = errors.Join(findDamage(ctx, pool, "quick_check"), pool.Close())
 	if code(err)&0xff == codes.SQLITE_READONLY {
 		return nil // as in inspectFile
 	}
 	if took := time.Since(began); err == nil && (bytes > largeFile || took > longCheck) {
-		d.log.Info("database checked", "bytes", bytes, "took", took.String())
+		f.db.log.Info("database checked", "bytes", bytes, "took", took.String())
 	}
 	if _, found := errors.AsType[*damage](err); found {
-		return d.spoil(err)
+		return f.spoil(err)
 	}
 	return err
 }

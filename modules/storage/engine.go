@@ -1,0 +1,59 @@
+package storage
+
+import (
+	"context"
+	"io/fs"
+	"sync/atomic"
+	"time"
+)
+
+// engine keeps the data of a DB: it is a *file for SQLite and a *server for PostgreSQL. The errors that its writes, reads and checks
+// return have their meaning for callers already.
+type engine interface {
+	// claim takes what keeps other processes out. A second call does nothing.
+	claim() error
+	// vetStart is DB.Vet, and admitProgram DB.Admit.
+	vetStart(context.Context) error
+	admitProgram(ctx context.Context, shared bool) error
+	// start migrates the data and prepares the bound queries. explain gives its error a meaning for callers.
+	start(context.Context) error
+	explain(error) error
+	// stop closes a started engine that nobody uses any more. release gives back what claim or a failed start has taken.
+	stop(context.Context) error
+	release() error
+
+	// submit runs a write, as DB.submit says, and check is DB.Check. The caller is inside the gate.
+	submit(context.Context, *request) (reusable bool, err error)
+	check(context.Context) error
+	// querier reads this package's own tables. The caller is inside the gate.
+	querier() querier
+	// settle is DB.Settle.
+	settle(ctx context.Context, since time.Time, mark string) error
+	// connect returns a snapshot that has not begun.
+	connect(context.Context) (*Snapshot, error)
+	// transactions counts those that have ended. It is nil where other nodes write too.
+	transactions() *atomic.Uint64
+
+	// location names the file or the database, for errors. serverAt is the server's address, "" for a file.
+	location() string
+	serverAt() string
+	// migrationsIn returns the migrations that this engine runs.
+	migrationsIn(all fs.FS) (fs.FS, error)
+	limitCache(bytes int64)
+
+	stats() Stats
+	// uses is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
+	uses() (used, limit int)
+	// diskFree is DB.Free, and fileFree DB.Reusable.
+	diskFree() (int64, error)
+	fileFree() int64
+}
+
+// read runs reads. It is not a method of engine, because a function that is passed to an interface moves to the heap with all that it
+// captures: every read would allocate.
+func read(ctx context.Context, e engine, work func(context.Context) error) error {
+	if s, ok := e.(*server); ok {
+		return s.explain(s.look(ctx, work))
+	}
+	return e.(*file).look(ctx, work)
+}

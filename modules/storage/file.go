@@ -1,0 +1,126 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// queueLimit is how many writes may wait before the next waits for room: far more than there are callers in a healthy
+// node, and few enough that a stuck disk shows as waiting callers and not as memory.
+const queueLimit = 1024
+
+// batchLimit is how many writes share one transaction at most. It bounds how long the first of them waits for the
+// last; the gain of sharing a sync has flattened long before.
+const batchLimit = 128
+
+// file is the engine for SQLite: a database in one file, with one writer.
+type file struct {
+	db    *DB
+	path  string
+	twice bool
+	batch int
+
+	writerCache, readerCache cacheSize
+
+	own   *Queries[ownQueries]
+	queue chan *request
+
+	// DB.life guards the fields up to the next comment.
+	lock   *Lock
+	write  *sql.DB
+	conn   *pinned
+	read   *sql.DB
+	writer *writer
+
+	// opened is the opened file, and shrinks whether it can give space back; set before the gate opens.
+	opened  os.FileInfo
+	shrinks bool
+
+	// corrupt is set once by the first error that says the file is damaged.
+	corrupt atomic.Pointer[error]
+	// disk is the folder that the file is in, set before the gate opens. cramped says that nothing was left there but the
+	// reserve, nearReserve that it was not far.
+	disk                 string
+	cramped, nearReserve atomic.Bool
+	// snapshots is how many are open. Each keeps the journal.
+	snapshots atomic.Int32
+	// ended is how many transactions of the writer have been committed or undone.
+	ended atomic.Uint64
+	// reusable is how many bytes were free in the file when the writer last looked.
+	reusable atomic.Int64
+	// probed is when Check last saw a write reach the disk. It carries the monotonic clock: after the other was set back
+	// a good answer must not hold for as long.
+	probed atomic.Pointer[time.Time]
+	// pause is what asks the writer to stand still, nil when nobody does.
+	pause atomic.Pointer[pause]
+}
+
+func newFile(d *DB, twice bool) *file {
+	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit)}
+	f.own = Bind(d, prepareOwn)
+	f.limitCache(defaultCache)
+	return f
+}
+
+func (f *file) location() string             { return f.path }
+func (f *file) querier() querier             { return f.read }
+func (f *file) transactions() *atomic.Uint64 { return &f.ended }
+func (f *file) uses() (used, limit int)      { return len(f.queue), cap(f.queue) }
+
+// No server is involved, and no other program.
+
+func (*file) serverAt() string                         { return "" }
+func (*file) migrationsIn(all fs.FS) (fs.FS, error)    { return all, nil }
+func (*file) vetStart(context.Context) error           { return nil }
+func (*file) admitProgram(context.Context, bool) error { return nil }
+
+// look runs reads.
+func (f *file) look(ctx context.Context, work func(context.Context) error) error {
+	err := work(ctx)
+	if replaced := f.db.confirm(ctx); replaced != nil {
+		return replaced // also where nothing was found: the other store may have it
+	}
+	return f.explain(err)
+}
+
+func (f *file) stats() Stats {
+	s := Stats{File: sizeOf(f.path), Journal: sizeOf(journalOf(f.path)), Queued: len(f.queue)}
+	var err error
+	if s.Free, err = f.diskFree(); err != nil {
+		s.Free = -1
+	}
+	if err := f.corrupt.Load(); err != nil {
+		s.Corrupt = (*err).Error()
+	}
+	return s
+}
+
+// readers is how many reads of one module run at once. It is the same on every machine: each has a connection with a cache and
+// files of its own, and a few keep many cores busy.
+const readers = 8
+
+// Files is how many files a database has open at most: two for each connection, its lock and the index of the journal, and
+// those of a backup.
+const Files = 2*(readers+1) + 2 + 2
+
+// defaultCache is for a database by itself, in bytes.
+const defaultCache = 48 << 20
+
+func (f *file) limitCache(bytes int64) {
+	// The writer has a third of it, and the readers share the rest.
+	f.writerCache, f.readerCache = cacheSize(bytes/3), cacheSize(bytes*2/3/readers)
+}
+
+// cacheSize is how many bytes a connection takes for its pages.
+type cacheSize int64
+
+// onceThrough is for a connection that reads every page once, and gains nothing by keeping it.
+const onceThrough cacheSize = 4 << 20
+
+// pragma counts a page twice: SQLite keeps 4 KiB and a little, for which the allocator takes 8.
+func (c cacheSize) pragma() string { return fmt.Sprintf("cache_size(-%d)", c/2/1024) }
