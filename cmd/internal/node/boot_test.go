@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/readiness"
+)
+
+// idleHost opens no store.
+type idleHost struct{ readiness.Host }
+
+func (idleHost) Opening() (module, progress string) { return "", "" }
+
+// TestBootUndoesAnEndedStart ends a start in each way while its second step runs.
+func TestBootUndoesAnEndedStart(t *testing.T) {
+	t.Parallel()
+	failure := errors.New("failure")
+	for name, c := range map[string]struct {
+		signal, fault bool
+		// result is what the second step returns, once it is cancelled if a signal or a fault comes.
+		result  error
+		stopped bool
+		err     error
+		undone  []string
+	}{
+		"step fails":              {result: failure, err: failure, undone: []string{"first"}},
+		"signal":                  {signal: true, result: errors.New("interrupted"), stopped: true, undone: []string{"first"}},
+		"signal as the step ends": {signal: true, stopped: true, undone: []string{"second", "first"}},
+		"fault":                   {fault: true, result: errors.New("interrupted"), err: failure, undone: []string{"first"}},
+		"fault as the step ends":  {fault: true, err: failure, undone: []string{"second", "first"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
+			b := &boot{state: &readiness.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: time.Minute, log: slog.New(slog.DiscardHandler)}
+			var undone []string
+			recorded := func(name string, start func(context.Context) error) step {
+				return step{name: name, start: start, budget: time.Minute, stop: func(ctx context.Context) error {
+					undone = append(undone, name)
+					return ctx.Err()
+				}}
+			}
+			stopped, err := b.start(t.Context(), []step{recorded("first", nothing), recorded("second", func(ctx context.Context) error {
+				switch {
+				case c.signal:
+					signals <- os.Interrupt
+				case c.fault:
+					faults <- failure
+				default:
+					return c.result
+				}
+				<-ctx.Done()
+				return c.result
+			})})
+			require.ErrorIs(t, err, c.err)
+			require.Equal(t, c.stopped, stopped)
+			require.Equal(t, c.undone, undone)
+		})
+	}
+}
