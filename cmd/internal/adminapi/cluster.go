@@ -45,7 +45,7 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// outlookTimeout is how long a node has to say how it is, which takes it checkTimeout at the most.
+// outlookTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.
 const outlookTimeout = CheckTimeout + time.Second
 
 // outlook is how one node is.

@@ -38,7 +38,7 @@ func formerNames(s *settings.Settings, everything bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
 	}
-	usual, _ := folder.UsualName(s.Config.Data.Dir, s.Placed, everything) // claimFolder tells what is wrong
+	usual, _ := folder.UsualName(s.Config.Data.Dir, s.Placed, everything) // ClaimFolder tells what is wrong
 	token, _ := trust.ParseToken(s.Token)                                 // and the loader
 	nodes := filepath.Join(s.Config.Data.Dir, admin.NodesDir)
 	entries, _ := os.ReadDir(nodes)

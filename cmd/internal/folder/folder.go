@@ -51,6 +51,7 @@ func ClaimFolder(dataDir, prefix, name string, placed []string, everything bool)
 	}
 }
 
+// Claim locks the folder of a name and writes a new admin token. It returns a *storage.LockedError if a running node has the name.
 func Claim(dataDir, name string) (*Folder, error) {
 	f := &Folder{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
 	if err := os.MkdirAll(f.Path, 0o700); err != nil {

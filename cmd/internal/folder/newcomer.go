@@ -18,6 +18,7 @@ type Newcomer struct {
 	missing, fresh bool
 }
 
+// NewcomerIn records whether a data dir is empty. Call it before the node writes there.
 func NewcomerIn(dir string) Newcomer {
 	entries, err := os.ReadDir(dir)
 	missing := errors.Is(err, fs.ErrNotExist)

@@ -1,3 +1,3 @@
-// Package node is the process: it puts the graph of modules together, opens the ports, joins the cluster, serves the admin
-// port and stops. node.go shows the whole start from top to bottom.
+// Package node is the process: it wires the modules, connects the parts that host them, and starts and stops all in order. node.go
+// shows the whole start from top to bottom. The parts are the packages beside this one, and none of them imports it.
 package node

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/go-kit/kit/sd"
 	"github.com/prometheus/client_golang/prometheus"
@@ -110,4 +112,29 @@ func (w *network) version(module string, in balance.Instance) string {
 func (w *network) review(ctx context.Context) {
 	w.door.Recheck(func() { w.greetAll(ctx) })
 	w.mesh.Review()
+}
+
+// greetFor is how long members have to show their certificates again after a secret was dropped.
+const greetFor = 5 * time.Second
+
+// greetAll connects to each member once, so that it shows the certificates that it has now. One that is busy is tried again.
+func (w *network) greetAll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, greetFor)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, m := range w.cluster.View().Nodes {
+		if m.Name == w.node.Name {
+			continue
+		}
+		all.Go(func() {
+			for !w.mesh.Probe(ctx, m.Addr, m.Name, m.Boot) {
+				select {
+				case <-ctx.Done():
+					return
+				case <-time.After(time.Second):
+				}
+			}
+		})
+	}
+	all.Wait()
 }

@@ -38,6 +38,7 @@ func openFiles() (uint64, error) {
 // many: a quarter of that is theirs.
 const mostGatewayConns = 4096
 
+// RoomForGateways returns how many connections of gateways the limit of open files allows.
 func RoomForGateways() (int, error) {
 	files, err := openFiles()
 	if err != nil || files <= ownDescriptors {

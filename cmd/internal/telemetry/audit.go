@@ -58,6 +58,7 @@ func (a *Audit) reopen() error {
 	return nil
 }
 
+// Close stops keeping lines and closes the file.
 func (a *Audit) Close() error {
 	a.log.Store(nil)
 	a.mu.Lock()

@@ -64,6 +64,7 @@ func (l *LogLevel) Settle() {
 	}
 }
 
+// State returns the level, and when a temporary one ends.
 func (l *LogLevel) State() admin.LevelState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
