@@ -35,8 +35,14 @@ type rule struct {
 	why        string
 }
 
-// aboveProgram are the rooms of cmd that stand on the lowest ones.
-var aboveProgram = []string{"holon/cmd/internal/admin", "holon/cmd/internal/node", "holon/cmd/internal/command"}
+// internal is the rule for a package of cmd/internal that may import only the listed ones beside it.
+func internal(name, mayImport, why string) rule {
+	r := rule{of: "holon/cmd/internal/" + name, never: []string{"holon/cmd/..."}, why: why}
+	for _, other := range strings.Fields(mayImport) {
+		r.but = append(r.but, "holon/cmd/internal/"+other)
+	}
+	return r
+}
 
 var rules = []rule{
 	{of: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it"},
@@ -64,11 +70,21 @@ var rules = []rule{
 	{of: "holon/modules/...", never: []string{"holon/cmd/..."}, why: "programs are made of modules, not the other way round"},
 	{of: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
 	{of: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
-	{of: "holon/cmd/internal/program", never: aboveProgram, why: "everything in cmd reads it"},
-	{of: "holon/cmd/internal/text", never: aboveProgram, why: "it writes for all others"},
-	{of: "holon/cmd/internal/exit", never: aboveProgram, why: "all others return its errors"},
+	internal("program", "", "everything in cmd reads it"),
+	internal("text", "", "it writes for all others"),
+	internal("exit", "", "all others return its errors"),
 	{of: "holon/cmd/internal/console", onlyStdlib: true, why: "it is files, and whatever serves them is elsewhere"},
-	{of: "holon/cmd/internal/admin", never: []string{"holon/cmd/internal/node", "holon/cmd/internal/command"}, why: "both sides speak it"},
+	internal("admin", "exit program text", "both sides speak it"),
+	internal("folder", "admin exit text", "settings are read from a node's folder, so it cannot depend on them"),
+	internal("telemetry", "admin program text", "commands log without a node"),
+	internal("settings", "address admin exit folder program text", "commands read settings without a node"),
+	internal("credentials", "admin exit folder settings telemetry text", "commands issue tokens and certificates without a node"),
+	internal("backups", "admin exit folder settings text", "commands back up and restore stopped nodes"),
+	internal("homes", "admin backups exit folder", "a claim to data depends on the stores and the cluster alone"),
+	internal("ports", "address exit settings", "a port does not know what it serves"),
+	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),
+	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
+	internal("adminapi", "admin console folder ports pulse readiness settings telemetry text", "the node gives each handler what it needs"),
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
 }
 
@@ -221,6 +237,8 @@ func TestImportRulesBite(t *testing.T) {
 	}
 	require.True(t, refused("holon/modules/order/orderfx", "holon/cluster"))
 	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
+	require.True(t, refused("holon/cmd/internal/adminapi", "holon/cmd/internal/node"))
+	require.True(t, refused("holon/cmd/internal/folder", "holon/cmd/internal/settings"))
 }
 
 func (r rule) forbids(imported, module string, p listed) bool {
