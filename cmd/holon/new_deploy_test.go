@@ -208,7 +208,7 @@ func buildsAsItsDockerfileSays(t *testing.T, root string, withNetwork func(comma
 	said, _ = typeIn(t, root, nil, filepath.Join(out, "shop"), "version")
 	require.Contains(t, said, "shop 4.5.6 ")
 	files := textsBelow(t, filepath.Join(root, "deploy"))
-	for _, module := range []string{"note", "invoice", "parcel"} {
+	for _, module := range []string{"note", "gift-card", "time-window"} {
 		require.Contains(t, files["kubernetes/split/deployment-"+module+".yaml"], "HOLON_DATABASE_FILE")
 	}
 }
