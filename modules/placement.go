@@ -3,7 +3,6 @@ package modules
 import (
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -171,9 +170,6 @@ func find(all []Module, name string) (Module, error) {
 	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
 }
 
-// validName is what a module may be called: it is a word of the command line, a file's name and a label of metrics.
-var validName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,39}$`)
-
 // checkHTTP looks at a module that is a handler, by itself and beside the others.
 func checkHTTP(all []Module, m Module) error {
 	if m.HTTP == nil {
@@ -220,7 +216,7 @@ func check(all []Module) error {
 		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):
 			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
 		}
-		if !validName.MatchString(m.Name) {
+		if !contract.IsModuleName(m.Name) {
 			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
 		}
 		if err := checkHTTP(all, m); err != nil {
