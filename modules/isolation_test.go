@@ -79,7 +79,8 @@ func TestSharedProvidersKeepWorkingWithAWarning(t *testing.T) {
 				toy("z", nil, row.provide, withNotebook(), hooks("z")), toy("c", nil, client), toy("d", nil, client))
 			require.NoError(t, err)
 			require.Equal(t, &cache{"z"}, got)
-			require.Contains(t, log.String(), `level=WARN msg="module a takes `+row.what+" from module z: this fails on separate nodes")
+			require.Contains(t, log.String(), `level=WARN msg="two modules share a provider`)
+			require.Contains(t, log.String(), "module a takes "+row.what+" from module z")
 			require.NoError(t, h.StartModules(t.Context(), "a", "c", "d", "z"))
 			require.Equal(t, []string{"z", "a"}, order, "the provider starts first")
 

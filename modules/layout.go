@@ -187,7 +187,8 @@ func (l *layout) dependencies(module string) (names []string) {
 // warn logs each shared value.
 func (l *layout) warn(log *slog.Logger) {
 	for _, s := range l.shared {
-		log.Warn(fmt.Sprintf("%s takes %v from %s: this fails on separate nodes, and neither module can be restarted", s.to.title, s.key, s.from.title),
+		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
+			"what", fmt.Sprintf("%s takes %v from %s", s.to.title, s.key, s.from.title),
 			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
 	}
 }
