@@ -10,6 +10,7 @@ import "net/http"
 import "github.com/ThreeDotsLabs/watermill/message"
 import "net"
 import "holon/modules/storage/schedule"
+import "log/slog"
 import "holon/modules/storage"
 import "syscall"
 import "time"
@@ -66,6 +67,7 @@ type Host struct {
 	_ [0]func() // no ==
 }
 
+func (*Host) CanRestart(module string) error
 func (*Host) Check(ctx context.Context) map[string]error
 func (*Host) ClaimStores(ctx context.Context) error
 func (*Host) CloseStores(ctx context.Context) error
@@ -77,12 +79,17 @@ func (*Host) ResumeRelays()
 func (*Host) RunSchedule(name string) bool
 func (*Host) Schedules(ctx context.Context) ([]schedule.State, error)
 func (*Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+func (*Host) Shutdown(ctx context.Context) error
 func (*Host) Start(ctx context.Context) error
+func (*Host) StartModules(ctx context.Context, names ...string) error
 func (*Host) StartRelays(ctx context.Context) error
 func (*Host) StartRouters(ctx context.Context) error
 func (*Host) Stop()
+func (*Host) StopModules(ctx context.Context, names ...string) error
 func (*Host) StopRelays()
+func (*Host) StopRequests() <-chan StopRequest
 func (*Host) StopRouters()
+func (*Host) StopTimeout() time.Duration
 func (*Host) Stores() []*storage.DB
 func (*Host) Withdraw(module string)
 
@@ -109,6 +116,7 @@ type Module struct {
 	Surface     any
 	HTTP        *HTTP
 	Offer       fx.Option
+	StopTimeout time.Duration
 }
 
 func (Module) Grant(method contract.Described, to ...string) Module
@@ -147,6 +155,7 @@ type Placement struct {
 }
 
 func (Placement) Options() (fx.Option, error)
+func (Placement) Wire(log *slog.Logger, node ...fx.Option) error
 
 type Ports struct {
 	_ [0]func() // no ==
@@ -180,6 +189,11 @@ type Standing struct {
 const Starting State = "starting"
 
 type State string
+
+type StopRequest struct {
+	Module   string
+	ExitCode int
+}
 
 const Stopping State = "stopping"
 

@@ -47,6 +47,7 @@ type Node struct {
 
 func (*Node) Do(t *testing.T, r Request) Reply
 func (*Node) Events() *events.Office
+func (*Node) Restart(t *testing.T, module string)
 func (*Node) Serve(module string)
 func (*Node) Settled(t *testing.T)
 func (*Node) SignIn(t *testing.T, email string) (token string)
