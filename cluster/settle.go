@@ -43,6 +43,11 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 	held, has := c.settled[claim.Module]
 	c.mu.Unlock()
 	if has && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
+		if claim.Keep != nil {
+			if err := claim.Keep(ctx, held); err != nil {
+				return Home{}, err
+			}
+		}
 		return held, nil
 	}
 	own := c.roster.own()
