@@ -1,12 +1,15 @@
 package modules
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/go-kit/kit/endpoint"
 	"go.uber.org/fx"
 
 	"holon/modules/internal/wiring"
@@ -15,6 +18,7 @@ import (
 	"holon/modules/storage/schedule"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/status"
 )
 
 // results are the types that the constructors of the kernel's options return, with the option.
@@ -24,6 +28,9 @@ var results = map[wiring.Key]string{
 	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
 	wiring.KeyOf[events.Present]():        "modules.Presents",
 	wiring.KeyOf[[]schedule.Schedule]():   "modules.Schedules",
+
+	{Type: reflect.TypeFor[[]endpoint.Middleware](), Name: "middleware"}:       "modules.CallMiddleware",
+	{Type: reflect.TypeFor[[]message.HandlerMiddleware](), Name: "middleware"}: "modules.EventMiddleware",
 }
 
 // stored are the values that Storage provides.
@@ -39,6 +46,12 @@ func (l *layout) explain(parts []*part, cause error) error {
 		for _, k := range p.use.Twice(cause) {
 			texts = append(texts, p.twice(k))
 		}
+		if t := p.use.NotConstructor(cause); t != nil {
+			texts = append(texts, p.notConstructor(t))
+		}
+		if p.use.InCycle(cause) {
+			texts = append(texts, fmt.Sprintf("%s has a cycle of constructors: remove one of these arguments\n\t%v", p.title, cause))
+		}
 	}
 	if texts == nil {
 		texts = clashes(parts, cause)
@@ -46,15 +59,23 @@ func (l *layout) explain(parts []*part, cause error) error {
 	switch {
 	case texts != nil:
 		return errors.New(strings.Join(slices.Compact(texts), "\n"))
-	case len(parts) == 1 && parts[0].ownApp:
-		return fmt.Errorf("%s: %w", parts[0].title, cause)
-	default:
+	case len(parts) != 1 || !parts[0].ownApp:
 		return cause
+	case status.From(cause).Reason == "storage_closed":
+		return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the OnStart of an fx.Hook", parts[0].title)
+	default:
+		return fmt.Errorf("%s: %w", parts[0].title, cause)
 	}
 }
 
 func (l *layout) missing(p *part, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
+	for _, m := range l.place.All {
+		client := wiring.Read(fx.Provide(m.Client))
+		if len(client.Provides) > 0 && slices.Contains(p.use.Provides, client.Provides[0]) && slices.Contains(client.Takes, k) {
+			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, k)
+		}
+	}
 	if slices.Contains(l.surfaces, p) {
 		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings, and calls a method for anything else"
 	}
@@ -63,6 +84,9 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 	}
 	if slices.Contains(stored, k) {
 		return p.title + " uses a database or events but has no storage: add modules.Storage to its Offer"
+	}
+	if k == wiring.KeyOf[context.Context]() {
+		return takes + ", which constructors do not get: move the work that needs one into an fx.Hook"
 	}
 	var owners []string
 	for _, m := range l.place.All {
@@ -101,6 +125,15 @@ func (p *part) twice(k wiring.Key) string {
 	default:
 		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, k)
 	}
+}
+
+func (p *part) notConstructor(t reflect.Type) string {
+	for _, k := range p.use.Open() {
+		if option, ok := results[k]; ok && k.Name == "" { // middleware is open wherever a module has none
+			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
+		}
+	}
+	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
 // clashes names the types that two parts of the node's graph both provide, if that is the cause.

@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -43,4 +44,20 @@ func (u Use) Twice(cause error) (twice []Key) {
 		}
 	}
 	return twice
+}
+
+// NotConstructor returns the type of what the options give in place of a constructor, if that is the cause. Otherwise it returns nil.
+func (u Use) NotConstructor(cause error) reflect.Type {
+	for _, t := range u.values {
+		if text := cause.Error(); strings.HasSuffix(text, "(type "+t.String()+")") || text == t.String()+" must provide at least one non-error type" {
+			return t
+		}
+	}
+	return nil
+}
+
+// InCycle reports whether the cause is a cycle through a constructor of the options.
+func (u Use) InCycle(cause error) bool {
+	return strings.Contains(cause.Error(), "\n\tdepends on ") &&
+		slices.ContainsFunc(u.Provides, func(k Key) bool { return strings.Contains(cause.Error(), " "+k.String()+" provided by ") })
 }

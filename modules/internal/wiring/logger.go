@@ -10,10 +10,12 @@ import (
 
 // Logger has an app log at debug level.
 func Logger(log *slog.Logger) fx.Option {
+	// A graph with a cycle cannot make its logger. Fx then prints all its events, by default to stderr.
+	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug)) //nolint:staticcheck // no other option sets the fallback
 	if !log.Enabled(context.Background(), slog.LevelDebug) {
-		return fx.NopLogger
+		return fx.Options(fallback, fx.NopLogger)
 	}
-	return fx.WithLogger(func() fxevent.Logger { return quietFx(log) })
+	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return quietFx(log) }))
 }
 
 // quietFx puts fx's own lines at debug, its errors too: they come back from Start and Stop and are told once.

@@ -35,6 +35,8 @@ type Use struct {
 	Takes, Provides []Key
 	// Public is the part of Provides that is not marked fx.Private.
 	Public []Key
+	// values are the types of what is given as a constructor and provides nothing.
+	values []reflect.Type
 }
 
 // Open returns what the options take and do not provide. A value group is always open, because others may add to it.
@@ -80,6 +82,9 @@ func (u *Use) provide(targets []reflect.Value, private bool) {
 	for _, target := range targets {
 		takes, results := signature(target)
 		u.Takes, u.Provides = append(u.Takes, takes...), append(u.Provides, results...)
+		if results == nil && target.Type() != reflect.TypeOf(fx.Private) {
+			u.values = append(u.values, target.Type())
+		}
 		if !private {
 			u.Public = append(u.Public, results...)
 		}

@@ -1,0 +1,77 @@
+package modules_test
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/go-kit/kit/endpoint"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/transport/rpc"
+	"holon/transport/web"
+)
+
+// cycle has two constructors that take each other's result.
+func cycle() fx.Option {
+	return fx.Provide(func(*http.Client) *cache { return nil }, func(*cache) *http.Client { return nil })
+}
+
+func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
+	t.Parallel()
+	calls := modules.CallMiddleware(func() []endpoint.Middleware { return nil })
+	handlers := modules.EventMiddleware(func() []message.HandlerMiddleware { return nil })
+	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
+	surfaced, greedy := toy("a", nil), toy("b", nil)
+	surfaced.Surface = web.Surface{}
+	greedy.Client = func(rpc.Link, *cache) *pinger { return nil }
+	reads := fx.Invoke(func(db *storage.DB) error {
+		q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
+		return q.Read(t.Context(), func(context.Context, storage.DBTX) error { return nil })
+	})
+	for want, all := range map[string][]modules.Module{
+		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cycle())},
+		"module gateway has a cycle of constructors":                                {toy("a", nil), {Name: "gateway", Offer: cycle()}},
+		"module a has a value of type *modules_test.cache where a constructor must": {toy("a", nil, fx.Provide(new(cache), fx.Private))},
+		"the Surface of module a has a value of type web.Surface where":             {surfaced, gateway},
+		"module a gives modules.Run a value of type func(context.Context) error: give it a constructor that returns modules.Runner": {
+			toy("a", nil, modules.Run(func(context.Context) error { return nil })),
+		},
+		"module a has modules.CallMiddleware twice: merge them":         {toy("a", nil, calls, calls)},
+		"module a has modules.EventMiddleware twice: merge them":        {toy("a", nil, handlers, handlers)},
+		"module a takes context.Context, which constructors do not get": {toy("a", nil, fx.Invoke(func(context.Context) {}))},
+		"module a uses its database in a constructor":                   {toy("a", nil, withNotebook(), reads)},
+		"the Client of module b takes *modules_test.cache": {
+			greedy, {Name: "a", Needs: []string{"b"}, Offer: fx.Invoke(func(*pinger) {})},
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			_, _, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+			require.ErrorContains(t, err, want)
+		})
+	}
+}
+
+func TestCycleWritesNothingToStderr(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "stderr")
+	file, err := os.Create(path)
+	require.NoError(t, err)
+	stderr := os.Stderr
+	os.Stderr = file
+	defer func() { os.Stderr = stderr }()
+
+	_, _, err = hosted(t, slog.New(slog.DiscardHandler), toy("a", nil, cycle()))
+	require.Error(t, err)
+	require.NoError(t, file.Close())
+	written, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Empty(t, string(written))
+}
