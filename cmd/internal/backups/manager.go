@@ -183,6 +183,8 @@ func backupRefused(err error) *status.Error {
 		code = status.Conflict
 	case errors.Is(err, storage.ErrCorrupt):
 		reason, hint = admin.DataCorrupt, "an earlier backup may be valid: check it with holon restore --dry-run --from and its folder"
+	case status.From(err).Reason == "storage_closed":
+		code, hint = status.Unavailable, "holon health says why that module is stopped, and holon restart MODULE starts it"
 	case errors.Is(err, context.Canceled):
 		code = status.Canceled
 	default:

@@ -105,9 +105,12 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 		}
 		fmt.Fprintln(w)
 	}
-	if len(l.Items) == 0 {
+	switch {
+	case len(l.Asked) == 0:
+		fmt.Fprintln(w, "no node could list its events")
+	case len(l.Items) == 0:
 		fmt.Fprintf(w, "no such events in the logs of %s\n", of)
-	} else {
+	default:
 		t := text.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
 			t.Row(cells(i.Node, text.Stamp(i.Time), i.ID, i.Topic, i.Key, i.To(), string(i.State), strconv.Itoa(i.Attempts), i.Next(now), text.Shortened(i.Reason))...)
