@@ -11,7 +11,7 @@ import (
 // Logger has an app log at debug level.
 func Logger(log *slog.Logger) fx.Option {
 	// A graph with a cycle cannot make its logger. Fx then prints all its events, by default to stderr.
-	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug)) //nolint:staticcheck // no other option sets the fallback
+	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug))
 	if !log.Enabled(context.Background(), slog.LevelDebug) {
 		return fx.Options(fallback, fx.NopLogger)
 	}
