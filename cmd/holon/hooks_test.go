@@ -123,6 +123,7 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 	touch("broken")
 	require.Contains(t, restart(exit.Failed, "gift-card"), "the file broken is there\n  → mend the cause, then: shop restart gift-card n1")
 	require.Contains(t, string(probe.ask(503, "GET", "/readyz", "").raw), "the module is stopped")
+	require.NotContains(t, string(probe.ask(200, "GET", "/status", "").raw), `"free_bytes": 0,`, "the stopped module has not looked at the disk")
 	remove("broken")
 	restart(exit.OK, "gift-card")
 	probe.ask(200, "GET", "/readyz", "")

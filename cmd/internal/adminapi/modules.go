@@ -35,8 +35,9 @@ func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faul
 	lines, disks := office.Lines(), office.Disks()
 	out.Events, out.EventsFault = r.waiting(ctx, faults)
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
-	if len(disks) > 0 && disks[0].Free+disks[0].Need > 0 { // one data dir, one disk, at which somebody has looked
-		out.Disk = &admin.DiskStatus{Free: disks[0].Free, MinFree: disks[0].MinFree, Low: disks[0].Low, Since: disks[0].Since}
+	// One data dir, one disk. A module that has not started has not looked at it.
+	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
+		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
 	}
 	if jump := office.ClockJump(); jump.By != 0 {
 		out.ClockJump = jump.By.Round(time.Second).String()
