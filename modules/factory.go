@@ -59,11 +59,11 @@ func (f *factory) first(shared placed) (all instances, err error) {
 			i = &instance{services: f.services, name: p.owner}
 		}
 		if i.part = p; !p.ownApp {
-			i.app = p.hooks
+			i.hooks = f.layout.hooks[p.owner]
 		}
 		made[p.owner] = i
 	}
-	for _, name := range wiring.Order(slices.Collect(maps.Keys(made)), f.layout.dependencies) {
+	for _, name := range wiring.Order(slices.Collect(maps.Keys(made)), f.layout.dependencies, f.layout.sources) {
 		all = append(all, made[name])
 	}
 	f.cache = storesCache / int64(max(len(all.stores()), 1))
@@ -90,15 +90,12 @@ func (f *factory) next(p *part) (*instance, error) {
 
 // wire makes the app of a run.
 func (f *factory) wire(p *part, options ...fx.Option) (*instance, error) {
-	i := &instance{services: f.services, name: p.owner, part: p, metrics: f.metrics.Begin()}
+	i := &instance{services: f.services, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.Begin()}
 	values := maps.Clone(f.values)
 	wiring.Set[prometheus.Registerer](values, i.metrics)
-	i.app = fx.New(wiring.Logger(f.log), values.Provide(p.use.Open()), p.wire(p.scope...), fx.Options(options...),
-		fx.Invoke(func(parts placed) { i.placed = parts }))
-	if err := i.app.Err(); err != nil {
+	if err := f.layout.wireApp(p, values, f.log, i.hooks, fx.Options(options...), fx.Invoke(func(parts placed) { i.placed = parts })); err != nil {
 		i.metrics.End()
-		f.log.Debug("wiring failed", "module", p.owner, "err", err)
-		return nil, f.layout.explain([]*part{p}, wiring.Cause(err))
+		return nil, err
 	}
 	return i, nil
 }

@@ -51,7 +51,7 @@ func newHost(
 	}
 	s := &services{dispatcher: d, adapter: a, local: local, board: b, log: log}
 	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, stopped: make(map[string]error)}
-	wiring.Set(values, h)
+	l.hosted = true
 	all, err := h.factory.first(shared)
 	if err != nil {
 		return nil, err
@@ -271,10 +271,22 @@ func (h *Host) Events() *events.Office {
 	return h.office
 }
 
-// Schedules returns those of this node's modules, sorted by name.
+// books returns the schedules of the modules that are not stopped.
+func (h *Host) books() []*schedule.Book {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return gather(h.all, func(i *instance) []*schedule.Book {
+		if _, stopped := h.stopped[i.name]; stopped {
+			return nil
+		}
+		return i.books()
+	})
+}
+
+// Schedules returns those of this node's modules, sorted by name. A stopped module has none.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
-	for _, b := range gather(h.instances(), (*instance).books) {
+	for _, b := range h.books() {
 		some, err := b.States(ctx)
 		if err != nil {
 			return nil, err
@@ -287,5 +299,5 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 
 // RunSchedule has a schedule run now, and reports whether this node has one of that name.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(gather(h.instances(), (*instance).books), func(b *schedule.Book) bool { return b.Run(name) })
+	return slices.ContainsFunc(h.books(), func(b *schedule.Book) bool { return b.Run(name) })
 }

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"go.uber.org/fx"
-
 	"holon/modules/internal/runmetrics"
+	"holon/modules/internal/wiring"
 	"holon/modules/storage/schedule"
 	"holon/transport/rpc"
 )
@@ -25,12 +24,12 @@ type instance struct {
 	name string
 	// part is nil for what a program has added to the graph with Part, which has no contract.
 	part *part
-	// app has the hooks, and metrics what the run has registered. Each is nil where it is the node's.
-	app     *fx.App
+	// hooks are the run's, and metrics what it has registered. Each is nil where it is the node's.
+	hooks   *wiring.Lifecycle
 	metrics *runmetrics.Run
 	probes  []*probe
 
-	// registered says that the dispatcher and the adapter have the handlers, hooked that the OnStart hooks have run, and running that
+	// registered says that the dispatcher and the adapter have the handlers, hooked that the OnStart hooks have begun, and running that
 	// the start is complete.
 	registered, hooked, running bool
 	started                     []running
@@ -74,12 +73,11 @@ func (i *instance) start(ctx context.Context) error {
 	if err := i.register(); err != nil {
 		return err
 	}
-	if i.app != nil {
-		if err := i.app.Start(ctx); err != nil {
-			i.hooked = ctx.Err() != nil // fx has undone the earlier hooks only if it had time left
+	if i.hooks != nil {
+		i.hooked = true
+		if err := i.hooks.Start(ctx); err != nil {
 			return fmt.Errorf("start module %s: OnStart hook: %w", i.name, err)
 		}
-		i.hooked = true
 	}
 	for _, r := range i.Runners {
 		if err := r.Start(ctx); err != nil {
@@ -128,7 +126,7 @@ func (i *instance) stop(ctx context.Context, wait time.Duration) error {
 	if !hooked {
 		return nil
 	}
-	switch err := i.app.Stop(ctx); {
+	switch err := i.hooks.Stop(ctx); {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:

@@ -96,14 +96,12 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 	var got struct {
 		fx.In
 
-		Host       *modules.Host
 		Board      *modules.Board
 		Dispatcher *rpc.Dispatcher
 		Node       modules.Node
 		Absent     *cache `optional:"true"`
 	}
 	h, _ := started(t, toy("a", nil, fx.Populate(&got)))
-	require.Same(t, h, got.Host)
 	require.Equal(t, "n1", got.Node.Name)
 	require.Len(t, got.Board.All(), 1)
 	require.NoError(t, h.CanRestart("a"))

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
 	"holon/modules/internal/wiring"
@@ -20,6 +21,10 @@ type layout struct {
 	shared []sharing
 	// stops gets what modules ask of fx.Shutdowner.
 	stops chan StopRequest
+	// hooks are those of the modules in the node's graph, by module. With Placement.Options there are none: the program's app has them.
+	hooks map[string]*wiring.Lifecycle
+	// hosted says that the node has taken the Host, which wires the parts with an app of their own.
+	hosted bool
 }
 
 // part is an Offer or a Surface, ready to be wired.
@@ -27,15 +32,11 @@ type part struct {
 	module Module
 	// title names the part in errors, and owner is the module that it starts and stops with.
 	title, owner string
-	// wire makes the part with more options in its scope.
-	wire func(more ...fx.Option) fx.Option
-	use  wiring.Use
-	// ownApp says that each run has an fx.App of its own. If not, why is the reason, and hooks has the part's lifecycle.
+	options      fx.Option
+	use          wiring.Use
+	// ownApp says that each run has an fx.App of its own. If not, why is the reason.
 	ownApp bool
 	why    string
-	hooks  *fx.App
-	// scope is what the kernel adds to the part.
-	scope []fx.Option
 }
 
 // sharing is a value that a part takes from another module's Offer, which works only while both are on one node.
@@ -49,17 +50,17 @@ func (p Placement) layout() (*layout, error) {
 	if err := check(p.All); err != nil {
 		return nil, err
 	}
-	l := &layout{place: p, stops: make(chan StopRequest, 1)}
+	l := &layout{place: p, stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
 		m, err := find(p.All, name)
 		if err != nil {
 			return nil, err
 		}
-		wire, err := scope(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+		options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
 		if err != nil {
 			return nil, err
 		}
-		l.offers = append(l.offers, &part{module: m, title: "module " + m.Name, owner: m.Name, wire: wire, why: "the program wires it with Placement.Options"})
+		l.offers = append(l.offers, &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: "the program wires it with Placement.Options"})
 	}
 	for _, m := range p.All {
 		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
@@ -69,20 +70,26 @@ func (p Placement) layout() (*layout, error) {
 		if m.Client != nil {
 			own = []string{m.Name}
 		}
-		wire, err := scope(p.All, m.Name+".surface", contract.Gateway, own, surface(m.Surface), p.settingsOf(m))
+		options, err := Part(p.All, m.Name+".surface", contract.Gateway, own, surface(m.Surface), p.settingsOf(m))
 		if err != nil {
 			return nil, err
 		}
-		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, wire: wire})
+		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, options: options})
 	}
 	return l, nil
+}
+
+// nodeOnly are the values that only a module in the node's graph can use, with the reason.
+var nodeOnly = map[wiring.Key]string{
+	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
+	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
 }
 
 // isolate gives each module an app of its own, except the gateway and those that share a value with the node or with another module.
 func (l *layout) isolate(node wiring.Use) {
 	parts := slices.Concat(l.offers, l.surfaces)
 	for _, p := range parts {
-		p.use = wiring.Read(p.wire())
+		p.use = wiring.Read(p.options)
 		p.ownApp, p.why = p.owner != gateway, "it is part of the node itself"
 	}
 	for _, k := range node.Open() {
@@ -94,6 +101,9 @@ func (l *layout) isolate(node wiring.Use) {
 	}
 	for _, to := range parts {
 		for _, k := range to.use.Open() {
+			if why, ok := nodeOnly[k]; ok && slices.Contains(node.Public, k) {
+				to.pin(why)
+			}
 			for _, from := range l.providers(k) {
 				if from != to && from.owner != to.owner && !slices.Contains(node.Public, k) {
 					l.shared = append(l.shared, sharing{k, from, to})
@@ -103,8 +113,8 @@ func (l *layout) isolate(node wiring.Use) {
 			}
 		}
 	}
-	for _, p := range l.offers {
-		l.giveLifecycle(p)
+	for _, p := range l.inNode() {
+		l.hooks[p.owner] = new(wiring.Lifecycle) // those of a Surface are the gateway's
 	}
 }
 
@@ -115,7 +125,7 @@ func (p *part) pin(why string) {
 	}
 }
 
-// providers returns the offers that give a key to others. A type that several provide is for each one's own use, unless one is the gateway.
+// providers returns the parts that give a key to others. A type that several provide is for each one's own use, unless one is the gateway.
 func (l *layout) providers(k wiring.Key) []*part {
 	found := l.exporters(k)
 	if k.Group == "" && len(found) > 1 {
@@ -124,31 +134,33 @@ func (l *layout) providers(k wiring.Key) []*part {
 	return found
 }
 
-// exporters returns the offers that provide a key without fx.Private.
+// exporters returns the parts that provide a key without fx.Private.
 func (l *layout) exporters(k wiring.Key) []*part {
-	return slices.DeleteFunc(slices.Clone(l.offers), func(p *part) bool { return !slices.Contains(p.use.Public, k) })
+	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return !slices.Contains(p.use.Public, k) })
 }
 
-// giveLifecycle has the hooks and the fx.Shutdowner of a module work alike in both graphs. Those of a Surface are the gateway's.
-func (l *layout) giveLifecycle(p *part) {
-	p.scope = []fx.Option{fx.Decorate(func() fx.Shutdowner {
-		return wiring.Shutdowner(func(code int) {
-			select {
-			case l.stops <- StopRequest{Module: p.owner, ExitCode: code}:
-			default: // the first request counts
-			}
-		})
-	})}
-	if !p.ownApp {
-		var lifecycle fx.Lifecycle
-		p.hooks = fx.New(fx.NopLogger, fx.Populate(&lifecycle))
-		p.scope = append(p.scope, fx.Decorate(func() fx.Lifecycle { return lifecycle }))
+// scoped gives a part its module's fx.Lifecycle and fx.Shutdowner, which work alike in both graphs. The scope is around the part's own, so
+// that the part may decorate them too.
+func (l *layout) scoped(p *part, hooks *wiring.Lifecycle) fx.Option {
+	if hooks == nil {
+		return p.options
 	}
-	for _, s := range l.surfaces {
-		if s.owner == p.owner {
-			s.scope = p.scope
+	shutdown := wiring.Shutdowner(func(code int) {
+		select {
+		case l.stops <- StopRequest{Module: p.owner, ExitCode: code}:
+		default: // the first request counts
 		}
+	})
+	return fx.Module(p.owner, fx.Decorate(func() (fx.Lifecycle, fx.Shutdowner) { return hooks, shutdown }), p.options)
+}
+
+// wireApp makes the own app of a part from the node's values.
+func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
+	if err := fx.New(wiring.Logger(log), values.Provide(p.use.Open()), l.scoped(p, hooks), fx.Options(more...)).Err(); err != nil {
+		log.Debug("wiring failed", "module", p.owner, "err", err)
+		return l.explain([]*part{p}, wiring.Cause(err))
 	}
+	return nil
 }
 
 // inNode returns the parts of the node's graph.
@@ -164,10 +176,9 @@ func (l *layout) nodeParts() fx.Option {
 		if p.ownApp {
 			wanted = append(wanted, p.use.Open()...)
 		} else {
-			options = append(options, p.wire(p.scope...))
+			options = append(options, l.scoped(p, l.hooks[p.owner]))
 		}
 	}
-	wanted = slices.DeleteFunc(wanted, func(k wiring.Key) bool { return k == wiring.KeyOf[*Host]() }) // it is made of these values
 	return fx.Options(append(options, wiring.Collect(wanted))...)
 }
 
@@ -176,6 +187,11 @@ func (l *layout) dependencies(module string) (names []string) {
 	if m, err := find(l.place.All, module); err == nil {
 		names = l.place.clients(m)
 	}
+	return append(names, l.sources(module)...)
+}
+
+// sources are the modules whose values one takes. They start first even if they call it: a call can cope with a module that is not there yet.
+func (l *layout) sources(module string) (names []string) {
 	for _, s := range l.shared {
 		if s.to.owner == module {
 			names = append(names, s.from.owner)

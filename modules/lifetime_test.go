@@ -17,6 +17,7 @@ import (
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/storage"
+	"holon/modules/storage/schedule"
 	"holon/transport/capacity"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -143,6 +144,10 @@ func TestFailedRestartCanBeRepeated(t *testing.T) {
 	for want, fail := range map[string]func(fx.Lifecycle) error{
 		"module a: no luck":        func(fx.Lifecycle) error { return errors.New("no luck") },
 		`module a: panic: "twice"`: func(fx.Lifecycle) error { panic("twice") },
+		"start module a: OnStart hook: panic: no luck": func(l fx.Lifecycle) error {
+			l.Append(fx.StartHook(func() { panic("no luck") }))
+			return nil
+		},
 		"start module a: OnStart hook: no luck": func(l fx.Lifecycle) error {
 			l.Append(fx.StartHook(func() error { return errors.New("no luck") }))
 			return nil
@@ -214,4 +219,39 @@ func TestMetricsEndWithTheRun(t *testing.T) {
 	require.Equal(t, []int{1, 2}, []int{series("a_own"), series("holon_capacity_used")})
 	require.NoError(t, h.StopModules(t.Context(), "a", "b"))
 	require.Zero(t, series("a_own", "b_own", "holon_capacity_used", "common_total"))
+}
+
+func TestCancelledStartUndoesEarlierHooks(t *testing.T) {
+	t.Parallel()
+	const starts = 200
+	var cancel context.CancelFunc
+	var undone atomic.Int64
+	h, _, err := hosted(t, slog.New(slog.DiscardHandler), toy("a", nil, fx.Invoke(func(l fx.Lifecycle) {
+		l.Append(fx.StopHook(func() { undone.Add(1) }))
+		l.Append(fx.StartHook(func() error { cancel(); return context.Canceled }))
+	})))
+	require.NoError(t, err)
+	for range starts {
+		var ctx context.Context
+		ctx, cancel = context.WithCancel(t.Context())
+		require.ErrorIs(t, h.StartModules(ctx, "a"), context.Canceled)
+		cancel()
+	}
+	require.EqualValues(t, starts, undone.Load())
+}
+
+func TestSchedulesBesideAStoppedModule(t *testing.T) {
+	t.Parallel()
+	scheduled := func(name string) modules.Module {
+		return toy(name, nil, withNotebook(), modules.Schedules(func() []schedule.Schedule {
+			return []schedule.Schedule{{Name: name + ".tick", Cron: "@daily", Run: func(context.Context) error { return nil }}}
+		}))
+	}
+	h, _ := started(t, scheduled("a"), scheduled("b"))
+	require.NoError(t, h.StopModules(t.Context(), "a"))
+	all, err := h.Schedules(t.Context())
+	require.NoError(t, err)
+	require.Len(t, all, 1)
+	require.False(t, h.RunSchedule("a.tick"))
+	require.True(t, h.RunSchedule("b.tick"))
 }

@@ -34,7 +34,8 @@ type Placement struct {
 }
 
 // Wire makes the graph of a node, and runs no hook. The options are the node's own: they supply a Node and a prometheus.Registerer, and take
-// the *Host, which gives each run of a module an fx.App of its own. Errors name the module and the remedy.
+// the *Host, which gives each run of a module an fx.App of its own. If they do not take it, a module's constructors run only as far as its
+// fx.Invoke needs them. Errors name the module and the remedy.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 	l, err := p.layout()
 	if err != nil {
@@ -42,9 +43,17 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 	}
 	own := fx.Options(p.kernel(l), fx.Supply(log), fx.Options(node...))
 	l.isolate(wiring.Read(own))
-	if err := fx.New(wiring.Logger(log), l.nodeParts(), own).Err(); err != nil {
+	var values wiring.Values
+	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, fx.Populate(&values)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
 		return l.explain(l.inNode(), wiring.Cause(err))
+	}
+	for _, p := range l.offers {
+		if p.ownApp && !l.hosted {
+			if err := l.wireApp(p, values, log, new(wiring.Lifecycle)); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -123,15 +132,6 @@ func Contracts(all []Module) []contract.Contract {
 // Part is a scope of the graph in which the clients of the needed modules stand ready, bound to the caller. The
 // kernel makes the modules' parts; the binary makes one for its operator's verbs.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
-	wire, err := scope(all, name, caller, needs, options...)
-	if err != nil {
-		return nil, err
-	}
-	return wire(), nil
-}
-
-// scope is Part for a caller that adds more options later.
-func scope(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (func(more ...fx.Option) fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
@@ -148,7 +148,7 @@ func scope(all []Module, name string, caller contract.Caller, needs []string, op
 		}
 		scope = append(scope, fx.Provide(m.Client, fx.Private))
 	}
-	return func(more ...fx.Option) fx.Option { return fx.Module(name, slices.Concat(scope, options, more)...) }, nil
+	return fx.Module(name, append(scope, options...)...), nil
 }
 
 // Names returns the modules' names, sorted.

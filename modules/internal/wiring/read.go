@@ -13,6 +13,8 @@ import (
 type Key struct {
 	Type        reflect.Type
 	Name, Group string
+	// Member is the type of a group's values, and Type is nil then: groups of one name and different types have nothing in common.
+	Member reflect.Type
 }
 
 // KeyOf is the key of a type without a name.
@@ -37,12 +39,15 @@ type Use struct {
 	Public []Key
 	// values are the types of what is given as a constructor and provides nothing.
 	values []reflect.Type
+
+	// unmet is Takes without what a nested fx.Module provides to itself, and visible is Provides without what such a module keeps private.
+	unmet, visible []Key
 }
 
 // Open returns what the options take and do not provide. A value group is always open, because others may add to it.
 func (u Use) Open() (open []Key) {
-	for _, k := range u.Takes {
-		if (k.Group != "" || !slices.Contains(u.Provides, k)) && !slices.Contains(open, k) {
+	for _, k := range u.unmet {
+		if (k.Group != "" || !slices.Contains(u.visible, k)) && !slices.Contains(open, k) {
 			open = append(open, k)
 		}
 	}
@@ -63,7 +68,7 @@ func (u *Use) options(list reflect.Value) {
 		case "optionGroup":
 			u.options(o)
 		case "moduleOption":
-			u.options(o.FieldByName("options"))
+			u.module(o.FieldByName("options"))
 		case "provideOption":
 			targets := elements(o.FieldByName("Targets"))
 			u.provide(targets, slices.ContainsFunc(targets, func(t reflect.Value) bool { return t.Type() == reflect.TypeOf(fx.Private) }))
@@ -71,17 +76,32 @@ func (u *Use) options(list reflect.Value) {
 			u.provide(elements(o.FieldByName("Targets")), o.FieldByName("Private").Bool())
 		case "invokeOption", "decorateOption":
 			for _, target := range elements(o.FieldByName("Targets")) {
-				takes, _ := signature(target)
-				u.Takes = append(u.Takes, takes...)
+				u.take(target)
 			}
+		case "withLoggerOption":
+			u.take(o.FieldByName("constructor").Elem())
 		}
 	}
 }
 
+func (u *Use) module(options reflect.Value) {
+	var inner Use
+	inner.options(options)
+	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
+	u.unmet, u.visible, u.values = append(u.unmet, inner.Open()...), append(u.visible, inner.Public...), append(u.values, inner.values...)
+}
+
+// take notes what a function takes, and returns its results.
+func (u *Use) take(target reflect.Value) []Key {
+	takes, results := signature(target)
+	u.Takes, u.unmet = append(u.Takes, takes...), append(u.unmet, takes...)
+	return results
+}
+
 func (u *Use) provide(targets []reflect.Value, private bool) {
 	for _, target := range targets {
-		takes, results := signature(target)
-		u.Takes, u.Provides = append(u.Takes, takes...), append(u.Provides, results...)
+		results := u.take(target)
+		u.Provides, u.visible = append(u.Provides, results...), append(u.visible, results...)
 		if results == nil && target.Type() != reflect.TypeOf(fx.Private) {
 			u.values = append(u.values, target.Type())
 		}
@@ -112,7 +132,7 @@ func signature(target reflect.Value) (takes, results []Key) {
 	case t == reflect.TypeFor[fx.Annotated]():
 		takes, results = signature(target.FieldByName("Target").Elem())
 		for i, k := range results {
-			results[i] = key(k.Type, target.FieldByName("Name").String(), target.FieldByName("Group").String())
+			results[i] = key(k.Type, target.FieldByName("Name").String(), target.FieldByName("Group").String(), false)
 		}
 		return takes, results
 	case t.Name() == "annotated" && target.FieldByName("Target").Elem().Kind() == reflect.Func:
@@ -205,7 +225,7 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 // keys returns the key of a type, or those of its fields if it embeds the marker, which is fx.In or fx.Out.
 func keys(t reflect.Type, tag reflect.StructTag, marker reflect.Type) (found []Key) {
 	if !embeds(t, marker) {
-		return []Key{key(t, tag.Get("name"), tag.Get("group"))}
+		return []Key{key(t, tag.Get("name"), tag.Get("group"), marker == reflect.TypeFor[fx.In]())}
 	}
 	for f := range t.Fields() {
 		if f.Type != marker && f.IsExported() {
@@ -227,10 +247,14 @@ func embeds(t, marker reflect.Type) bool {
 	return false
 }
 
-// key leaves out the type of a group: one side has a slice, and the other an element or a slice.
-func key(t reflect.Type, name, group string) Key {
-	if group, _, _ = strings.Cut(group, ","); group != "" {
-		return Key{Group: group}
+// key is the same on both sides of a group, which is taken as a slice and provided as one value or a flattened slice.
+func key(t reflect.Type, name, group string, taken bool) Key {
+	group, flags, _ := strings.Cut(group, ",")
+	if group == "" {
+		return Key{Type: t, Name: name}
 	}
-	return Key{Type: t, Name: name}
+	if t != nil && t.Kind() == reflect.Slice && (taken || strings.Contains(flags, "flatten")) {
+		t = t.Elem()
+	}
+	return Key{Group: group, Member: t}
 }

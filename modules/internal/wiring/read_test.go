@@ -69,6 +69,19 @@ func TestRead(t *testing.T) {
 	}
 }
 
+func TestBothSidesOfAGroupHaveOneKey(t *testing.T) {
+	t.Parallel()
+	taken := wiring.Read(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).Open()
+	for _, provide := range []any{
+		fx.Annotated{Group: "g", Target: func() []byte { return nil }},
+		fx.Annotated{Group: "g,flatten", Target: func() [][]byte { return nil }},
+		fx.Annotate(func() []byte { return nil }, fx.ResultTags(`group:"g"`)),
+		fx.Annotate(func() [][]byte { return nil }, fx.ResultTags(`group:"g,flatten"`)),
+	} {
+		require.Equal(t, taken, wiring.Read(fx.Provide(provide)).Public)
+	}
+}
+
 func TestOrder(t *testing.T) {
 	t.Parallel()
 	needs := map[string][]string{"a": {"d", "elsewhere"}, "b": {"c"}, "c": {"b"}}
