@@ -33,11 +33,9 @@ func Inspect(s *settings.Settings) (*web.API, error) {
 }
 
 // InspectAll puts the graph together without running it, and returns what it has.
-func InspectAll(s *settings.Settings) (Inspected, error) { return inspect(s) }
-
-func inspect(s *settings.Settings, extra ...fx.Option) (found Inspected, err error) {
+func InspectAll(s *settings.Settings) (found Inspected, err error) {
 	n := modules.Node{Name: "inspected", Version: s.Program.Version, DataDir: s.Config.Data.Dir}
-	err = assemble(s, n, slog.New(slog.DiscardHandler), append(extra, fx.Populate(&found))...)
+	err = assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
 
@@ -53,7 +51,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := settings.DatabaseOf(s); err != nil {
 		return err
 	}
-	found, err := inspect(s, fx.Invoke(func(*modules.Host) {}))
+	found, err := InspectAll(s)
 	if err != nil || found.Routes == nil {
 		return err
 	}
