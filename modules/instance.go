@@ -80,7 +80,7 @@ func (i *instance) start(ctx context.Context) error {
 		}
 	}
 	for _, r := range i.Runners {
-		if err := r.Start(ctx); err != nil {
+		if err := i.startRunner(ctx, r); err != nil {
 			return fmt.Errorf("start module %s: %w", i.name, err)
 		}
 		i.started = append(i.started, r)
@@ -92,6 +92,18 @@ func (i *instance) start(ctx context.Context) error {
 		i.log.Debug("module ready", "module", i.name)
 	}
 	return nil
+}
+
+// startRunner waits for a runner after the start is cancelled, so that one that succeeds is stopped, but only for the module's StopTimeout.
+func (i *instance) startRunner(ctx context.Context, r Runner) error {
+	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(i.stopTimeout(), giveUp) })()
+	err := wiring.RunHook(patience, func(context.Context) error { return r.Start(ctx) })
+	if err != nil && patience.Err() != nil {
+		return fmt.Errorf("its Runner has not returned from Start, %s after the start was cancelled", i.stopTimeout())
+	}
+	return err
 }
 
 func (i *instance) stopTimeout() time.Duration {

@@ -255,3 +255,23 @@ func TestSchedulesBesideAStoppedModule(t *testing.T) {
 	require.False(t, h.RunSchedule("a.tick"))
 	require.True(t, h.RunSchedule("b.tick"))
 }
+
+// starter is a runner that only starts.
+type starter func()
+
+func (s starter) Start(context.Context) error { s(); return nil }
+func (starter) Stop()                         {}
+
+// A node that stops waits for a restart, and must still have time for its other modules and its data.
+func TestCancelledStartGivesUpARunnerThatHangs(t *testing.T) {
+	t.Parallel()
+	release := make(chan struct{})
+	defer close(release)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	a := toy("a", nil, modules.Run(func() modules.Runner { return starter(func() { cancel(); <-release }) }))
+	a.StopTimeout = 20 * time.Millisecond
+	h, _, err := hosted(t, slog.New(slog.DiscardHandler), a)
+	require.NoError(t, err)
+	require.ErrorContains(t, h.StartModules(ctx, "a"), "start module a: its Runner has not returned from Start")
+}

@@ -33,7 +33,7 @@ func (l *Lifecycle) Start(ctx context.Context) error {
 	hooks := l.hooks
 	l.mu.Unlock()
 	for _, h := range hooks {
-		if err := runHook(ctx, h.OnStart); err != nil {
+		if err := RunHook(ctx, h.OnStart); err != nil {
 			return err
 		}
 		l.started = append(l.started, h)
@@ -45,14 +45,14 @@ func (l *Lifecycle) Start(ctx context.Context) error {
 func (l *Lifecycle) Stop(ctx context.Context) error {
 	var errs []error
 	for _, h := range slices.Backward(l.started) {
-		errs = append(errs, runHook(ctx, h.OnStop))
+		errs = append(errs, RunHook(ctx, h.OnStop))
 	}
 	l.started = nil
 	return errors.Join(errs...)
 }
 
-// runHook leaves behind a hook that outlasts ctx.
-func runHook(ctx context.Context, hook func(context.Context) error) error {
+// RunHook turns a panic into an error, and leaves behind a hook that outlasts ctx.
+func RunHook(ctx context.Context, hook func(context.Context) error) error {
 	if hook == nil {
 		return nil
 	}
