@@ -157,9 +157,10 @@ func (b *boot) undo(ctx context.Context, s step) error {
 	ctx, cancel := context.WithTimeout(ctx, s.budget)
 	defer cancel()
 	started := time.Now()
+	deadline, _ := ctx.Deadline() // that of the whole stop, if it comes first
 	b.state.SetStage("stopping: " + s.name)
 	err := while(func() error { return s.stop(ctx) }, func() {
-		left := max(s.budget-time.Since(started), 0).Round(time.Second)
+		left := max(time.Until(deadline), 0).Round(time.Second)
 		attrs := []any{"for", s.name, "left", left.String()}
 		if s.waiting != nil {
 			attrs = append(attrs, s.waiting()...)

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -64,4 +66,18 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 			require.Equal(t, c.undone, undone)
 		})
 	}
+}
+
+func TestCountdownEndsWithTheWholeStop(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		b := &boot{state: &readiness.State{Host: idleHost{}}, stopTimeout: time.Minute, log: slog.New(slog.NewTextHandler(&log, nil))}
+		b.running = []step{{name: "modules", budget: time.Hour, stop: func(context.Context) error {
+			<-time.After(1500 * time.Millisecond)
+			return nil
+		}}}
+		require.NoError(t, b.stop(t.Context()))
+		require.Contains(t, log.String(), "for=modules left=59s")
+	})
 }
