@@ -144,7 +144,7 @@ func TestFailedRestartCanBeRepeated(t *testing.T) {
 	for want, fail := range map[string]func(fx.Lifecycle) error{
 		"module a: no luck":        func(fx.Lifecycle) error { return errors.New("no luck") },
 		`module a: panic: "twice"`: func(fx.Lifecycle) error { panic("twice") },
-		"start module a: OnStart hook: panic: no luck": func(l fx.Lifecycle) error {
+		"start module a: OnStart hook: panic: no luck, at ": func(l fx.Lifecycle) error {
 			l.Append(fx.StartHook(func() { panic("no luck") }))
 			return nil
 		},

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 
 	"go.uber.org/fx"
@@ -64,7 +65,7 @@ func RunHook(ctx context.Context, hook func(context.Context) error) error {
 		err := errors.New("the hook ended its goroutine")
 		defer func() {
 			if p := recover(); p != nil {
-				err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+				err = fmt.Errorf("panic: %v, at %s", p, panicSite())
 			}
 			done <- err
 		}()
@@ -75,5 +76,16 @@ func RunHook(ctx context.Context, hook func(context.Context) error) error {
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// panicSite is where the panic began that the caller recovers. The error is shown by probes, so it has no whole stack.
+func panicSite() string {
+	calls := make([]uintptr, 16)
+	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)])
+	for {
+		if f, more := frames.Next(); !more || !strings.HasPrefix(f.Function, "runtime.") && !strings.HasPrefix(f.Function, "internal/") {
+			return fmt.Sprintf("%s:%d", f.File, f.Line)
+		}
 	}
 }
