@@ -31,7 +31,9 @@ func TestOffersWorkAsInOneGraph(t *testing.T) {
 	surfaced.Surface = func() web.Surface { return web.Surface{} }
 	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
 	for name, all := range map[string][]modules.Module{
-		"a nested module has a logger of its own": {toy("a", nil, fx.Module("inner", fx.Supply(slog.Default(), fx.Private)), fx.Invoke(func(*slog.Logger) {}))},
+		"a nested module has a logger of its own": {
+			toy("a", nil, fx.Module("inner", fx.Supply(slog.New(slog.DiscardHandler), fx.Private)), fx.Invoke(func(*slog.Logger) {})),
+		},
 		"a nested module hides another module's value only from itself": {
 			toy("a", nil, fx.Module("inner", fx.Supply(&cache{"inner"}, fx.Private)),
 				fx.Invoke(fx.Annotate(func(c *cache) error { return check(c != nil && c.owner == "b") }, fx.ParamTags(`optional:"true"`)))),
