@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -50,6 +51,8 @@ type wrappedEvent struct {
 	// mu has attempts run one after the other.
 	mu             sync.Mutex
 	committed, ran bool
+	// returned is set when the middleware has returned. A later attempt could take effect after the next event of the key.
+	returned bool
 	// failed is the error of the last attempt.
 	failed error
 }
@@ -62,11 +65,11 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 	m := toMessage(e, r.Replay) // a copy: Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
 	m.SetContext(context.WithValue(ctx, wrappedKey{}, w))
-	produced, err := js.middleware(m)
-	err = cmp.Or(err, unsupported(m, produced))
+	err = runChain(js.middleware, m)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.returned = true
 	switch {
 	case w.committed:
 		if err != nil {
@@ -75,15 +78,26 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 		return w.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
+	case w.failed != nil && judge(w.failed) == notNow:
+		return false, w.failed // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
 	case err != nil && w.failed == nil && slices.Contains(breakerOpen, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").Because(err)
 	case err != nil:
 		return false, err
-	case w.failed != nil && judge(w.failed) == notNow:
-		return false, w.failed // a full disk or a module that is away must not cost the event
 	}
 	// The middleware has dropped the event. Without a receipt it would come again after the next start.
 	return js.write(ctx, r, func(context.Context) error { return nil })
+}
+
+// runChain returns the error of the middleware. A panic is one too.
+func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = status.Wrap(fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+		}
+	}()
+	produced, err := middleware(m)
+	return cmp.Or(err, unsupported(m, produced))
 }
 
 // breakerOpen are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
@@ -111,48 +125,59 @@ func (w *wrappedEvent) attempt(m *message.Message) error {
 	switch {
 	case w.committed:
 		return nil
+	case w.returned:
+		return errors.New("a middleware called the next handler after it had returned")
 	case ctx.Err() != nil:
 		return cmp.Or(w.failed, endedByMiddleware(ctx))
 	}
 	e := *w.event
 	e.Data = m.Payload
 	var own error
+	// slow says that a middleware ended the context while the event's own code ran, and not while it waited for the store.
+	var slow bool
+	ended := func() bool { return ctx.Err() != nil && w.job.Err() == nil }
 	h := w.handler
 	h.handle = func(tx context.Context, e *Event) error {
-		own = w.bounded(ctx, tx, func(tx context.Context) error { return w.handler.handle(tx, e) })
+		if ended() {
+			return errWaited
+		}
+		defer func() { slow = ended() }()
+		own = bounded(ctx, tx, ended, func(tx context.Context) error { return w.handler.handle(tx, e) })
 		return own
 	}
 	if h.prepare != nil {
 		h.prepare = func(ctx context.Context, e *Event) error {
 			own = w.handler.prepare(ctx, e)
+			slow = ended()
 			return own
 		}
 	}
 	w.ran, w.failed = w.try(ctx, &e, h)
-	if w.committed = w.failed == nil; own != nil && errors.Is(w.failed, own) {
+	w.committed = w.failed == nil
+	switch {
+	case !w.committed && slow && own != nil:
+		w.failed = fmt.Errorf("%w: %s", endedByMiddleware(ctx), own.Error())
+	case !w.committed && slow:
+		w.failed = endedByMiddleware(ctx)
+	case own != nil && errors.Is(w.failed, own):
 		w.failed = &causedError{error: w.failed, cause: own}
 	}
 	return w.failed
 }
 
+// errWaited does not count as an attempt: another event or write has used up the time.
+var errWaited = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
+
 // bounded runs a handler in its transaction, and ends its context when a middleware ends the message's. A transaction's context does not
 // inherit that, because the events of a batch share the transaction.
-func (w *wrappedEvent) bounded(msg, tx context.Context, handle func(context.Context) error) error {
-	ended := func() bool { return msg.Err() != nil && w.job.Err() == nil }
-	if ended() {
-		return endedByMiddleware(msg)
-	}
+func bounded(msg, tx context.Context, ended func() bool, handle func(context.Context) error) error {
 	tx, cancel := context.WithCancelCause(tx)
 	defer context.AfterFunc(msg, func() {
 		if ended() {
 			cancel(context.Cause(msg))
 		}
 	})()
-	err := handle(tx)
-	if err != nil && ended() {
-		return fmt.Errorf("%w: %s", endedByMiddleware(msg), err.Error())
-	}
-	return err
+	return handle(tx)
 }
 
 // endedByMiddleware counts as an attempt, which context.Canceled would not.

@@ -1,0 +1,145 @@
+package events_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/sony/gobreaker"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+// TestNoAttemptAfterTheMiddlewareReturned has a middleware give up on an event and still call its handler, after the next event of the key.
+func TestNoAttemptAfterTheMiddlewareReturned(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		h.settings.Retry = nil
+		var gaveUp atomic.Bool
+		late := make(chan error, 1)
+		h.wrap(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
+			return func(m *message.Message) ([]*message.Message, error) {
+				if gaveUp.Swap(true) {
+					return next(m)
+				}
+				m.SetContext(context.WithoutCancel(m.Context()))
+				time.AfterFunc(time.Second, func() {
+					_, err := next(m)
+					late <- err
+				})
+				return nil, errors.New("gave up")
+			}
+		})
+		h.sell(t, oneSale, sale{Key: oneSale.Key, Version: 2})
+		pass(time.Minute)
+		require.Len(t, h.entries(t, events.Parked), 1)
+		require.Len(t, h.postings(t), 1, "the parked event had its effect after the next one")
+		require.ErrorContains(t, <-late, "after it had returned")
+	})
+}
+
+func TestConcurrentAttemptsHaveOneEffect(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		h.wrap(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
+			return func(m *message.Message) ([]*message.Message, error) {
+				var all sync.WaitGroup
+				for range 4 {
+					all.Go(func() { _, _ = next(m) })
+				}
+				all.Wait()
+				return nil, nil
+			}
+		})
+		h.sell(t, oneSale)
+		pass(time.Minute)
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+func TestPanicAfterTheCommitIsLogged(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		h.settings.Retry = nil
+		h.wrap(t, events.On(sold, h.post), func(next message.HandlerFunc) message.HandlerFunc {
+			return func(m *message.Message) ([]*message.Message, error) {
+				_, _ = next(m)
+				panic("oops")
+			}
+		})
+		h.sell(t, oneSale)
+		pass(time.Minute)
+		require.Len(t, h.postings(t), 1)
+		require.Empty(t, h.entries(t, events.Parked))
+		require.Len(t, h.logs.of("a middleware failed after the event's effect was committed"), 1)
+	})
+}
+
+// TestNotNowBehindAnotherError has Retry end with the breaker's error each time, while a module is away for longer than all retries.
+func TestNotNowBehindAnotherError(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHouse(t)
+		breaker := middleware.NewCircuitBreaker(gobreaker.Settings{Timeout: time.Second, ReadyToTrip: func(gobreaker.Counts) bool { return true }})
+		var back atomic.Bool
+		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+			if !back.Load() {
+				return status.New(status.Unavailable, "", "a module is away")
+			}
+			return h.post(ctx, s)
+		}), middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond}.Middleware, breaker.Middleware)
+		h.sell(t, oneSale)
+		pass(2 * time.Minute)
+		back.Store(true)
+		pass(time.Minute)
+		require.Empty(t, h.entries(t, events.Parked))
+		require.Len(t, h.postings(t), 1)
+	})
+}
+
+// TestTimeoutSparesTheNeighbours has events wait for the store while a slow one uses up their time.
+func TestTimeoutSparesTheNeighbours(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		h.settings.Retry = nil
+		h.wrap(t, on(func(ctx context.Context, s sale) error {
+			if s.Key == oneSale.Key {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return h.post(ctx, s)
+		}), middleware.Timeout(time.Second))
+		var sales []sale
+		for i := range 10 {
+			sales = append(sales, sale{Key: strconv.Itoa(i), Version: 1})
+		}
+		h.sell(t, append(sales, oneSale)...)
+		pass(time.Minute)
+		require.Len(t, h.postings(t), 10)
+		require.Len(t, h.entries(t, events.Parked), 1)
+	})
+}
+
+// TestEndedPreparationIsAnAttempt must not have the event come again for ever, whatever the preparation makes of its context.
+func TestEndedPreparationIsAnAttempt(t *testing.T) {
+	t.Parallel()
+	for name, result := range map[string]error{"fails": context.Canceled, "ends well": nil} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newHouse(t)
+				h.wrap(t, events.OnPrepared(sold, func(ctx context.Context, _ sale) error { <-ctx.Done(); return result }, h.post),
+					before(func(m *message.Message) {
+						ctx, cancel := context.WithCancel(m.Context())
+						time.AfterFunc(time.Second, cancel)
+						m.SetContext(ctx)
+					}))
+				h.sell(t, oneSale)
+				h.parkedWith(t, "a middleware has canceled")
+			})
+		})
+	}
+}
