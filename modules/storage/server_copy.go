@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"strings"
 )
 
@@ -67,8 +68,13 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 }
 
 // ReplacedSchema returns the name for a module's schema that is moved out of the way. aside is that of a folder as Aside names it.
+// The end of a name that does not fit is replaced by a checksum, so that names which begin alike stay apart.
 func ReplacedSchema(module, aside string) string {
-	return module[:min(len(module), maxReplaced)] + "_" + strings.ToLower(strings.ReplaceAll(aside, "-", "_"))
+	if len(module) > maxReplaced {
+		sum := fmt.Sprintf("_%08x", crc32.ChecksumIEEE([]byte(module)))
+		module = module[:maxReplaced-len(sum)] + sum
+	}
+	return module + "_" + strings.ToLower(strings.ReplaceAll(aside, "-", "_"))
 }
 
 // maxReplaced is how much of a module's name fits: a server's names have 63 bytes at most, and those of folders 25.

@@ -70,12 +70,13 @@ func (f found) has(table string) bool { return slices.Contains(f.tables, table) 
 // find reads what a schema holds. It names the schema everywhere: the search path goes on to the schemas of other applications.
 func find(ctx context.Context, db querier, schema string) (f found, err error) {
 	var tables, programs string
+	cut := schema[:min(len(schema), maxReplaced)] // earlier releases named a replaced schema so
 	err = db.QueryRowContext(ctx, `SELECT n.oid IS NOT NULL, coalesce(has_schema_privilege(n.oid, 'USAGE'), false),
 			(SELECT coalesce(string_agg(relname::text, '/'), '') FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p')),
-			(SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $2)),
+			(SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $2) OR starts_with(nspname, $3)),
 			CASE WHEN has_database_privilege(current_database(), 'CREATE') THEN ''
 				ELSE format('GRANT CREATE ON DATABASE %I TO %I', current_database(), current_user) END
-		FROM (VALUES (1)) AS one LEFT JOIN pg_namespace n ON nspname = $1`, schema, ReplacedSchema(schema, ReplacedPrefix)).
+		FROM (VALUES (1)) AS one LEFT JOIN pg_namespace n ON nspname = $1`, schema, ReplacedSchema(schema, ReplacedPrefix), ReplacedSchema(cut, ReplacedPrefix)).
 		Scan(&f.schema, &f.usable, &tables, &f.replaced, &f.grant)
 	f.tables = strings.FieldsFunc(tables, func(r rune) bool { return r == '/' })
 	if err == nil && f.has("holon_store") {

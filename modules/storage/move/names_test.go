@@ -2,6 +2,7 @@ package move_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/move"
+	"holon/modules/storage/postgres"
 )
 
 // TestNamesThatDifferInADash are two modules at each step.
@@ -40,4 +42,37 @@ func TestNamesThatDifferInADash(t *testing.T) {
 	r, err := mover.ToServer(t.Context(), "gift-card")
 	require.NoError(t, err)
 	require.NotEmpty(t, r.Tables)
+}
+
+// TestLongNamesThatBeginAlike differ after the part of a name that fits before _replaced_.
+func TestLongNamesThatBeginAlike(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir, server := t.TempDir(), database(t)
+	mover, err := move.Begin(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+		m, err := newModule(name, dir, server, schema)
+		return m.db, err
+	}})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, mover.Close()) }()
+	open := func(name, dir string) error {
+		m, err := newModule(name, dir, server, schema)
+		require.NoError(t, err)
+		defer m.close(t)
+		return m.db.Open(t.Context())
+	}
+	long := strings.Repeat("n", 37)
+	for _, name := range []string{long + "_a", long + "_b"} {
+		require.NoError(t, open(name, dir), "the other module's replaced schema is not this one's")
+		r, err := mover.ToFiles(t.Context(), name)
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(r.Replaced), 63)
+		require.ErrorContains(t, open(name, t.TempDir()), r.Replaced)
+	}
+
+	db := server.Database.Open(postgres.Role{Name: "test", Loose: true, Patient: true}, 1)
+	defer func() { require.NoError(t, db.Close()) }()
+	_, err = db.ExecContext(t.Context(), "CREATE SCHEMA "+long+"_replaced_1")
+	require.NoError(t, err)
+	require.ErrorContains(t, open(long+"_c", t.TempDir()), "was moved", "an earlier release only cut the name")
 }
