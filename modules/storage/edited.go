@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/pressly/goose/v3"
@@ -23,7 +24,8 @@ func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}
-	known, err := digestsOf(ctx, db, part)
+	key := d.digestKey(part)
+	known, err := digestsOf(ctx, db, key)
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}
@@ -38,7 +40,7 @@ func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations
 		was, noted := known[s.Version]
 		switch now := digest(string(text)); {
 		case !noted:
-			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, part, s.Version, now)
+			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, s.Version, now)
 			if err != nil {
 				return fmt.Errorf("note the digest of migration %s: %w", s.Path, err)
 			}
@@ -48,6 +50,14 @@ func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations
 		}
 	}
 	return nil
+}
+
+// digestKey is the name under which digests are kept. Under the name that a module shares with a part, earlier releases have mixed those of both.
+func (d *DB) digestKey(name string) string {
+	if slices.ContainsFunc(d.parts, func(p part) bool { return p.name == namesake+name }) {
+		return "module " + name
+	}
+	return name
 }
 
 func digestsOf(ctx context.Context, db *sql.DB, part string) (map[int64]string, error) {

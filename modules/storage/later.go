@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"github.com/pressly/goose/v3"
 )
@@ -29,7 +28,7 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 		return d.notOpen()
 	}
 	defer d.gate.leave()
-	for _, h := range append(slices.Clone(d.parts), part{d.module, d.migrations}) {
+	for _, h := range d.partsAndModule() {
 		knows, err := d.knows(h.name)
 		if err != nil {
 			return err
@@ -37,12 +36,8 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 		if knows == 0 {
 			continue // a module that only listens has no tables of its own
 		}
-		table := h.name + versionSuffix
-		if h.name == d.module {
-			table = goose.DefaultTablename
-		}
 		var has int64
-		if err := d.engine.querier().QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(table)).Scan(&has); err != nil {
+		if err := d.engine.querier().QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(h.table)).Scan(&has); err != nil {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {

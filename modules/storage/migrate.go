@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
@@ -14,9 +16,13 @@ import (
 
 // part is something with tables of its own in a module's database.
 type part struct {
-	name       string
-	migrations fs.FS
+	// name differs from the module's. table notes which migrations were applied.
+	name, table string
+	migrations  fs.FS
 }
+
+// namesake begins the name of a part that is called like its module.
+const namesake = "part "
 
 // Attach gives a part, such as an event log, tables of its own in the module's file. migrations are goose SQL
 // migrations as in Params; what was applied of them is noted in the table <name>_version, so that the part and the
@@ -26,7 +32,16 @@ type part struct {
 // Parts are migrated in the order they were attached, and before the module: a module knows its parts and may build
 // on their tables, a part knows no module.
 func (d *DB) Attach(name string, migrations fs.FS) {
-	d.parts = append(d.parts, part{name, migrations})
+	p := part{name, name + versionSuffix, migrations}
+	if name == d.module {
+		p.name = namesake + name
+	}
+	d.parts = append(d.parts, p)
+}
+
+// partsAndModule returns all that has migrations, in the order in which they run.
+func (d *DB) partsAndModule() []part {
+	return append(slices.Clone(d.parts), part{d.module, goose.DefaultTablename, d.migrations})
 }
 
 // history is the migrations of the module or of a part, and what the file has of them.
@@ -77,13 +92,13 @@ const moduleHistory = "goose_db"
 // histories returns those of the parts and then the module's.
 func (f *file) histories() ([]history, error) {
 	var all []history
-	names := map[string]bool{moduleHistory: true}
+	tables := map[string]bool{goose.DefaultTablename: true}
 	for _, p := range f.db.parts {
-		if !snakeCase.MatchString(p.name) || names[p.name] {
+		if !snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table] {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
-		names[p.name] = true
-		h, err := f.history(p.name, p.migrations, p.name+versionSuffix)
+		tables[p.table] = true
+		h, err := f.history(p.name, p.migrations, p.table)
 		if err != nil {
 			return nil, err
 		}

@@ -63,12 +63,8 @@ type serverHistory struct {
 
 // migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
 func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
-	for i, p := range append(slices.Clone(s.db.parts), part{s.db.module, s.db.migrations}) {
-		table := p.name + versionSuffix
-		if i == len(s.db.parts) {
-			table = goose.DefaultTablename
-		}
-		if err := s.apply(ctx, pool, p, table); err != nil {
+	for _, p := range s.db.partsAndModule() {
+		if err := s.apply(ctx, pool, p); err != nil {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 		if err := s.sortBytewise(ctx, pool, p); err != nil {
@@ -78,12 +74,12 @@ func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
 	return nil
 }
 
-func (s *server) apply(ctx context.Context, pool *sql.DB, p part, table string) error {
+func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
 	files, err := forServer(p.migrations)
 	if err != nil {
 		return err
 	}
-	h := serverHistory{history{name: p.name, migrations: files}, s.table(table), hasServerFolder(p.migrations)}
+	h := serverHistory{history{name: p.name, migrations: files}, s.table(p.table), hasServerFolder(p.migrations)}
 	h.provider, err = s.provider(pool, h)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil

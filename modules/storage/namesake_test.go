@@ -1,0 +1,53 @@
+package storage_test
+
+import (
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestModuleWithTheNameOfAPart is a module called eventlog or schedule. Each keeps its own digests, demands and versions.
+func TestModuleWithTheNameOfAPart(t *testing.T) {
+	t.Parallel()
+	run := func(t *testing.T, p storage.Params) {
+		t.Helper()
+		use := func(part fstest.MapFS) (string, error) {
+			log, text := logged()
+			p.Log = log
+			s, err := openWith(t, p, p.Module, part)
+			if err == nil {
+				err = s.CheckSchema(t.Context())
+			}
+			require.NoError(t, s.Close(t.Context()))
+			return text.String(), err
+		}
+		for _, name := range []string{"00007_more.sql", "postgres/00007_more.sql"} { // more than the part has
+			p.Migrations.(fstest.MapFS)[name] = migration("CREATE TABLE more (n INTEGER)")
+		}
+		part := fstest.MapFS{"00001_pins.sql": migration("CREATE TABLE pins (n INTEGER)")}
+		newer := fstest.MapFS{"00001_pins.sql": part["00001_pins.sql"], "00002_boards.sql": migration("CREATE TABLE boards (n INTEGER)")}
+		for range 2 {
+			log, err := use(newer)
+			require.NoError(t, err)
+			require.NotContains(t, log, "was changed")
+		}
+		_, err := use(part)
+		require.ErrorAs(t, err, new(*storage.LaterSchemaError))
+
+		newer["00003_breaks.sql"] = migration("-- +holon breaks older releases\nDROP TABLE pins")
+		_, err = use(newer)
+		require.NoError(t, err)
+		_, err = use(part)
+		require.ErrorAs(t, err, new(*storage.NewerStoreError))
+	}
+	t.Run("file", func(t *testing.T) { run(t, params(t.TempDir())) })
+	t.Run("server", func(t *testing.T) {
+		testenv.SkipIfShort(t)
+		run(t, nodeAt(t, postgrestest.Database(t)))
+	})
+}
