@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/modules/storage/internal/interruptible"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -36,6 +37,8 @@ type request struct {
 	// slot is the connection that run writes on, and session that connection on a server.
 	slot    int
 	session *writeSlot
+	// early has it run before the others of its transaction, on a file: see package interruptible.
+	early bool
 }
 
 const (
@@ -101,7 +104,7 @@ func (f *file) submit(ctx context.Context, r *request) (reusable bool, err error
 
 	// The transaction outlives the caller's patience, so it must not feel it.
 	r.ctx = transactionOf(context.WithoutCancel(ctx), r)
-	r.after = r.after[:0]
+	r.after, r.early = r.after[:0], interruptible.Is(ctx)
 	r.state.Store(waiting)
 	r.queued = time.Now()
 	select {

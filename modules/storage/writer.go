@@ -80,12 +80,21 @@ func (w *writer) gather(ctx context.Context) bool {
 			if !ok {
 				return true
 			}
-			w.gathered = append(w.gathered, r)
+			w.add(r)
 		default:
 			return true
 		}
 	}
 	return true
+}
+
+// add gathers a request: last, or if it is early, behind the other early ones.
+func (w *writer) add(r *request) {
+	at := len(w.gathered)
+	for r.early && at > 0 && !w.gathered[at-1].early {
+		at--
+	}
+	w.gathered = slices.Insert(w.gathered, at, r)
 }
 
 // await returns the next request, and reports false at the end of the queue. It looks after the file meanwhile.
