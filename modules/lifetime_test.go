@@ -186,6 +186,17 @@ func TestFailedRestartCanBeRepeated(t *testing.T) {
 	}
 }
 
+func TestRegistererGathersTheNodesMetrics(t *testing.T) {
+	t.Parallel()
+	var r prometheus.Registerer
+	_, registry := started(t, toy("a", nil, fx.Populate(&r)))
+	registry.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "a_first"}))
+	require.Implements(t, (*prometheus.Gatherer)(nil), r)
+	families, err := r.(prometheus.Gatherer).Gather()
+	require.NoError(t, err)
+	require.Equal(t, "a_first", families[0].GetName())
+}
+
 func TestMetricsEndWithTheRun(t *testing.T) {
 	t.Parallel()
 	var runs atomic.Int64

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // Node has the collectors of all runs of a node.
@@ -96,6 +97,14 @@ func (r *Run) Unregister(c prometheus.Collector) bool {
 	r.node.mu.Lock()
 	defer r.node.mu.Unlock()
 	return r.release(id)
+}
+
+// Gather is that of the node's registry, for modules that assert prometheus.Gatherer on their Registerer.
+func (r *Run) Gather() ([]*dto.MetricFamily, error) {
+	if g, ok := r.node.registry.(prometheus.Gatherer); ok {
+		return g.Gather()
+	}
+	return nil, errors.New("the node's prometheus.Registerer is not a Gatherer")
 }
 
 // End removes all collectors of the run. A second call does nothing.
