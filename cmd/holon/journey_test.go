@@ -122,7 +122,7 @@ func TestSignalWhileStarting(t *testing.T) {
 	defer func() { _ = tx.Rollback() }()
 
 	node = launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-level", "debug")
-	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), "OnStart hook executing") }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), `step="health port"`) }, 5*time.Second, time.Millisecond)
 	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
 	require.Zero(t, node.wait(), node.output)
