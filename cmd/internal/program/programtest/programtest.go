@@ -1,0 +1,18 @@
+// Package programtest has the program that the tests of cmd/internal run.
+package programtest
+
+import (
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/order/orderfx"
+	"holon/modules/registry/registryfx"
+	"holon/modules/user/userfx"
+)
+
+// Holon returns a program of the four modules that come with holon.
+func Holon() program.Program {
+	return program.Program{Name: "holon", Version: "0.1.0-dev", Modules: []modules.Module{
+		gatewayfx.Module(), orderfx.Module(), registryfx.Module(), userfx.Module(),
+	}}
+}
