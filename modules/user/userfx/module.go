@@ -17,8 +17,10 @@ import (
 	"holon/transport/events"
 )
 
-// Module is the user module.
-func Module() modules.Module {
+// Module is the user module without options.
+func Module() modules.Module { return With(Options{}) }
+
+func declare(o Options) modules.Module {
 	return modules.Module{
 		Name:        "user",
 		About:       "accounts, sign-in, API keys and the keys of access tokens",
@@ -34,6 +36,7 @@ func Module() modules.Module {
 			modules.Presents(api.Present),
 			modules.Run(newRunner),
 			fx.Provide(fx.Private,
+				func() Options { return o },
 				store.New,
 				newCore),
 		),
