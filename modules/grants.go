@@ -1,14 +1,16 @@
 package modules
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"holon/transport/contract"
 )
 
-// Grant lets other modules call a method whose owner did not know them.
+// Grant names modules that may call a method whose owner did not know them. [Module.Grant] and [Module.Allow] make one.
 type Grant struct {
 	Method contract.Described
 	To     []string
@@ -24,31 +26,63 @@ func (m Module) Grant(method contract.Described, to ...string) Module {
 	return m
 }
 
-// grants are the further callers of each method.
-func grants(all []Module) map[string][]contract.Caller {
-	out := make(map[string][]contract.Caller)
-	for _, m := range all {
-		for _, g := range m.Grants {
+// Allow returns the module with a method that further modules may call for the user of their request:
+//
+//	userfx.Module().Allow(user.Get, "article")
+//
+// The method sees the principal of the caller's context, or nobody, and gives that user what it would give them over HTTP. Use
+// [Module.Grant] for a call that needs an admin's rights.
+func (m Module) Allow(method contract.Described, to ...string) Module {
+	m.Allows = append(slices.Clone(m.Allows), Grant{method, to})
+	return m
+}
+
+// addedCallers returns the callers that Grant and Allow have added, by method.
+func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
+	grants, allows = make(map[string][]contract.Caller), make(map[string][]contract.Caller)
+	add := func(callers map[string][]contract.Caller, list []Grant) {
+		for _, g := range list {
+			name := g.Method.Info().Name
 			for _, to := range g.To {
-				out[g.Method.Info().Name] = append(out[g.Method.Info().Name], contract.Caller(to))
+				callers[name] = append(callers[name], contract.Caller(to))
 			}
 		}
 	}
-	return out
+	for _, m := range all {
+		add(grants, m.Grants)
+		add(allows, m.Allows)
+	}
+	return grants, allows
 }
 
-// checkGrants refuses grants that mean nothing, such as a misspelt name.
+// checkGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
 func checkGrants(all []Module) error {
 	for _, m := range all {
-		for _, g := range m.Grants {
-			info := g.Method.Info()
-			if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {
-				return fmt.Errorf("module %q cannot grant %s: it is not a method of it", m.Name, info.Name)
+		if err := cmp.Or(checkCallers(all, m, m.Grants, "grant", "granted"), checkCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
+			return err
+		}
+	}
+	grants, allows := addedCallers(all)
+	for _, method := range slices.Sorted(maps.Keys(allows)) {
+		for _, to := range allows[method] {
+			if slices.Contains(grants[method], to) {
+				return fmt.Errorf("%s is both allowed and granted to %q: keep Allow to call for the user of the request, or Grant to call as an admin", method, to)
 			}
-			for _, to := range g.To {
-				if !slices.Contains(Names(all), to) {
-					return fmt.Errorf("%s is granted to %q, which is not a module of this program: the modules are %s", info.Name, to, strings.Join(Names(all), ", "))
-				}
+		}
+	}
+	return nil
+}
+
+// checkCallers checks the Grants or the Allows of a module. The verb and its participle are for the error.
+func checkCallers(all []Module, m Module, list []Grant, verb, participle string) error {
+	for _, g := range list {
+		info := g.Method.Info()
+		if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {
+			return fmt.Errorf("module %q cannot %s %s: it is not a method of it", m.Name, verb, info.Name)
+		}
+		for _, to := range g.To {
+			if !slices.Contains(Names(all), to) {
+				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(Names(all), ", "))
 			}
 		}
 	}

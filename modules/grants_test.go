@@ -1,15 +1,20 @@
 package modules_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/modulestest"
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
 )
 
 // TestGrantsThatMeanNothing are refused, with what is wrong with them.
@@ -18,8 +23,52 @@ func TestGrantsThatMeanNothing(t *testing.T) {
 	for want, m := range map[string]modules.Module{
 		`order.confirm is granted to "paymnet", which is not a module of this program: the modules are order, user`: orderfx.Module().Grant(order.Confirm, "paymnet"),
 		`module "order" cannot grant user.get: it is not a method of it`:                                            orderfx.Module().Grant(user.Get, "user"),
+		`order.confirm is allowed to "paymnet", which is not a module of this program: the modules are order, user`: orderfx.Module().Allow(order.Confirm, "paymnet"),
+		`module "order" cannot allow user.get: it is not a method of it`:                                            orderfx.Module().Allow(user.Get, "user"),
+		`order.confirm is both allowed and granted to "user": keep Allow to call for the user of the request, or Grant to call as an admin`: orderfx.Module().
+			Allow(order.Confirm, "user").Grant(order.Confirm, "user"),
 	} {
 		_, err := modules.Placement{All: []modules.Module{m, userfx.Module()}}.Options()
 		require.EqualError(t, err, want)
 	}
+}
+
+// asking is the client of a module whose method returns a principal.
+type asking func(context.Context, ping) (contract.Principal, error)
+
+// TestAllowKeepsTheUser calls middle, which asks last for whom it is called. Last is allowed to middle; middle is granted to first.
+func TestAllowKeepsTheUser(t *testing.T) {
+	t.Parallel()
+	who := contract.Method[ping, contract.Principal]{Name: "last.who"}
+	pass := contract.Method[ping, contract.Principal]{Name: "middle.pass", Callers: []contract.Caller{contract.Gateway}}
+	module := func(m contract.Method[ping, contract.Principal], handlers any, needs ...string) modules.Module {
+		name := m.Info().Module()
+		return modules.Module{
+			Name: name, Needs: needs, Contract: contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
+			Client: func(l rpc.Link) asking { return rpc.Bind(l, m) }, Offer: modules.Methods(handlers),
+		}
+	}
+	last := module(who, func() []rpc.Handler {
+		return []rpc.Handler{rpc.Handle(who, func(ctx context.Context, _ ping) (contract.Principal, error) {
+			return contract.PrincipalOf(ctx).WithWord(contract.Word{}), nil
+		})}
+	})
+	middle := module(pass, func(ask asking) []rpc.Handler { return []rpc.Handler{rpc.Handle(pass, ask)} }, "last")
+	modulestest.Each(t, []modules.Module{last.Allow(who, "middle"), middle.Grant(pass, "first")}, func(t *testing.T, n *modulestest.Node) {
+		byGateway := modulestest.Client[asking](n, "middle", contract.Gateway)
+		got, err := byGateway(modulestest.As(t, "ada", "editor"), ping{})
+		require.NoError(t, err)
+		require.Equal(t, contract.Principal{Subject: "ada", Roles: []string{"editor"}}, got)
+
+		got, err = byGateway(t.Context(), ping{})
+		require.NoError(t, err)
+		require.Zero(t, got)
+
+		got, err = modulestest.Client[asking](n, "middle", "first")(modulestest.As(t, "ada"), ping{})
+		require.NoError(t, err)
+		require.Zero(t, got, "the rights of a grant hold for one call")
+
+		_, err = modulestest.Client[asking](n, "last", "first")(t.Context(), ping{})
+		modulestest.Refused(t, err, status.PermissionDenied, "caller_not_allowed")
+	}, modulestest.Elsewhere(toy("first", nil)))
 }

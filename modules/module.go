@@ -34,8 +34,8 @@ type Module struct {
 	// Uses are modules that the Offer calls where the binary has them, and does without: it takes their clients as optional. One
 	// that is in Needs too is needed where the binary has it.
 	Uses []string
-	// Grants are what Grant has added.
-	Grants []Grant
+	// Grants are what Grant has added, Allows what Allow has.
+	Grants, Allows []Grant
 	// Subscribers are the module's interests in topics, of others and its own. Subscriptions in the Offer handles them.
 	Subscribers []contract.Subscriber
 	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration.

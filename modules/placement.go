@@ -112,7 +112,8 @@ type outside struct {
 }
 
 func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o outside) (*rpc.Dispatcher, error) {
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: o.Tracer, Grants: grants(p.All)})
+	grants, allows := addedCallers(p.All)
+	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: o.Tracer, Grants: grants, Allows: allows})
 }
 
 func newAdapter(log *slog.Logger, o outside) *adapter.Adapter {

@@ -76,6 +76,9 @@ func callers(placed []modules.Module) []string {
 	names := []string{string(contract.Gateway)}
 	for _, m := range placed {
 		names = append(names, m.Name)
+		for _, g := range slices.Concat(m.Grants, m.Allows) {
+			names = append(names, g.To...)
+		}
 		for _, method := range m.Contract.Infos() {
 			for _, c := range method.Callers {
 				names = append(names, string(c))

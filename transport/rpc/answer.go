@@ -21,8 +21,8 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 		return wire.NotBegun(nobodyServes(s.module()))
 	}
 	caller := contract.Caller(r.Caller)
-	granted := !s.info.Allows(caller) && d.granted(caller, s.info.Name)
-	if !s.info.Allows(caller) && !granted {
+	consent := d.consentTo(caller, s.info)
+	if consent == denied {
 		s.refusals.Do(func() {
 			d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", s.info.Name, "caller", r.Caller)
 		})
@@ -43,7 +43,7 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	if err := d.codec.dec.Unmarshal(r.Body, &req); err != nil {
 		return status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).Because(err)
 	}
-	if granted {
+	if consent == forItself {
 		who = contract.ModuleItself(caller)
 	}
 	if !who.Nobody() {

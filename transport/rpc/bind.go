@@ -30,23 +30,20 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 		c.elsewhere, c.once = r.modules[s.module()], onceField(s.info.Req)
 		c.far = l.d.metrics.bind(l.caller, m.Name, placeRemote)
 	}
-	switch {
-	case m.Info().Allows(l.caller):
-		return c.do
-	case l.d.granted(l.caller, m.Name):
-		return c.asItself
-	default:
+	if c.consent = l.d.consentTo(l.caller, s.info); c.consent == denied {
 		return c.denied
 	}
+	return c.do
 }
 
 // call is one method as one caller makes it.
 type call[Req, Resp any] struct {
-	d      *Dispatcher
-	caller contract.Caller
-	method string
-	slot   *slot[Req, Resp]
-	m      callMetrics
+	d       *Dispatcher
+	caller  contract.Caller
+	method  string
+	slot    *slot[Req, Resp]
+	m       callMetrics
+	consent consent
 
 	// elsewhere is the module on other nodes, nil where this node knows none; far is what is counted of calls there, and
 	// once where a request says that it may be made again.
@@ -77,6 +74,7 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 	if caused {
 		ctx = contract.WithCause(ctx, "") // it does not cross to another node either
 	}
+	ctx = c.withPrincipal(ctx)
 	handler := c.slot.live.Load()
 	if handler != nil {
 		c.m.begun.Add(1)

@@ -26,15 +26,14 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 			return resp, here.refuse(nil, status.Wrap(err))
 		}
 	}
-	here.slot = s
+	here.slot, here.consent = s, l.d.consentTo(l.caller, s.info)
 	there := *here // here is never taken elsewhere, also while nobody serves here
 	if r := l.d.remote; r != nil && r.modules[s.module()] != nil {
 		there.elsewhere, there.far = r.modules[s.module()], l.d.metrics.bind(l.caller, m.Name, placeRemote)
 	}
-	allowed := m.Info().Allows(l.caller)
 	return func(ctx context.Context, node string, req Req) (Resp, error) {
 		switch {
-		case !allowed:
+		case here.consent == denied:
 			return here.denied(ctx, req)
 		case there.elsewhere == nil || node == l.d.remote.node():
 			return here.do(ctx, req)
@@ -62,7 +61,7 @@ func (c *call[Req, Resp]) at(ctx context.Context, node string, req Req) (resp Re
 	if caused {
 		ctx = contract.WithCause(ctx, "")
 	}
-	return c.remotely(ctx, req, journal, node)
+	return c.remotely(c.withPrincipal(ctx), req, journal, node)
 }
 
 // doAt makes the call on the instance of one node, once. What comes of it says nothing about where other calls should go.

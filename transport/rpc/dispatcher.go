@@ -28,8 +28,9 @@ type Params struct {
 	Remote *Remote
 	// Tracer records calls that come from other nodes; nil for nobody.
 	Tracer trace.TracerProvider
-	// Grants are callers by method that the program allows beside those that the method's owner names.
-	Grants map[string][]contract.Caller
+	// Grants and Allows are callers by method that the program adds to those that the method's owner names. Those of Grants call as
+	// contract.ModuleItself; those of Allows keep the principal of their context.
+	Grants, Allows map[string][]contract.Caller
 	// Metrics is where the call metrics are registered; one dispatcher per registerer.
 	Metrics prometheus.Registerer
 }
@@ -44,6 +45,7 @@ type Dispatcher struct {
 	remote  *Remote
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
+	allows  map[string][]contract.Caller
 	// epoch is when calls' clock began, see clock.
 	epoch time.Time
 
@@ -69,7 +71,7 @@ func New(p Params) (*Dispatcher, error) {
 	}
 	d := &Dispatcher{
 		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]switcher),
-		grants: p.Grants, faults: make(map[string]error),
+		grants: p.Grants, allows: p.Allows, faults: make(map[string]error),
 	}
 	if p.Tracer != nil {
 		d.tracer = p.Tracer.Tracer(tracerName)

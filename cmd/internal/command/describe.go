@@ -44,8 +44,9 @@ type methodDescription struct {
 	Name       string   `json:"name"`
 	Idempotent bool     `json:"idempotent"`
 	Callers    []string `json:"callers"`
-	// Granted are further callers, which the program allows.
+	// Granted and Allowed are the callers that the program adds, with Grant and with Allow.
 	Granted []string `json:"granted,omitempty"`
+	Allowed []string `json:"allowed,omitempty"`
 }
 
 type routeDescription struct {
@@ -147,14 +148,25 @@ func methods(m modules.Module) []methodDescription {
 		for _, caller := range info.Callers {
 			d.Callers = append(d.Callers, string(caller))
 		}
-		for _, g := range m.Grants {
-			if g.Method.Info().Name == info.Name {
-				d.Granted = append(d.Granted, g.To...)
-			}
-		}
+		d.Granted, d.Allowed = addedCallers(m.Grants, info.Name), addedCallers(m.Allows, info.Name)
 		out = append(out, d)
 	}
 	return out
+}
+
+func addedCallers(list []modules.Grant, method string) (callers []string) {
+	for _, g := range list {
+		if g.Method.Info().Name == method {
+			callers = append(callers, g.To...)
+		}
+	}
+	return callers
+}
+
+// callersInWords lists who may call a method.
+func callersInWords(m methodDescription) string {
+	return strings.Join(m.Callers, ", ") + when(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
+		when(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
 }
 
 func topics(m modules.Module, p program.Program) []topicDescription {
@@ -208,7 +220,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 		var table strings.Builder
 		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 		for _, m := range d.Methods {
-			fmt.Fprintf(t, "  method\t%s\tfor %s\t%s\n", m.Name, strings.Join(m.Callers, ", ")+when(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", ")), when(m.Idempotent, "idempotent"))
+			fmt.Fprintf(t, "  method\t%s\tfor %s\t%s\n", m.Name, callersInWords(m), when(m.Idempotent, "idempotent"))
 		}
 		for _, r := range d.Routes {
 			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r.Public), when(r.Keyed, "Idempotency-Key"))
