@@ -8,6 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/storage"
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
@@ -43,8 +44,10 @@ func declare(o Options) modules.Module {
 	}
 }
 
-func newCore(s core.Store, o *events.Outbox, settings *Settings, metrics prometheus.Registerer) (*core.Core, error) {
-	c, err := core.New(s, o, settings.core(), time.Now)
+func newCore(s core.Store, db *storage.DB, o *events.Outbox, settings *Settings, metrics prometheus.Registerer) (*core.Core, error) {
+	set := settings.core()
+	set.Replicas = db.Shared()
+	c, err := core.New(s, o, set, time.Now)
 	if err != nil {
 		return nil, err
 	}

@@ -67,6 +67,7 @@ type Rows interface {
 	RemoveSigningKey(ctx context.Context, id string) error
 
 	APIKeyRows
+	GuessRows
 }
 
 // Settings are what an operator may change.
@@ -79,6 +80,8 @@ type Settings struct {
 	Hashes int
 	// Guesses is how many wrong passwords an account takes before each further one has to wait; 0 bounds nothing.
 	Guesses int
+	// Replicas says that other instances may work on the same store.
+	Replicas bool
 }
 
 // Core is the module.
@@ -97,7 +100,7 @@ func New(store Store, facts Announcer, s Settings, now func() time.Time) (*Core,
 	if err != nil {
 		return nil, err
 	}
-	return &Core{store: store, facts: facts, settings: s, hasher: h, guesses: newGuesses(s.Guesses, now), now: now}, nil
+	return &Core{store: store, facts: facts, settings: s, hasher: h, guesses: newGuesses(store, s, now), now: now}, nil
 }
 
 // stamp is the present as it is stored and sent: UTC with microseconds.

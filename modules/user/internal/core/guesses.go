@@ -3,166 +3,134 @@ package core
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"net/netip"
 	"strconv"
-	"sync"
 	"time"
 
 	"holon/transport/status"
 )
 
-// guesses bounds how often somebody may be wrong. An account takes some wrong passwords, and then one a minute, whoever sends them; but
-// who has signed in to it from an address before has guesses of their own there, so that a stranger cannot lock them out. An address may
-// be wrong somewhat more often, about all accounts together. Nobody learns from it whether there is an account.
+// guesses limits wrong passwords. An account takes a number of them, and then one a minute, whoever sends them. A client that has signed in
+// to the account before has a limit of its own, so that a stranger cannot lock it out. A client may be wrong more often about all accounts
+// together. The limits are the same whether the account exists or not.
+//
+// A guess is counted after its password is hashed and before its result is revealed. So right passwords never use up a limit, however many
+// come at once, and concurrent wrong ones beyond the limit learn nothing.
 type guesses struct {
 	now func() time.Time
-	// perAccount is how many an account takes; 0 bounds nothing.
+	// perAccount is how many wrong passwords an account takes; 0 sets no limit.
 	perAccount int
-
-	mu   sync.Mutex
-	left map[string]*allowance
-	// ended is closed when a guess has ended.
-	ended chan struct{}
-	// known are the pairs of account and address that have signed in.
-	known map[string]bool
+	marks      *marks
 }
 
 const (
 	// guessAgain is when one more wrong password may come for an account.
 	guessAgain = time.Minute
-	// An address may be wrong so many times as often as one account takes it, and again after a fraction of the time.
+	// A client may be wrong so many times as often as one account takes it, and again after a fraction of the time.
 	addressFactor = 20
-	// maxGuesses is how many accounts and addresses are remembered. Beyond it those are forgotten that have all their guesses again.
-	maxGuesses = 100_000
+	// knownFor is how long a client stays known after it has signed in. The mark is renewed after a day at the earliest.
+	knownFor, renewKnown = 90 * 24 * time.Hour, 24 * time.Hour
+	// countTimeout is how long the database has to count a guess.
+	countTimeout = 5 * time.Second
 )
 
-// allowance is what is left of a number of guesses, which comes back one after the other.
-type allowance struct {
-	most  float64
-	again time.Duration
-	left  float64
-	at    time.Time
-	// busy are guesses taken of which nobody knows yet whether they are wrong.
-	busy int
+// limit allows most wrong guesses, and gives one back every so often. Its mark is the time at which it has all of them back.
+type limit struct {
+	mark  string
+	most  int
+	every time.Duration
 }
 
-func newGuesses(perAccount int, now func() time.Time) *guesses {
-	return &guesses{now: now, perAccount: perAccount, left: make(map[string]*allowance), known: make(map[string]bool), ended: make(chan struct{})}
-}
-
-// outcome is what came of a guess.
-type outcome int
-
-const (
-	wrong outcome = iota
-	// noGuess is when it could not be told, or nothing was learnt from it.
-	noGuess
-	right
-)
-
-// begin takes a guess about an account, "" for none in particular, from a client's address, which may be unknown. end says what came of it.
-// known is whether that client was right about the account before.
-func (g *guesses) begin(ctx context.Context, account, client string) (end func(outcome), known bool, err error) {
-	if g.perAccount == 0 {
-		return func(outcome) {}, false, nil
+// owed returns how long it takes until the limit has all guesses back. A mark that only a wrong clock can have set counts for nothing.
+func (l limit) owed(at Marks, now time.Time) time.Duration {
+	if owed := at[l.mark].Sub(now); owed > 0 && owed <= time.Duration(l.most)*l.every+guessAgain {
+		return owed
 	}
-	for {
-		g.mu.Lock()
-		ended := g.ended
-		end, known, busy, err := g.take(account, client)
-		g.mu.Unlock()
-		if !busy {
-			return end, known, err
-		}
-		select {
-		case <-ended: // those under way may be right, and then there is room
-		case <-ctx.Done():
-			return nil, false, ctx.Err()
-		}
-	}
+	return 0
 }
 
-// take is begin without waiting: busy says that only guesses under way are in the way. The caller holds mu.
-func (g *guesses) take(account, client string) (end func(outcome), known, busy bool, err error) {
-	var taken []*allowance
-	pair := account + " " + cmp.Or(countable(client), client)
+// attempt is one guess.
+type attempt struct {
+	*guesses
+	limits []limit
+	// pair is the mark of this client at this account, "" where one of them is not known.
+	pair string
+	// known says that the client has signed in to the account before.
+	known bool
+}
+
+// begin starts a guess about an account, "" for none in particular, from a client's address, which may be unknown. It answers Exhausted
+// when a limit is used up.
+func (g *guesses) begin(ctx context.Context, account, client string) (attempt, error) {
+	a, network := attempt{guesses: g}, countable(client)
+	if g.perAccount == 0 || account == "" && network == "" {
+		return a, nil
+	}
+	from := cmp.Or(network, client)
+	pair, ofPair, ofAccount, ofClient := markOf("known", account, from), markOf("pair", account, from), markOf("account", account, ""), markOf("client", "", from)
+	at, err := g.marks.read(ctx, []string{pair, ofPair, ofAccount, ofClient})
+	if err != nil {
+		return a, err
+	}
+	if account != "" && client != "" {
+		a.pair, a.known = pair, at[pair].After(g.now())
+	}
 	switch {
-	case account == "":
-	case client != "" && g.known[pair]:
-		known = true
-		taken = append(taken, g.of(pair, g.perAccount, guessAgain))
-	default:
-		taken = append(taken, g.of(account, g.perAccount, guessAgain))
+	case a.known:
+		a.limits = append(a.limits, limit{ofPair, g.perAccount, guessAgain})
+	case account != "":
+		a.limits = append(a.limits, limit{ofAccount, g.perAccount, guessAgain})
 	}
-	if client = countable(client); client != "" {
-		taken = append(taken, g.of(client, g.perAccount*addressFactor, guessAgain/addressFactor))
+	if network != "" {
+		a.limits = append(a.limits, limit{ofClient, g.perAccount * addressFactor, guessAgain / addressFactor})
 	}
-	for _, a := range taken {
-		if a.left < 1 && a.busy > 0 {
-			return nil, false, true, nil
+	return a, a.refusal(at, g.now())
+}
+
+// end counts a wrong guess, or remembers the client of a right one. It answers Exhausted when others have used up a limit meanwhile:
+// the caller must then not reveal whether the guess was right.
+func (a attempt) end(ctx context.Context, right bool) error {
+	if len(a.limits) == 0 {
+		return nil
+	}
+	names := []string{a.pair}
+	for _, l := range a.limits {
+		names = append(names, l.mark)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), countTimeout) // a client that hangs up is counted too
+	defer cancel()
+	return a.marks.change(ctx, names, func(at Marks) (Marks, error) {
+		now, set := a.now(), Marks{}
+		if err := a.refusal(at, now); err != nil {
+			return nil, err
 		}
-		if a.left < 1 {
-			wait := time.Duration((1 - a.left) * float64(a.again))
-			return nil, false, false, status.New(status.Exhausted, "too_many_attempts", "there were too many wrong attempts").
-				With(status.DetailRetryAfter, strconv.Itoa(int(wait/time.Second)+1))
-		}
-	}
-	for _, a := range taken {
-		a.left--
-		a.busy++
-	}
-	return func(o outcome) {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		for _, a := range taken {
-			a.busy--
-			if o != wrong {
-				a.left = min(a.left+1, a.most)
+		if !right {
+			for _, l := range a.limits {
+				set[l.mark] = now.Add(l.owed(at, now) + l.every)
 			}
+		} else if a.pair != "" && at[a.pair].Sub(now) < knownFor-renewKnown {
+			set[a.pair] = now.Add(knownFor)
 		}
-		close(g.ended)
-		g.ended = make(chan struct{})
-		if o == right {
-			if len(g.known) >= maxGuesses {
-				clear(g.known)
-			}
-			g.known[pair] = true
-		}
-	}, known, false, nil
+		return set, nil
+	})
 }
 
-// of returns an allowance as it is now. The caller holds mu.
-func (g *guesses) of(name string, most int, again time.Duration) *allowance {
-	now := g.now()
-	a := g.left[name]
-	if a == nil {
-		if len(g.left) >= maxGuesses {
-			g.sweep(now)
-		}
-		a = &allowance{most: float64(most), again: again, left: float64(most), at: now}
-		g.left[name] = a
-	}
-	a.refill(now)
-	return a
-}
-
-// sweep forgets those that have all their guesses, or else everybody: who is forgotten begins anew. The caller holds mu.
-func (g *guesses) sweep(now time.Time) {
-	for name, a := range g.left {
-		if a.refill(now); a.left == a.most && a.busy == 0 {
-			delete(g.left, name)
+func (a attempt) refusal(at Marks, now time.Time) error {
+	for _, l := range a.limits {
+		if wait := l.owed(at, now) - time.Duration(l.most-1)*l.every; wait > 0 {
+			return status.New(status.Exhausted, "too_many_attempts", "there were too many wrong attempts").
+				With(status.DetailRetryAfter, strconv.Itoa(int(wait.Round(time.Millisecond)/time.Second)+1))
 		}
 	}
-	if len(g.left) >= maxGuesses {
-		clear(g.left)
-	}
+	return nil
 }
 
-func (a *allowance) refill(now time.Time) {
-	if since := now.Sub(a.at); since > 0 {
-		a.left = min(a.left+float64(since)/float64(a.again), a.most)
-	}
-	a.at = now
+// markOf names a mark by a hash, because what somebody typed as an address may be a password.
+func markOf(kind, account, client string) string {
+	sum := sha256.Sum256([]byte(kind + " " + client + " " + account))
+	return base64.RawURLEncoding.EncodeToString(sum[:18])
 }
 
 // countable is the part of an address that is one client's, "" for one that many may have: an address of this machine or of a private

@@ -25,12 +25,10 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, er
 		r.Email = "" // no account has such an address, and a database server refuses to look for it
 	}
 	account := EmailKey(r.Email)
-	end, known, err := c.guesses.begin(ctx, account, r.Client)
+	try, err := c.guesses.begin(ctx, account, r.Client)
 	if err != nil {
 		return user.Session{}, err
 	}
-	came := noGuess
-	defer func() { end(came) }()
 	var a Account
 	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
 		a, err = rows.AccountByEmail(ctx, r.Email)
@@ -40,15 +38,16 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, er
 		return user.Session{}, err
 	}
 	ok, err := c.hasher.matches(ctx, r.Password, a.PasswordHash,
-		asker{names: []string{"account " + account, "client " + countable(r.Client)}, known: known})
+		asker{names: []string{"account " + account, "client " + countable(r.Client)}, known: try.known})
 	if err != nil {
 		return user.Session{}, err
 	}
+	if err := try.end(ctx, ok); err != nil {
+		return user.Session{}, err
+	}
 	if !ok {
-		came = wrong
 		return user.Session{}, status.New(status.Unauthenticated, "wrong_credentials", "the e-mail address or the password is wrong")
 	}
-	came = right
 	return c.session(ctx, a)
 }
 

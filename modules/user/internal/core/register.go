@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,15 +19,17 @@ func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User,
 		}
 	}
 	// Whoever hears that an address is taken has learnt that it has an account, so that is bounded like a guess.
-	end, _, err := c.guesses.begin(ctx, "", r.Client)
+	try, err := c.guesses.begin(ctx, "", r.Client)
 	if err != nil {
 		return user.User{}, err
 	}
-	came := noGuess
-	defer func() { end(came) }()
 	// The hash is made before the transaction: it takes longer than everything else together.
 	hash, err := c.hasher.hash(ctx, r.Password, asker{names: []string{"client " + countable(r.Client)}})
 	if err != nil {
+		return user.User{}, err
+	}
+	// A refusal after the insert would reveal that the address is taken, so the limit is checked again before it.
+	if _, err := c.guesses.begin(ctx, "", r.Client); err != nil {
 		return user.User{}, err
 	}
 	id, err := uuid.NewV7()
@@ -44,7 +47,7 @@ func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User,
 		return c.announce(ctx, user.WasCreated, a.ID, a.Version, a.CreatedAt)
 	})
 	if errors.Is(err, ErrEmailTaken) {
-		came = wrong
+		err = cmp.Or(try.end(ctx, false), err)
 	}
 	if err != nil {
 		return user.User{}, failure(err)

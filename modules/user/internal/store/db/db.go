@@ -45,6 +45,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.countAPIKeysStmt, err = db.PrepareContext(ctx, countAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query CountAPIKeys: %w", err)
 	}
+	if q.guessMarksStmt, err = db.PrepareContext(ctx, guessMarks); err != nil {
+		return nil, fmt.Errorf("error preparing query GuessMarks: %w", err)
+	}
 	if q.insertAPIKeyStmt, err = db.PrepareContext(ctx, insertAPIKey); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertAPIKey: %w", err)
 	}
@@ -53,6 +56,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	}
 	if q.orderSumsStmt, err = db.PrepareContext(ctx, orderSums); err != nil {
 		return nil, fmt.Errorf("error preparing query OrderSums: %w", err)
+	}
+	if q.putGuessMarkStmt, err = db.PrepareContext(ctx, putGuessMark); err != nil {
+		return nil, fmt.Errorf("error preparing query PutGuessMark: %w", err)
 	}
 	if q.putSigningKeyStmt, err = db.PrepareContext(ctx, putSigningKey); err != nil {
 		return nil, fmt.Errorf("error preparing query PutSigningKey: %w", err)
@@ -68,6 +74,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	}
 	if q.removeExpiredAPIKeysStmt, err = db.PrepareContext(ctx, removeExpiredAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveExpiredAPIKeys: %w", err)
+	}
+	if q.removeGuessMarksStmt, err = db.PrepareContext(ctx, removeGuessMarks); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveGuessMarks: %w", err)
 	}
 	if q.removeSigningKeyStmt, err = db.PrepareContext(ctx, removeSigningKey); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveSigningKey: %w", err)
@@ -136,6 +145,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing countAPIKeysStmt: %w", cerr)
 		}
 	}
+	if q.guessMarksStmt != nil {
+		if cerr := q.guessMarksStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing guessMarksStmt: %w", cerr)
+		}
+	}
 	if q.insertAPIKeyStmt != nil {
 		if cerr := q.insertAPIKeyStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing insertAPIKeyStmt: %w", cerr)
@@ -149,6 +163,11 @@ func (q *Queries) Close() error {
 	if q.orderSumsStmt != nil {
 		if cerr := q.orderSumsStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing orderSumsStmt: %w", cerr)
+		}
+	}
+	if q.putGuessMarkStmt != nil {
+		if cerr := q.putGuessMarkStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing putGuessMarkStmt: %w", cerr)
 		}
 	}
 	if q.putSigningKeyStmt != nil {
@@ -174,6 +193,11 @@ func (q *Queries) Close() error {
 	if q.removeExpiredAPIKeysStmt != nil {
 		if cerr := q.removeExpiredAPIKeysStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeExpiredAPIKeysStmt: %w", cerr)
+		}
+	}
+	if q.removeGuessMarksStmt != nil {
+		if cerr := q.removeGuessMarksStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeGuessMarksStmt: %w", cerr)
 		}
 	}
 	if q.removeSigningKeyStmt != nil {
@@ -267,14 +291,17 @@ type Queries struct {
 	accountsAfterStmt        *sql.Stmt
 	addUserOrderStmt         *sql.Stmt
 	countAPIKeysStmt         *sql.Stmt
+	guessMarksStmt           *sql.Stmt
 	insertAPIKeyStmt         *sql.Stmt
 	insertAccountStmt        *sql.Stmt
 	orderSumsStmt            *sql.Stmt
+	putGuessMarkStmt         *sql.Stmt
 	putSigningKeyStmt        *sql.Stmt
 	removeAPIKeyStmt         *sql.Stmt
 	removeAPIKeysOfStmt      *sql.Stmt
 	removeAccountStmt        *sql.Stmt
 	removeExpiredAPIKeysStmt *sql.Stmt
+	removeGuessMarksStmt     *sql.Stmt
 	removeSigningKeyStmt     *sql.Stmt
 	removeUserOrderStmt      *sql.Stmt
 	removeUserOrdersStmt     *sql.Stmt
@@ -297,14 +324,17 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		accountsAfterStmt:        q.accountsAfterStmt,
 		addUserOrderStmt:         q.addUserOrderStmt,
 		countAPIKeysStmt:         q.countAPIKeysStmt,
+		guessMarksStmt:           q.guessMarksStmt,
 		insertAPIKeyStmt:         q.insertAPIKeyStmt,
 		insertAccountStmt:        q.insertAccountStmt,
 		orderSumsStmt:            q.orderSumsStmt,
+		putGuessMarkStmt:         q.putGuessMarkStmt,
 		putSigningKeyStmt:        q.putSigningKeyStmt,
 		removeAPIKeyStmt:         q.removeAPIKeyStmt,
 		removeAPIKeysOfStmt:      q.removeAPIKeysOfStmt,
 		removeAccountStmt:        q.removeAccountStmt,
 		removeExpiredAPIKeysStmt: q.removeExpiredAPIKeysStmt,
+		removeGuessMarksStmt:     q.removeGuessMarksStmt,
 		removeSigningKeyStmt:     q.removeSigningKeyStmt,
 		removeUserOrderStmt:      q.removeUserOrderStmt,
 		removeUserOrdersStmt:     q.removeUserOrdersStmt,

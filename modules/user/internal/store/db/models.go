@@ -27,6 +27,11 @@ type ApiKey struct {
 	ExpiresAt int64
 }
 
+type GuessMark struct {
+	Name   string
+	EndsAt int64
+}
+
 type SigningKey struct {
 	ID         string
 	State      string

@@ -1,0 +1,116 @@
+package core_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/store"
+	"holon/transport/status"
+)
+
+// replicas returns n stores on one PostgreSQL database.
+func replicas(t *testing.T, n int) (stores []core.Store) {
+	t.Helper()
+	database, err := postgres.Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	_, err = postgres.Prepare(t.Context(), database, database, []string{"user"})
+	require.NoError(t, err)
+	migrations, err := store.Migrations()
+	require.NoError(t, err)
+	for range n {
+		db, err := storage.New(storage.Params{
+			Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+		})
+		require.NoError(t, err)
+		stores = append(stores, store.New(db))
+		require.NoError(t, db.Open(t.Context()))
+		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	}
+	return stores
+}
+
+// TestGuessingOverReplicas sends wrong passwords to three replicas at once. Together they reveal the results of as many as one does.
+func TestGuessingOverReplicas(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	c := newClock()
+	var all []*core.Core
+	for _, s := range replicas(t, 3) {
+		all = append(all, start(t, s, c, core.Settings{Guesses: 4, Replicas: true}))
+	}
+	_, err := all[0].Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
+	require.NoError(t, err)
+	login := func(replica int, password, client string) error {
+		_, err := all[replica%len(all)].Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: password, Client: client})
+		return err
+	}
+	require.NoError(t, login(0, "correct horse", "192.0.2.1"))
+
+	errs := make(chan error, 12)
+	for i := range cap(errs) {
+		go func() { errs <- login(i, "guess", "198.51.100.1") }()
+	}
+	answers := map[status.Code]int{}
+	for range cap(errs) {
+		answers[status.CodeOf(<-errs)]++
+	}
+	require.Equal(t, map[status.Code]int{status.Unauthenticated: 4, status.Exhausted: 8}, answers)
+
+	modulestest.Refused(t, login(1, "correct horse", "203.0.113.1"), status.Exhausted, "too_many_attempts")
+	require.NoError(t, login(2, "correct horse", "192.0.2.1"), "another replica knows the owner's address")
+	c.pass(time.Minute)
+	modulestest.Refused(t, login(1, "guess", "203.0.113.1"), status.Unauthenticated, "wrong_credentials")
+	modulestest.Refused(t, login(2, "guess", "203.0.113.1"), status.Exhausted, "too_many_attempts")
+}
+
+// unwritable is a store on a full disk.
+type unwritable struct{ core.Store }
+
+func (unwritable) Update(context.Context, func(context.Context, core.Rows) error) error {
+	return status.New(status.StorageFull, "", "the disk is full")
+}
+
+// TestGuessingOnAFullDisk counts in memory what the database does not take.
+func TestGuessingOnAFullDisk(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	u, err := core.New(unwritable{openStore(t)}, announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
+	require.NoError(t, err)
+	guess := user.LoginRequest{Email: "ada@example.com", Password: "guess"}
+	_, err = u.Login(t.Context(), guess)
+	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
+	_, err = u.Login(t.Context(), guess)
+	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
+}
+
+// TestOldGuessesAreRemoved keeps the table from growing with every address that somebody has tried.
+func TestOldGuessesAreRemoved(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s, c := openStore(t), newClock()
+	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+		if err := rows.PutGuessMark(ctx, "old", c.now().Add(-time.Second)); err != nil {
+			return err
+		}
+		return rows.PutGuessMark(ctx, "new", c.now().Add(time.Second))
+	}))
+	_, err := start(t, s, c, core.Settings{Guesses: 1, Replicas: true}).Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess"})
+	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
+	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+		left, err := rows.GuessMarks(ctx, []string{"old", "new"})
+		require.Len(t, left, 1)
+		require.Contains(t, left, "new")
+		return err
+	}))
+}
