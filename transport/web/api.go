@@ -49,6 +49,8 @@ type Params struct {
 	Front http.Handler
 	// Surfaces are mounted in the order of their modules' names.
 	Surfaces []Surface
+	// Prefixes are those of the modules that are plain handlers. A route with Yields is left out below them.
+	Prefixes []string
 }
 
 // API is every route of a node behind one handler.
@@ -77,6 +79,8 @@ type API struct {
 	// module is whose routes are being added, and wrapper is its middleware, nil for none.
 	module  string
 	wrapper http.Handler
+	// yielding are the routes that wait for all others to be added.
+	yielding []yielding
 }
 
 // New mounts the surfaces. Two routes of one method and path are refused.
@@ -107,7 +111,7 @@ func New(p Params) (*API, error) {
 	// First what is ours: a module that takes a path of it is then told so like any other.
 	a.mountDocs(p.Title)
 	mux.HandleFunc("/", a.noRoute)
-	if err := a.mount(p.Surfaces); err != nil {
+	if err := a.mount(p.Surfaces, p.Prefixes); err != nil {
 		return nil, err
 	}
 	a.document = sync.OnceValue(func() []byte {
@@ -127,23 +131,6 @@ func (a *API) schemaName(t reflect.Type, hint string) string {
 		return name // every module answers with the same
 	}
 	return strings.ToUpper(a.module[:1]) + a.module[1:] + name
-}
-
-// mount adds the surfaces' routes. Huma and the mux panic on a route they cannot take, which is a fault of whoever
-// declared it and is reported as such.
-func (a *API) mount(surfaces []Surface) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("mount the routes of module %q: %v", a.module, r)
-		}
-	}()
-	sorted := slices.SortedFunc(slices.Values(surfaces), func(x, y Surface) int { return strings.Compare(x.Module, y.Module) })
-	for _, s := range sorted {
-		a.module = s.Module
-		a.wrapper = a.wrapperOf(s)
-		s.Routes(a)
-	}
-	return nil
 }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.

@@ -16,20 +16,20 @@ import (
 )
 
 // take reads the whole body, and with it the Idempotency-Key of a route that has one, before anything looks inside.
-func (a *API) take(keyed, json bool) func(huma.Context, func(huma.Context)) {
+func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 	return func(c huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(c)
 		var once contract.Once
 		var err error
-		if keyed {
+		if route.Keyed {
 			once.Key, err = keyOf(r.Header)
 		}
 		var body []byte
 		if err == nil {
-			body, err = a.readBody(r)
+			body, err = a.readBody(r, route.MaxBody)
 		}
 		meant := body
-		if err == nil && json {
+		if err == nil && route.takesJSON {
 			meant, err = plainJSON(body)
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -51,11 +51,11 @@ func (a *API) take(keyed, json bool) func(huma.Context, func(huma.Context)) {
 }
 
 // readBody reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
-func (a *API) readBody(r *http.Request) ([]byte, error) {
-	if r.ContentLength > a.limits.MaxBody {
-		return nil, a.tooLarge() // unread, and a client that waits for 100 Continue does not even send it
+func (a *API) readBody(r *http.Request, limit int64) ([]byte, error) {
+	if r.ContentLength > limit {
+		return nil, a.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, a.limits.MaxBody+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	if over, ok := errors.AsType[*http.MaxBytesError](err); ok { // the limit of a middleware
 		return nil, status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
 	}
@@ -64,15 +64,15 @@ func (a *API) readBody(r *http.Request) ([]byte, error) {
 		return nil, err
 	case err != nil:
 		return nil, status.New(status.Malformed, "", "the request body could not be read")
-	case int64(len(body)) > a.limits.MaxBody:
-		return nil, a.tooLarge()
+	case int64(len(body)) > limit:
+		return nil, a.tooLarge(limit)
 	}
 	return body, nil
 }
 
-func (a *API) tooLarge() error {
+func (a *API) tooLarge(limit int64) error {
 	a.metrics.refused.count(maxBody)
-	return status.New(status.TooLarge, "", "the request body is over %d bytes", a.limits.MaxBody)
+	return status.New(status.TooLarge, "", "the request body is over %d bytes", limit)
 }
 
 // plainMediaType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.

@@ -3,12 +3,15 @@ package web
 import (
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 // middlewares are a route's own, outermost first. They run before huma reads anything of the request. Where a body is
@@ -27,11 +30,17 @@ func (a *API) middlewares(r Route, info *RouteInfo) huma.Middlewares {
 	if a.guard != nil {
 		chain = append(chain, a.admitted(info))
 	}
+	if len(r.Roles) > 0 {
+		chain = append(chain, a.require(r.Roles))
+	}
+	if r.NeedsToken {
+		chain = append(chain, a.tellToken)
+	}
 	if a.wrapper != nil {
 		chain = append(chain, through(a.wrapper, r))
 	}
 	if r.takesBody {
-		chain = append(chain, a.take(r.Keyed, r.takesJSON), a.bound(r.Timeout))
+		chain = append(chain, a.take(r), a.bound(r.Timeout))
 	}
 	if a.guard != nil && r.streams == "" {
 		chain = append(chain, a.entered(info))
@@ -105,6 +114,29 @@ func (a *API) authenticate(timeout time.Duration, info *RouteInfo) func(huma.Con
 		w.(*answer).visit.subject = p.Subject
 		next(huma.WithContext(c, contract.WithPrincipal(c.Context(), p)))
 	}
+}
+
+// require answers 403 to callers who have none of the roles.
+func (a *API) require(roles []string) func(huma.Context, func(huma.Context)) {
+	lacking := status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(roles, ", ")).
+		With(status.DetailTokenFault, FaultScope)
+	return func(c huma.Context, next func(huma.Context)) {
+		has := contract.PrincipalOf(c.Context()).Roles
+		if !slices.ContainsFunc(roles, func(role string) bool { return slices.Contains(has, role) }) {
+			a.refuse(c, lacking)
+			return
+		}
+		next(c)
+	}
+}
+
+// tellToken puts the request's token into the context, for TokenOf.
+func (a *API) tellToken(c huma.Context, next func(huma.Context)) {
+	r, _ := humago.Unwrap(c)
+	if token, err := Bearer(r.Header["Authorization"]); err == nil {
+		c = huma.WithValue(c, tokenKey{}, token)
+	}
+	next(c)
 }
 
 // recogniseTimeout is how long a public route waits to learn who asks.

@@ -1,11 +1,14 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -49,6 +52,15 @@ type Route struct {
 	Codes []status.Code
 	// Timeout bounds the work, the server's setting by default.
 	Timeout time.Duration
+	// MaxBody limits the request body, in bytes. It may be above or below gateway.max_body, which is the default.
+	MaxBody int64
+	// Roles restricts a SignedIn route to callers who have at least one of them; others get 403. An admin passes only if "admin" is listed.
+	Roles []string
+	// NeedsToken makes the request's token available to the handler, through TokenOf.
+	NeedsToken bool
+	// Yields leaves the route out, instead of failing the start, when another module serves its method and path, has its ID, or is a
+	// handler whose prefix covers it. The prefix / does not count.
+	Yields bool
 
 	// takesJSON says that the route's input has a body, takesBody that one is read: routes without an input body still
 	// take one where the method has a meaning for it, because they may carry a key.
@@ -68,18 +80,38 @@ type Surface struct {
 
 // Add puts a route on the API. In and Out are huma's input and output structs; fn returns errors of the closed set.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
-	if r.Timeout == 0 {
-		r.Timeout = a.limits.RequestTimeout
+	if r.Yields {
+		a.yielding = append(a.yielding, yielding{r, a.module, a.wrapper, func() { add(a, r, fn) }})
+		return
 	}
+	add(a, r, fn)
+}
+
+// check refuses fields that contradict each other.
+func (r Route) check() error {
+	switch {
+	case len(r.Roles) > 0 && r.Access != SignedIn:
+		return fmt.Errorf("%s %s has Roles and is Public: remove one of them", r.Method, r.Path)
+	case r.MaxBody < 0:
+		return fmt.Errorf("%s %s: MaxBody cannot be less than 0", r.Method, r.Path)
+	}
+	return nil
+}
+
+func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
+	if err := r.check(); err != nil {
+		panic(err) // mount reports it
+	}
+	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, a.limits.RequestTimeout), cmp.Or(r.MaxBody, a.limits.MaxBody)
 	_, r.takesJSON = reflect.TypeFor[In]().FieldByName("Body")
 	r.takesBody = r.takesJSON || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
-	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope}
+	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope, Yields: r.Yields}
 	op := huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
 		Tags: []string{a.module}, DefaultStatus: r.Status, Responses: a.answersOf(r),
 		Middlewares: a.middlewares(r, info), RejectUnknownQueryParameters: true,
 		// The body has been read by then, within limits that are not huma's.
-		MaxBodyBytes: a.limits.MaxBody + 1, BodyReadTimeout: -1,
+		MaxBodyBytes: r.MaxBody + 1, BodyReadTimeout: -1,
 	}
 	op.Security = []map[string][]string{} // needs nothing, which is not the same as to say nothing
 	if r.Access == SignedIn {
@@ -116,6 +148,8 @@ type RouteInfo struct {
 	Alone bool
 	// Scope is the route's.
 	Scope string
+	// Yields is the route's too.
+	Yields bool
 }
 
 // edgeCodes are the failures that the edge itself may answer with, whatever the owner does.
@@ -146,6 +180,9 @@ func (a *API) answersOf(r Route) map[string]*huma.Response {
 	}
 	for _, code := range slices.Concat(r.Codes, r.edgeCodes()) {
 		add(code.HTTP())
+	}
+	if len(r.Roles) > 0 {
+		out["403"].Description += ": the route needs one of the roles " + strings.Join(r.Roles, ", ")
 	}
 	if r.takesBody {
 		add(http.StatusRequestTimeout)

@@ -25,6 +25,15 @@ const (
 	FaultScope = "insufficient_scope"
 )
 
+type tokenKey struct{}
+
+// TokenOf returns the token that the request came with, on a route with NeedsToken. It returns "" if there is none. On a Public route the
+// token may be invalid: check that the context has a principal.
+func TokenOf(ctx context.Context) string {
+	token, _ := ctx.Value(tokenKey{}).(string)
+	return token
+}
+
 // Identify asks who the token in an Authorization header speaks for. Its refusals say what kind of fault the token has.
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := Bearer(header)

@@ -73,7 +73,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	}
 	public, err := web.New(web.Params{
 		Title: "holon", Version: p.Node.Version, About: about, License: "Apache-2.0", Auth: p.Gatekeeper, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
-		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.Client, Front: front, Surfaces: p.Surfaces,
+		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.Client, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes(p.Modules),
 	})
 	if err != nil {
 		return nil, nil, err
