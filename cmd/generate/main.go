@@ -1,0 +1,80 @@
+// Generate writes the code that follows from the interfaces of a module's contract. Put this line into the contract's package:
+//
+//	//go:generate go run holon/cmd/generate
+//
+// It reads every exported interface of the package that is not marked //holon:skip, and writes two files:
+//
+//   - methods.gen.go in the package has a contract.Method variable for each method, and their list, methods.
+//   - calls.gen.go has NewClient and Methods, for the module's declaration. It goes into the folder internal/api if there is one,
+//     and otherwise into the folder NAMEfx, where NAME is the package's name.
+//
+// A method has the form Name(context.Context, Request) (Reply, error). A comment above it sets options:
+//
+//	//holon:idempotent callers=gateway,order
+//
+// The options are:
+//
+//	idempotent    a second call has no further effect, so a call may be retried
+//	callers=A,B   who may call: modules, gateway (routes) and node (commands), or none; by default gateway
+//	name=NAME     the name on the wire, after the module's; by default the method's name in snake_case
+//	var=NAME      the name of the variable; by default the method's name
+//	nomiddleware  no middleware wraps the handler
+//
+// Usage:
+//
+//	go run holon/cmd/generate [-check] [folder | folder/...]...
+//
+// The default is the current folder. With -check it writes nothing, and fails if a file is out of date.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"holon/cmd/internal/generate"
+)
+
+func main() {
+	check := flag.Bool("check", false, "write nothing, and fail if a generated file is out of date")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, "usage: go run holon/cmd/generate [-check] [folder | folder/...]...\nFor more, run: go doc holon/cmd/generate")
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	patterns := flag.Args()
+	if len(patterns) == 0 {
+		patterns = []string{"."}
+	}
+	var err error
+	for _, pattern := range patterns {
+		err = errors.Join(err, run(pattern, *check))
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(pattern string, check bool) error {
+	// go generate runs in each package's folder, so only a full path tells the user which file an error is in.
+	root, err := filepath.Abs(strings.TrimSuffix(pattern, "..."))
+	if err != nil {
+		return err
+	}
+	dirs := []string{root}
+	if strings.HasSuffix(pattern, "...") {
+		dirs, err = generate.Find(root)
+	}
+	for _, dir := range dirs {
+		do := generate.Write
+		if check {
+			do = generate.Check
+		}
+		err = errors.Join(err, do(dir))
+	}
+	return err
+}

@@ -1,0 +1,106 @@
+package generate
+
+import (
+	"go/ast"
+	"go/doc"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// typeName is a type in a form that any package can write: pieces of text, some of which are names in a package.
+type typeName []piece
+
+type piece struct {
+	// pkg is an import path, own for the contract's package, or empty.
+	pkg, text string
+}
+
+// own stands for the contract's package.
+const own = "."
+
+// typeName reads a request or reply type.
+func (s *source) typeName(f *ast.File, e ast.Expr) (typeName, error) {
+	switch e := e.(type) {
+	case *ast.Ident:
+		switch _, declared := s.declared[e.Name]; {
+		case declared && e.IsExported():
+			return typeName{{own, e.Name}}, nil
+		case declared:
+			return nil, s.errorf(e, "callers cannot use the type %s: export it", e.Name)
+		case doc.IsPredeclared(e.Name):
+			return typeName{{text: e.Name}}, nil
+		}
+		return nil, s.errorf(e, "package %s has no type %s: declare it, such as type %[2]s struct{}", s.name, e.Name)
+	case *ast.SelectorExpr:
+		if pkg := imported(f, e.X); pkg != "" {
+			return typeName{{pkg, e.Sel.Name}}, nil
+		}
+		return nil, s.errorf(e, "this file has no import named %s: add it, or write the name before its path", e.X)
+	case *ast.BasicLit:
+		return typeName{{text: e.Value}}, nil
+	case *ast.StarExpr:
+		return s.join(f, "*", e.X)
+	case *ast.ArrayType:
+		return s.join(f, "[", e.Len, "]", e.Elt)
+	case *ast.MapType:
+		return s.join(f, "map[", e.Key, "]", e.Value)
+	case *ast.IndexExpr:
+		return s.join(f, e.X, "[", e.Index, "]")
+	case *ast.IndexListExpr:
+		parts := []any{e.X, "["}
+		for _, index := range e.Indices {
+			parts = append(parts, index, ",")
+		}
+		return s.join(f, append(parts, "]")...)
+	case *ast.StructType:
+		if e.Fields.NumFields() == 0 {
+			return typeName{{text: "struct{}"}}, nil
+		}
+	}
+	return nil, s.errorf(e, "this type cannot be a request or a reply: declare a struct of plain values, and use its name")
+}
+
+// join makes one type of texts and types.
+func (s *source) join(f *ast.File, parts ...any) (t typeName, err error) {
+	for _, part := range parts {
+		switch part := part.(type) {
+		case string:
+			t = append(t, piece{text: part})
+		case ast.Expr:
+			inner, err := s.typeName(f, part)
+			if err != nil {
+				return nil, err
+			}
+			t = append(t, inner...)
+		}
+	}
+	return t, nil
+}
+
+func isContext(f *ast.File, e ast.Expr) bool {
+	selector, ok := e.(*ast.SelectorExpr)
+	return ok && selector.Sel.Name == "Context" && imported(f, selector.X) == "context"
+}
+
+// imported returns the path that a file imports under a name, or "".
+func imported(f *ast.File, name ast.Expr) string {
+	for _, spec := range f.Imports {
+		pkg, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+		if spec.Name == nil && isName(name, packageName(pkg)) || spec.Name != nil && isName(name, spec.Name.Name) {
+			return pkg
+		}
+	}
+	return ""
+}
+
+var (
+	majorVersion = regexp.MustCompile(`[/.]v[0-9]+$`)
+	notInName    = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|\W`)
+)
+
+// packageName returns the name that a package has by convention.
+func packageName(pkg string) string {
+	return notInName.ReplaceAllString(strings.ToLower(path.Base(majorVersion.ReplaceAllString(pkg, ""))), "")
+}
