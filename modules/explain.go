@@ -76,8 +76,11 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, k)
 		}
 	}
+	if text := l.missingClient(p, k); text != "" {
+		return text
+	}
 	if slices.Contains(l.surfaces, p) {
-		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings, and calls a method for anything else"
+		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings and the clients of its Needs, and calls a method for anything else"
 	}
 	if option, ok := results[k]; ok {
 		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, k)
@@ -91,8 +94,6 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 	var owners []string
 	for _, m := range l.place.All {
 		switch {
-		case m.Client != nil && slices.Contains(wiring.Read(fx.Provide(m.Client)).Provides, k):
-			return fmt.Sprintf("%s: add %q to its Needs", takes, m.Name)
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == k.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
 		case slices.Contains(wiring.Read(m.Offer).Provides, k):

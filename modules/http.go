@@ -118,7 +118,7 @@ func (h *HTTP) takes(all []Module) (names []string) {
 	make := reflect.TypeOf(h.Handler)
 	for i := range make.NumIn() {
 		for _, m := range all {
-			if m.Client != nil && reflect.TypeOf(m.Client).Out(0) == make.In(i) {
+			if m.clients().Has(make.In(i)) {
 				names = append(names, m.Name)
 			}
 		}

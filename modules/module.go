@@ -41,10 +41,14 @@ type Module struct {
 	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration.
 	// The Offer receives the pointer, filled in. Nil for a module without settings.
 	Settings func() any
-	// Client is a constructor func(rpc.Link) of the contract's service interface. Nil for a module nobody calls.
+	// Client is a constructor func(rpc.Link) of the contract's service interface, such as the generated NewClient. Callers may take any
+	// interface of the contract's package that its result implements. Nil for a module nobody calls.
 	Client any
-	// Surface is a constructor of a web.Surface from the module's own client, and from its settings as the gateway's node has them.
-	// Nil for a module without routes.
+	// BaseClient has the form of Client, and supplies the interfaces that the result of Client lacks. A module sets both if programs may
+	// replace its Client: a replacement then keeps working when the contract gains an interface.
+	BaseClient any
+	// Surface is a constructor of a web.Surface. It may take the module's settings as the gateway's node has them, its client, and the
+	// clients of its Needs and Uses. All of these clients call as the gateway. Nil for a module without routes.
 	Surface any
 	// around is the program's middleware, see Middleware.Wrap.
 	around Middleware

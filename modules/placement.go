@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -130,7 +131,7 @@ func Contracts(all []Module) []contract.Contract {
 	return out
 }
 
-// Part is a scope of the graph in which the clients of the needed modules stand ready, bound to the caller. The
+// Part is a scope of the graph that has the clients of the needed modules, bound to the caller, as every interface of their contracts. The
 // kernel makes the modules' parts; the binary makes one for its operator's verbs.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
@@ -139,6 +140,7 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 		fx.Provide(func() partName { return partName(module) }, fx.Private),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
+	var needed []Module
 	for _, need := range needs {
 		m, err := find(all, need)
 		if err != nil {
@@ -147,9 +149,10 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 		if m.Client == nil {
 			return nil, fmt.Errorf("module %q has %q in its Needs, but that module has no client: remove it there", module, need)
 		}
-		scope = append(scope, fx.Provide(m.Client, fx.Private))
+		scope, needed = append(scope, fx.Provide(m.Client, fx.Private)), append(needed, m)
 	}
-	return fx.Module(name, append(scope, options...)...), nil
+	scope = append(scope, options...)
+	return fx.Module(name, append(scope, interfaces(needed, scope))...), nil
 }
 
 // Names returns the modules' names, sorted.
@@ -220,7 +223,7 @@ func check(all []Module) error {
 		if !contract.IsModuleName(m.Name) {
 			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
 		}
-		if err := checkHTTP(all, m); err != nil {
+		if err := errors.Join(checkHTTP(all, m), checkClient(m)); err != nil {
 			return err
 		}
 		seen[m.Name] = true

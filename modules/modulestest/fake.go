@@ -14,6 +14,7 @@ import (
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake := real
 	fake.Needs, fake.Subscribers = nil, nil
+	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
 	fake.Contract.Methods, fake.Contract.Topics = nil, nil
 	for _, m := range real.Contract.Methods {
 		handled := func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name }

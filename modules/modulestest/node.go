@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/internal/clients"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -190,14 +192,14 @@ func (n *Node) unit(module string) *unit {
 	return n.units[0]
 }
 
-// Client returns a module's service as the caller sees it. S is the contract's interface.
+// Client returns a module's service as the caller sees it. S is any interface of the contract.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	for _, m := range n.placed {
 		if m.Name == module {
-			constructor, ok := m.Client.(func(rpc.Link) S)
-			require.True(n.t, ok, "module %s has no client of that type", module)
-			return constructor(n.caller.For(caller))
+			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.Make(reflect.TypeFor[S](), n.caller.For(caller))
+			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
+			return client.Interface().(S)
 		}
 	}
 	require.FailNow(n.t, "module is not placed", module)
