@@ -7,4 +7,6 @@ import (
 	"holon/modules/order"
 )
 
+//go:generate go test contract_test.go -update
+
 func TestContract(t *testing.T) { modulestest.Golden(t, order.Contract) }

@@ -57,10 +57,12 @@ type Service interface {
 	Place(ctx context.Context, r PlaceRequest) (Result, error)
 
 	// Get returns an order to its owner or an admin. NotFound for anybody else, so that ids tell nothing.
+	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (Order, error)
 
 	// List returns orders, newest first: the principal's own, or for an admin those of UserID or of everybody.
 	// PermissionDenied for others' orders; Invalid for a bad cursor, limit or status.
+	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
 	// Confirm makes a created order confirmed, for an admin. PermissionDenied, NotFound; Conflict

@@ -39,18 +39,22 @@ type APIKeys interface {
 	// CreateAPIKey makes a key for the account with this address, for the operator of a node. Invalid names what is wrong
 	// with name, scopes or TTL; NotFound "user_not_found"; Conflict "api_key_name_taken" and "too_many_api_keys";
 	// StorageFull. Not idempotent: when the reply is lost the key is there and its text is not; revoke it and make another.
+	//holon:callers=node
 	CreateAPIKey(ctx context.Context, r CreateAPIKeyRequest) (CreateAPIKeyReply, error)
 
 	// ListAPIKeys returns the living keys of an account, or of all, for the operator of a node: by account, the oldest
 	// first, and by name. NotFound "user_not_found"; Invalid for a bad cursor or limit.
+	//holon:idempotent callers=node
 	ListAPIKeys(ctx context.Context, r ListAPIKeysRequest) (APIKeyPage, error)
 
 	// RevokeAPIKey ends a key and returns it as it was, for the operator of a node. NotFound "api_key_not_found", also
 	// when it is repeated.
+	//holon:callers=node
 	RevokeAPIKey(ctx context.Context, r RevokeAPIKeyRequest) (APIKey, error)
 
 	// CheckAPIKey tells a gateway whom a key stands for. Unauthenticated "invalid_api_key" for an unknown id, another
 	// digest, a revoked key and one whose owner is gone alike; "api_key_expired" only to who has the right digest.
+	//holon:idempotent nomiddleware
 	CheckAPIKey(ctx context.Context, r CheckAPIKeyRequest) (CheckAPIKeyReply, error)
 }
 

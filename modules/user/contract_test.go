@@ -7,4 +7,6 @@ import (
 	"holon/modules/user"
 )
 
+//go:generate go test contract_test.go -update
+
 func TestContract(t *testing.T) { modulestest.Golden(t, user.Contract) }

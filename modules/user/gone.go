@@ -6,6 +6,7 @@ import "context"
 type Census interface {
 	// Gone tells the registry which API keys and accounts are there no more, so that nobody goes on with what was done in their
 	// name. Invalid for more than MaxGone at once.
+	//holon:idempotent callers=registry nomiddleware
 	Gone(ctx context.Context, r GoneRequest) (GoneReply, error)
 }
 

@@ -19,7 +19,7 @@ func TestGone(t *testing.T) {
 		brief, err := operator(n).CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{
 			Email: "ada@example.com", Name: "brief", Scopes: []string{"*"}, TTL: time.Second})
 		require.NoError(t, err)
-		census := modulestest.Client[user.Service](n, "user", "registry").(user.Census)
+		census := modulestest.Client[user.Census](n, "user", "registry")
 		all := user.GoneRequest{Users: []string{ada.ID, eve.ID}, APIKeys: []string{good.APIKey.ID, bad.APIKey.ID, hers.APIKey.ID}}
 		gone := func(r user.GoneRequest) user.GoneReply {
 			reply, err := census.Gone(t.Context(), r)

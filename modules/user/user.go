@@ -41,12 +41,15 @@ type Service interface {
 
 	// Login issues an access token. Unauthenticated "wrong_credentials" for an unknown address and a wrong password
 	// alike, in equal time.
+	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
 	// Keys returns the public keys of tokens that are or will be good: current, previous and next.
+	//holon:idempotent nomiddleware
 	Keys(ctx context.Context, r KeysRequest) (KeySet, error)
 
 	// Get returns an account to itself or to an admin. PermissionDenied for others, whether it exists or not; NotFound.
+	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (User, error)
 
 	// Update changes the profile's given fields, for the account itself or an admin. PermissionDenied, NotFound,
@@ -58,17 +61,21 @@ type Service interface {
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
 	// List returns accounts to an admin, oldest first. PermissionDenied; Invalid for a bad cursor or limit.
+	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
 	// Exists tells modules whether an account exists. An unknown id is no failure.
+	//holon:idempotent callers=order
 	Exists(ctx context.Context, r ExistsRequest) (ExistsReply, error)
 
 	// Promote gives the account with this address the admin role, for the operator of a node. It holds from the next
 	// sign-in on. NotFound; repeating it does nothing more.
+	//holon:idempotent callers=node
 	Promote(ctx context.Context, r PromoteRequest) (User, error)
 
 	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens of the former one stay
 	// good until they expire. Conflict "next_key_too_young" while gateways may not know the next key yet.
+	//holon:callers=node
 	RotateKeys(ctx context.Context, r RotateKeysRequest) (KeySet, error)
 
 	APIKeys
@@ -78,6 +85,7 @@ type Service interface {
 type Demoter interface {
 	// Demote takes the admin role from the account with this address, for the operator of a node. It holds everywhere within five
 	// seconds, for tokens that were issued before as well. NotFound; repeating it does nothing more.
+	//holon:idempotent callers=node
 	Demote(ctx context.Context, r DemoteRequest) (User, error)
 }
 

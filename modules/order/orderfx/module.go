@@ -28,7 +28,7 @@ func Module() modules.Module {
 		Surface:     api.NewSurface,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods),
+			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.Presents(api.Present),
 			modules.Run(newForgetter),

@@ -29,10 +29,11 @@ func declare(o Options) modules.Module {
 		Subscribers: []contract.Subscriber{api.Orders},
 		Settings:    func() any { return defaults() },
 		Client:      api.NewClient,
+		BaseClient:  api.NewClient,
 		Surface:     api.NewSurface,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods),
+			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.Presents(api.Present),
 			modules.Run(newRunner),
