@@ -1,0 +1,67 @@
+package mailer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net/mail"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	gomail "github.com/wneessen/go-mail"
+
+	"holon/modules/user"
+)
+
+// keptFiles is how many mails a Folder keeps.
+const keptFiles = 100
+
+// Folder writes each mail into a file that only its owner can read, for development.
+type Folder struct {
+	Dir  string
+	From *mail.Address
+	Log  *slog.Logger
+}
+
+// Send writes the file, logs its path, and removes the oldest files.
+func (f *Folder) Send(ctx context.Context, m user.Mail) error {
+	// Quoted-printable would break the link for someone who reads the file in a terminal.
+	msg, err := message(f.From, m, gomail.NoEncoding)
+	if err != nil {
+		return err
+	}
+	var text bytes.Buffer
+	if _, err := msg.WriteTo(&text); err != nil {
+		return err
+	}
+	path := filepath.Join(f.Dir, time.Now().UTC().Format("20060102-150405.000000-")+string(m.Kind)+".eml")
+	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
+		return err
+	}
+	// The file gets its name when it is whole.
+	if err := os.WriteFile(path+".new", text.Bytes(), 0o600); err != nil {
+		return errors.Join(err, os.RemoveAll(path+".new"))
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		return err
+	}
+	f.Log.InfoContext(ctx, "mail written to a file and not sent, because user.mail.smtp is not set", "kind", m.Kind, "file", path)
+	if err := f.prune(); err != nil {
+		f.Log.WarnContext(ctx, "old mail files not removed", "err", err)
+	}
+	return nil
+}
+
+func (f *Folder) prune() error {
+	files, err := os.ReadDir(f.Dir)
+	files = slices.DeleteFunc(files, func(e fs.DirEntry) bool { return !strings.HasSuffix(e.Name(), ".eml") })
+	for _, old := range files[:max(len(files)-keptFiles, 0)] {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(f.Dir, old.Name())))
+	}
+	return err
+}

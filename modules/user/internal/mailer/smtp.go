@@ -1,0 +1,108 @@
+package mailer
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"net/mail"
+	"strings"
+
+	gomail "github.com/wneessen/go-mail"
+
+	"holon/modules/user"
+)
+
+// Security says how the connection to the server is protected.
+type Security string
+
+// With StartTLS and Implicit, no mail and no password is sent unless the server's certificate is valid.
+const (
+	StartTLS Security = "starttls"
+	Implicit Security = "implicit"
+	None     Security = "none"
+)
+
+// SMTP sends each mail over a connection of its own.
+type SMTP struct {
+	// Addr is the server as host:port.
+	Addr     string
+	Security Security
+	// Roots are the trusted authorities; nil means those of the system.
+	Roots *x509.CertPool
+	// Username is empty for a server that needs no authentication.
+	Username, Password string
+	From               *mail.Address
+}
+
+// Send delivers a mail. The error wraps user.ErrUndeliverable if the server refuses the recipient or the message for good.
+func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
+	msg, err := message(s.From, m, gomail.EncodingQP)
+	if err != nil {
+		return err
+	}
+	// Once the server has the mail, a failed QUIT must not cause a second one.
+	if err = s.deliver(ctx, msg); err == nil || msg.IsDelivered() {
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	text := "SMTP server " + s.Addr + ": " + s.withoutPassword(err.Error())
+	var refusal *gomail.SendError
+	if errors.As(err, &refusal) && refusal.ErrorCode() >= 500 && (refusal.Reason == gomail.ErrSMTPRcptTo || refusal.Reason == gomail.ErrSMTPDataClose) {
+		return fmt.Errorf("%w: %s", user.ErrUndeliverable, text)
+	}
+	return errors.New(text)
+}
+
+// deliver owns the connection: the library neither closes it after a failed handshake nor watches ctx after dialling.
+func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
+	host, _, err := net.SplitHostPort(s.Addr)
+	if err != nil {
+		return err
+	}
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", s.Addr)
+	if err != nil {
+		return err
+	}
+	hangUp := func() { _ = socket.Close() } // the outcome is known from the server's replies
+	defer hangUp()
+	defer context.AfterFunc(ctx, hangUp)()
+
+	conn, policy := socket, gomail.NoTLS
+	config := &tls.Config{ServerName: host, RootCAs: s.Roots, MinVersion: tls.VersionTLS12}
+	switch s.Security {
+	case None:
+	case Implicit:
+		conn = tls.Client(socket, config)
+	default:
+		policy = gomail.TLSMandatory
+	}
+	options := []gomail.Option{
+		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }),
+		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(config), gomail.WithoutNoop(), gomail.WithoutRset(),
+	}
+	if s.Username != "" {
+		// Over TLS, or on loopback, PLAIN is safe, and it works with every way in which a server stores passwords.
+		options = append(options, gomail.WithUsername(s.Username), gomail.WithPassword(s.Password),
+			gomail.WithOpportunisticSMTPAuth(gomail.SMTPAuthPlain, gomail.SMTPAuthLogin))
+	}
+	client, err := gomail.NewClient(host, options...)
+	if err != nil {
+		return err
+	}
+	return client.DialAndSendWithContext(ctx, msg)
+}
+
+// withoutPassword removes the password from a server's reply, also in the forms in which PLAIN and LOGIN send it.
+func (s *SMTP) withoutPassword(text string) string {
+	if s.Password == "" {
+		return text
+	}
+	encoded := func(secret string) string { return base64.StdEncoding.EncodeToString([]byte(secret)) }
+	return strings.NewReplacer(encoded("\x00"+s.Username+"\x00"+s.Password), "***", encoded(s.Password), "***", s.Password, "***").Replace(text)
+}

@@ -1,0 +1,155 @@
+// Package smtptest runs an SMTP server on loopback for a test.
+package smtptest
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log"
+	"mime"
+	"mime/quotedprintable"
+	"net"
+	"net/http/httptest"
+	"net/mail"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-sasl"
+	"github.com/emersion/go-smtp"
+	"github.com/stretchr/testify/require"
+)
+
+// Config says how a server behaves. The zero value has no TLS, and accepts every recipient but unknown@.
+type Config struct {
+	// StartTLS offers that extension. Implicit speaks TLS from the first byte.
+	StartTLS, Implicit bool
+	// Password, if set, is required with any user name. A wrong one is quoted in the refusal.
+	Password string
+	// Refuse returns the reply to a message, or nil to accept it.
+	Refuse func(Message) error
+}
+
+// Message is a mail that the server has received.
+type Message struct {
+	From, To string
+	TLS      bool
+	Header   mail.Header
+	// Subject and Body are decoded, but not the parts of a multipart body.
+	Subject, Body string
+}
+
+// Server listens until the test ends.
+type Server struct {
+	Addr string
+	// Roots trusts the server's certificate.
+	Roots *x509.CertPool
+	// Mails has the accepted messages.
+	Mails chan Message
+}
+
+// Start starts a server on a free port.
+func Start(t *testing.T, c Config) *Server {
+	t.Helper()
+	https := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
+	https.Close()
+	secure := &tls.Config{Certificates: https.TLS.Certificates}
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	s := &Server{Addr: ln.Addr().String(), Roots: x509.NewCertPool(), Mails: make(chan Message, 100)}
+	s.Roots.AddCert(https.Certificate())
+
+	server := smtp.NewServer(smtp.BackendFunc(func(conn *smtp.Conn) (smtp.Session, error) {
+		return &session{Config: c, conn: conn, mails: s.Mails}, nil
+	}))
+	server.AllowInsecureAuth, server.EnableSMTPUTF8, server.ErrorLog = true, true, log.New(io.Discard, "", 0)
+	if c.StartTLS {
+		server.TLSConfig = secure
+	}
+	if c.Implicit {
+		ln = tls.NewListener(ln, secure)
+	}
+	served := make(chan error)
+	go func() { served <- server.Serve(ln) }()
+	t.Cleanup(func() {
+		_, _ = server.Close(), ln.Close() // Serve may not have noted the listener yet
+		<-served
+	})
+	return s
+}
+
+// Next waits for the next accepted message.
+func (s *Server) Next(t *testing.T) Message {
+	t.Helper()
+	select {
+	case m := <-s.Mails:
+		return m
+	case <-time.After(time.Minute):
+		require.FailNow(t, "no mail has come")
+		return Message{}
+	}
+}
+
+type session struct {
+	Config
+	conn     *smtp.Conn
+	mails    chan<- Message
+	signedIn bool
+	message  Message
+}
+
+func (*session) Reset()                   {}
+func (*session) Logout() error            { return nil }
+func (*session) AuthMechanisms() []string { return []string{sasl.Plain} }
+
+func (s *session) Auth(string) (sasl.Server, error) {
+	return sasl.NewPlainServer(func(_, _, password string) error {
+		if s.signedIn = password == s.Password; !s.signedIn {
+			return &smtp.SMTPError{Code: 535, Message: "wrong password " + password}
+		}
+		return nil
+	}), nil
+}
+
+func (s *session) Mail(from string, _ *smtp.MailOptions) error {
+	if s.Password != "" && !s.signedIn {
+		return smtp.ErrAuthRequired
+	}
+	s.message.From = from
+	_, s.message.TLS = s.conn.TLSConnectionState()
+	return nil
+}
+
+func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
+	if strings.HasPrefix(to, "unknown@") {
+		return &smtp.SMTPError{Code: 550, Message: "no such mailbox"}
+	}
+	s.message.To = to
+	return nil
+}
+
+func (s *session) Data(r io.Reader) error {
+	parsed, err := mail.ReadMessage(r)
+	if err != nil {
+		return err
+	}
+	if parsed.Header.Get("Content-Transfer-Encoding") == "quoted-printable" {
+		parsed.Body = quotedprintable.NewReader(parsed.Body)
+	}
+	body, err := io.ReadAll(parsed.Body)
+	if err != nil {
+		return err
+	}
+	m := s.message
+	m.Header, m.Body = parsed.Header, string(body)
+	if m.Subject, err = new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject")); err != nil {
+		return err
+	}
+	if s.Refuse != nil {
+		if err := s.Refuse(m); err != nil {
+			return err
+		}
+	}
+	s.mails <- m
+	return nil
+}

@@ -1,0 +1,48 @@
+package user
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// MailKind says why a mail is sent.
+type MailKind string
+
+// The kinds of mail. Later releases may add more.
+const (
+	// MailReset carries a link that sets a new password.
+	MailReset MailKind = "reset"
+	// MailVerification carries a link that verifies the address.
+	MailVerification MailKind = "verification"
+	// MailPasswordChanged tells the owner that the password was changed or reset.
+	MailPasswordChanged MailKind = "password_changed"
+	// MailEmailChanged goes to the former address of an account.
+	MailEmailChanged MailKind = "email_changed"
+)
+
+// Mail is one message to the owner of an account. Link, Text and HTML contain a secret: do not log or store them.
+type Mail struct {
+	Kind MailKind
+	// To is the recipient's address.
+	To string
+	// UserID and Name are the account's. Anyone can sign up with another person's address, so do not trust Name.
+	UserID, Name string
+	// Link is the address to open, and ValidFor is how long it works. Both are zero in a mail without a link.
+	Link     string
+	ValidFor time.Duration
+	// Subject and Text are the message. HTML is an optional second form of Text.
+	Subject, Text, HTML string
+}
+
+// Sender delivers mail in place of the built-in SMTP client. See userfx.Options.
+//
+//holon:skip
+type Sender interface {
+	// Send returns nil when the mail is handed over, and must return when ctx ends. After an error the module tries again
+	// later with a new link, unless the error wraps ErrUndeliverable.
+	Send(ctx context.Context, m Mail) error
+}
+
+// ErrUndeliverable marks an error of a Sender that a retry cannot cure, such as an unknown mailbox.
+var ErrUndeliverable = errors.New("undeliverable")
