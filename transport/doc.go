@@ -11,8 +11,8 @@
 // What may cross from one module to another, in one process as between two:
 //
 //   - A request and a reply: plain values of the types that the owner's contract package declares. Exported fields of
-//     booleans, numbers, strings, times, byte slices, slices, maps with string keys and structs of these; pointers only
-//     to say "absent". No interfaces, functions, channels, unexported or hidden fields: a check at wiring refuses them.
+//     booleans, numbers, strings, times, types with MarshalText and UnmarshalText, byte slices, slices, maps and structs of these;
+//     pointers only to say "absent". No interfaces, functions, channels, unexported or hidden fields: a check at wiring refuses them.
 //   - A failure: its code, its reason, one sentence and string details. Causes, stacks and Go types stay where they
 //     happened.
 //   - The deadline and the caller's wish to stop.
@@ -22,5 +22,5 @@
 // request is a pointer into somebody else's memory today and a copy tomorrow. Running with --strict makes a single
 // process behave like the network in both points.
 //
-// Times are UTC with microseconds: what a database keeps and what the wire carries.
+// A time in a request or a reply keeps its instant. It keeps its zone only inside one process, and is UTC on another node.
 package transport

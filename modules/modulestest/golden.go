@@ -108,6 +108,8 @@ func fields(at string, t reflect.Type) []string {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return []string{at + ": time"}
+	case contract.CrossesAsText(t):
+		return []string{at + ": text"}
 	case t.Kind() == reflect.Struct:
 		var out []string
 		for i := range t.NumField() {
@@ -128,10 +130,22 @@ func fields(at string, t reflect.Type) []string {
 	case t.Kind() == reflect.Slice:
 		return fields(at+"[]", t.Elem())
 	case t.Kind() == reflect.Map:
-		return fields(at+"{}", t.Elem())
+		return fields(at+"{"+keyKind(t.Key())+"}", t.Elem())
 	case t.Kind() == reflect.Pointer:
 		return fields(at+"?", t.Elem())
 	default:
 		return []string{at + ": " + t.Kind().String()}
+	}
+}
+
+// keyKind names how the keys of a map are encoded, and is empty for strings.
+func keyKind(t reflect.Type) string {
+	switch zero := reflect.Zero(t); {
+	case t.Kind() == reflect.String:
+		return ""
+	case zero.CanInt(), zero.CanUint():
+		return t.Kind().String()
+	default:
+		return "text"
 	}
 }

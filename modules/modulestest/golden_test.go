@@ -1,6 +1,10 @@
 package modulestest
 
 import (
+	"log/slog"
+	"math/big"
+	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -39,6 +43,18 @@ func TestRender(t *testing.T) {
 		"thing.was_put event.id: string",
 		"thing.was_put event.parts[]: string (omitempty)",
 	}, render(thing(1, 2)))
+}
+
+func TestRenderTextMarshalers(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, []string{"x.Level: int", "x.Share?: text", "x.ByName{}[]: text", "x.ByID{int64}: string", "x.ByAddr{text}: bool"},
+		fields("x", reflect.TypeFor[struct {
+			Level  slog.Level
+			Share  *big.Rat
+			ByName map[string][]netip.Addr
+			ByID   map[int64]string
+			ByAddr map[netip.Addr]bool
+		}]()))
 }
 
 func TestAContractOnlyGrows(t *testing.T) {

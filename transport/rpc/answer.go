@@ -39,9 +39,9 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	if err != nil {
 		return err
 	}
-	var req Req
-	if err := d.codec.dec.Unmarshal(r.Body, &req); err != nil {
-		return status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).Because(err)
+	req, err := s.request(d, r.Body)
+	if err != nil {
+		return err
 	}
 	if consent == forItself {
 		who = contract.ModuleItself(caller)
@@ -74,7 +74,15 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	if err != nil {
 		return err
 	}
-	return d.codec.enc.MarshalToBuffer(&resp, reply)
+	return d.codec.encode(s.respForm, &resp, reply)
+}
+
+// request decodes the body of a call.
+func (s *slot[Req, Resp]) request(d *Dispatcher, body []byte) (req Req, err error) {
+	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
+		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).Because(err)
+	}
+	return req, nil
 }
 
 // unproved refuses who calls in another's name.

@@ -113,8 +113,8 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 			c.note(journal, placeLocal, started, took, err)
 		}
 	}()
-	if c.d.strict {
-		return c.strictly(ctx, req, *handler)
+	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
+		return c.withCopies(ctx, req, *handler)
 	}
 	return (*handler)(c.slot.withCall(ctx, c.caller), req)
 }

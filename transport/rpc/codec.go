@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 
@@ -39,14 +40,26 @@ func newCodec() (codec, error) {
 	return codec{enc: enc, dec: dec}, nil
 }
 
-// copyTo moves a value through its encoded form, which is what the network does to it.
-func (c codec) copyTo(from, to any) error {
-	raw, err := c.enc.Marshal(from)
-	if err != nil {
-		return fmt.Errorf("encode %T: %w", from, err)
+// encode appends what a pointer points to. The form is that of its type, nil for most.
+func (c codec) encode(form *textForm, from any, to *bytes.Buffer) error {
+	if form != nil {
+		twin := reflect.New(form.twin)
+		if err := form.encode(twin.Elem(), reflect.ValueOf(from).Elem()); err != nil {
+			return err
+		}
+		from = twin.Interface()
 	}
-	if err := c.dec.Unmarshal(raw, to); err != nil {
-		return fmt.Errorf("decode %T: %w", to, err)
+	return c.enc.MarshalToBuffer(from, to)
+}
+
+// decode fills in the zero value that a pointer points to.
+func (c codec) decode(form *textForm, from []byte, to any) error {
+	if form == nil {
+		return c.dec.Unmarshal(from, to)
 	}
-	return nil
+	twin := reflect.New(form.twin)
+	if err := c.dec.Unmarshal(from, twin.Interface()); err != nil {
+		return err
+	}
+	return form.decode(reflect.ValueOf(to).Elem(), twin.Elem())
 }

@@ -22,6 +22,7 @@ import (
 // world are the contracts that the nodes of a test know.
 var world = []contract.Contract{
 	hello, {Module: "slices"}, {Module: "maps"}, {Module: "pointers"}, {Module: "times"}, {Module: "strings"}, {Module: "numbers"},
+	{Module: "texts"},
 }
 
 // owner is a process that answers calls over the network.

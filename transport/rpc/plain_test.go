@@ -1,6 +1,8 @@
 package rpc_test
 
 import (
+	"math/big"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -57,7 +59,22 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 			A int `json:"B"`
 			B int
 		}], `.B: another field is called "B"`},
-		{"map with int keys", registers[struct{ M map[int]string }], "a map's keys must be strings, not int"},
+		{"map of any", registers[map[string]any], "use a struct, with a pointer field for each alternative, or json.RawMessage"},
+		{"map with float keys", registers[struct{ M map[float64]string }], "must be strings or integers, or have MarshalText and UnmarshalText, and float64 is none"},
+		{"map with pointer keys", registers[map[*big.Int]string], "*big.Int is none of these"},
+		{"marshaler with a pointer receiver", registers[struct{ N big.Int }], ".N: the MarshalText of big.Int has a pointer receiver: use *big.Int"},
+		{"marshaler that is embedded beside a field", registers[struct {
+			netip.Addr
+			Name string
+		}], ".Addr: the MarshalText of an embedded netip.Addr does not keep the struct around it: give the field a name"},
+		{"two marshalers that are embedded", registers[struct {
+			netip.Prefix
+			*big.Rat
+		}], ".Rat: the MarshalText of an embedded *big.Rat"},
+		{"time that is embedded beside a marshaler", registers[struct {
+			time.Time
+			From netip.Addr
+		}], ".Time: the MarshalText of an embedded time.Time"},
 		{"struct that contains itself", registers[chain], "rpc_test.chain contains itself"},
 		{"structs that contain each other", registers[ping], "rpc_test.ping contains itself"},
 		{"slice of itself", registers[struct{ L list }], "rpc_test.list contains itself"},

@@ -57,7 +57,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 	}
 	body := buffers.Get().(*bytes.Buffer)
 	defer release(body)
-	if err := c.d.codec.enc.MarshalToBuffer(&req, body); err != nil {
+	if err := c.d.codec.encode(c.slot.reqForm, &req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
 	c.d.remote.budget.Earn()
@@ -67,7 +67,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 		take: func(reply []byte) error {
 			var fresh Resp // what an attempt before may have begun is nothing
 			resp = fresh
-			return c.d.codec.dec.Unmarshal(reply, &resp)
+			return c.d.codec.decode(c.slot.respForm, reply, &resp)
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: who,

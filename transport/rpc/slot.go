@@ -23,6 +23,8 @@ type slot[Req, Resp any] struct {
 	holder[handlerFunc[Req, Resp]]
 
 	info contract.Info
+	// reqForm and respForm are nil for types without text marshalers.
+	reqForm, respForm *textForm
 	// refusals has a node that asks for what it may not be logged now and then.
 	refusals rate.Sometimes
 	// needsCall says that the handler has middleware or is an endpoint, which may ask CallOf.
@@ -49,6 +51,7 @@ func slotOf[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[R
 	found, ok := d.slots[m.Name]
 	if !ok {
 		s := &slot[Req, Resp]{info: m.Info(), refusals: rate.Sometimes{Interval: time.Minute}}
+		s.reqForm, s.respForm = textFormOf(s.info.Req), textFormOf(s.info.Resp)
 		d.slots[m.Name] = s
 		return s, nil
 	}

@@ -1,7 +1,9 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -9,18 +11,34 @@ import (
 	"holon/transport/contract"
 )
 
-// strictly calls the handler as if it were on another node: it sees a copy of the request and none of the caller's
-// context values, and the caller sees a copy of the reply. Errors need no copy: finish makes one in every mode.
-func (c *call[Req, Resp]) strictly(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
-	var theirs Req
-	if err := c.d.codec.copyTo(req, &theirs); err != nil {
+// withCopies calls the handler as if it were on another node: it sees a copy of the request, and the caller sees a copy of the
+// reply. A strict dispatcher does so for every call, and hides the caller's context values too. Any other does so for methods with
+// text marshalers, which may share memory, lose something or fail. Errors need no copy: finish makes one in every mode.
+func (c *call[Req, Resp]) withCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
+	body := buffers.Get().(*bytes.Buffer)
+	defer release(body)
+	if err := c.d.codec.encode(c.slot.reqForm, &req, body); err != nil {
+		return resp, fmt.Errorf("encode the request: %w", err)
+	}
+	theirs, err := c.slot.request(c.d, body.Bytes())
+	if err != nil {
 		return resp, err
 	}
-	reply, err := handler(c.slot.withCall(isolate(ctx), c.caller), theirs)
-	if err == nil {
-		err = c.d.codec.copyTo(reply, &resp)
+	if c.d.strict {
+		ctx = isolate(ctx)
 	}
-	return resp, err
+	reply, err := handler(c.slot.withCall(ctx, c.caller), theirs)
+	if err != nil {
+		return resp, err
+	}
+	body.Reset()
+	if err := c.d.codec.encode(c.slot.respForm, &reply, body); err != nil {
+		return resp, fmt.Errorf("encode the reply: %w", err)
+	}
+	if err := c.d.codec.decode(c.slot.respForm, body.Bytes(), &resp); err != nil {
+		return resp, fmt.Errorf("decode the reply: %w", err)
+	}
+	return resp, nil
 }
 
 // isolated keeps the caller's deadline and cancellation and hides its values.

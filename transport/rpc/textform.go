@@ -1,0 +1,216 @@
+package rpc
+
+import (
+	"encoding"
+	"fmt"
+	"reflect"
+
+	"holon/transport/contract"
+)
+
+// textForm is how a type that holds text marshalers is encoded: as a twin type that has a *string in the place of each.
+//
+// The codec's own option for text marshalers would apply to all of them, also to an integer with names, which nodes of earlier
+// releases send and expect as a number.
+type textForm struct {
+	twin reflect.Type
+	// encode fills a zero twin from a value, and decode a zero value from a twin.
+	encode, decode conversion
+}
+
+type conversion func(to, from reflect.Value) error
+
+// textFormOf returns nil for a type that the codec takes as it is, and for one that Register refuses.
+func textFormOf(t reflect.Type) *textForm {
+	if contract.Plain("", t) != nil {
+		return nil
+	}
+	if f := formOf(t); f.twin != t {
+		return &f
+	}
+	return nil
+}
+
+func formOf(t reflect.Type) textForm {
+	if contract.CrossesAsText(t) {
+		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
+	}
+	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec calls that itself
+		if f, differs := compositeForm(t); differs {
+			return f
+		}
+	}
+	return textForm{t, assign, assign}
+}
+
+// compositeForm makes the form of a type from those of its parts, and reports whether one of them has a twin.
+func compositeForm(t reflect.Type) (_ textForm, differs bool) {
+	switch t.Kind() {
+	case reflect.Pointer:
+		e := formOf(t.Elem())
+		return textForm{reflect.PointerTo(e.twin), eachPointee(e.encode), eachPointee(e.decode)}, e.twin != t.Elem()
+	case reflect.Slice:
+		e := formOf(t.Elem())
+		return textForm{reflect.SliceOf(e.twin), eachElement(e.encode), eachElement(e.decode)}, e.twin != t.Elem()
+	case reflect.Array:
+		e := formOf(t.Elem())
+		return textForm{reflect.ArrayOf(t.Len(), e.twin), eachElement(e.encode), eachElement(e.decode)}, e.twin != t.Elem()
+	case reflect.Map:
+		k, e := keyForm(t.Key()), formOf(t.Elem())
+		return textForm{reflect.MapOf(k.twin, e.twin), eachEntry(k.encode, e.encode), eachEntry(k.decode, e.decode)},
+			k.twin != t.Key() || e.twin != t.Elem()
+	case reflect.Struct:
+		return structForm(t)
+	default:
+		return textForm{}, false
+	}
+}
+
+func keyForm(t reflect.Type) textForm {
+	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
+		return textForm{t, assign, assign}
+	}
+	return textForm{reflect.TypeFor[string](), marshalText, unmarshalText}
+}
+
+func structForm(t reflect.Type) (_ textForm, differs bool) {
+	var fields []reflect.StructField
+	var forms []textForm
+	for i := range t.NumField() {
+		field := t.Field(i)
+		if !field.IsExported() { // of a contract.Principal
+			continue
+		}
+		f := formOf(field.Type)
+		differs = differs || f.twin != field.Type
+		if field.Anonymous {
+			f, field.Anonymous = embeddedForm(field, f)
+		}
+		field.Type = f.twin
+		fields, forms = append(fields, field), append(forms, f)
+	}
+	return textForm{
+		twin: reflect.StructOf(fields),
+		encode: func(to, from reflect.Value) (err error) {
+			for i := 0; i < len(forms) && err == nil; i++ {
+				err = forms[i].encode(to.Field(i), from.Field(fields[i].Index[0]))
+			}
+			return err
+		},
+		decode: func(to, from reflect.Value) (err error) {
+			for i := 0; i < len(forms) && err == nil; i++ {
+				err = forms[i].decode(to.Field(fields[i].Index[0]), from.Field(i))
+			}
+			return err
+		},
+	}, differs
+}
+
+// embeddedForm returns the form of an embedded field, and whether its twin is embedded too. That is so only where the codec lifts
+// its fields into the outer struct. Such a twin is always a new type, because reflect.StructOf cannot embed one with methods.
+func embeddedForm(field reflect.StructField, named textForm) (_ textForm, embedded bool) {
+	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
+		return named, false
+	}
+	switch t := field.Type; {
+	case t.Kind() == reflect.Struct:
+		f, _ := structForm(t)
+		return f, true
+	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
+		f, _ := structForm(t.Elem())
+		return textForm{reflect.PointerTo(f.twin), eachPointee(f.encode), eachPointee(f.decode)}, true
+	default:
+		return named, false
+	}
+}
+
+func assign(to, from reflect.Value) error {
+	to.Set(from)
+	return nil
+}
+
+func eachPointee(convert conversion) conversion {
+	return func(to, from reflect.Value) error {
+		if from.IsNil() {
+			return nil
+		}
+		to.Set(reflect.New(to.Type().Elem()))
+		return convert(to.Elem(), from.Elem())
+	}
+}
+
+func eachElement(convert conversion) conversion {
+	return func(to, from reflect.Value) (err error) {
+		if from.Kind() == reflect.Slice && !from.IsNil() {
+			to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
+		}
+		for i := 0; i < from.Len() && err == nil; i++ {
+			err = convert(to.Index(i), from.Index(i))
+		}
+		return err
+	}
+}
+
+func eachEntry(convertKey, convert conversion) conversion {
+	return func(to, from reflect.Value) error {
+		if from.IsNil() {
+			return nil
+		}
+		to.Set(reflect.MakeMapWithSize(to.Type(), from.Len()))
+		for k, v := range from.Seq2() {
+			key, value := reflect.New(to.Type().Key()).Elem(), reflect.New(to.Type().Elem()).Elem()
+			if err := convertKey(key, k); err != nil {
+				return err
+			}
+			if err := convert(value, v); err != nil {
+				return err
+			}
+			to.SetMapIndex(key, value)
+		}
+		return nil
+	}
+}
+
+func encodeText(to, from reflect.Value) error {
+	to.Set(reflect.ValueOf(new(string)))
+	return marshalText(to.Elem(), from)
+}
+
+// decodeText leaves a value zero that was not sent, such as by a node whose release does not have the field.
+func decodeText(to, from reflect.Value) error {
+	if from.IsNil() {
+		return nil
+	}
+	return unmarshalText(to, from.Elem())
+}
+
+func marshalText(to, from reflect.Value) error {
+	return guarded("MarshalText", from.Type(), func() error {
+		if from.CanAddr() {
+			from = from.Addr()
+		}
+		text, err := from.Interface().(encoding.TextMarshaler).MarshalText()
+		to.SetString(string(text))
+		return err
+	})
+}
+
+func unmarshalText(to, from reflect.Value) error {
+	return guarded("UnmarshalText", to.Type(), func() error {
+		return to.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(from.String()))
+	})
+}
+
+// guarded calls a method of a program's type. It keeps only the text of an error or a panic, so that the call fails with the same
+// code on whichever node that happens.
+func guarded(method string, t reflect.Type, call func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%s of %s: panic: %v", method, t, p)
+		}
+	}()
+	if err := call(); err != nil {
+		return fmt.Errorf("%s of %s: %s", method, t, err.Error())
+	}
+	return nil
+}
