@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/storage/internal/portable"
 	"holon/transport/contract"
 )
 
@@ -51,6 +52,8 @@ type DB struct {
 	migrations fs.FS
 	log        *slog.Logger
 	metrics    *metrics
+	// portable says that a migration has portable.Directive, so times are in UTC on both engines.
+	portable bool
 
 	binds []binding
 	parts []part
@@ -67,6 +70,7 @@ type DB struct {
 	confirmation atomic.Pointer[func(context.Context) error]
 	// progress is what Open is at, nil when it is not at work.
 	progress atomic.Pointer[progress]
+	problems atomic.Pointer[[]Problem]
 }
 
 // FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
@@ -105,6 +109,7 @@ func New(p Params) (*DB, error) {
 		version:    p.Release,
 		newStore:   p.NewStore,
 		migrations: p.Migrations,
+		portable:   portable.Asked(p.Migrations),
 		log:        p.Log,
 		life:       make(chan struct{}, 1),
 	}

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,8 @@ import (
 
 	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/portable"
 )
 
 func (f *file) claim() (err error) {
@@ -40,13 +43,16 @@ func (f *file) start(ctx context.Context) (err error) {
 	if err := f.spill(ctx); err != nil {
 		return err
 	}
-	if f.write, err = openPool(writerDSN(f.path), 1); err != nil {
+	if f.write, err = f.openForModule(writerDSN(f.path), 1); err != nil {
 		return err
 	}
 	if err := f.identify(ctx, known); err != nil {
 		return err
 	}
 	if err := f.migrate(ctx); err != nil {
+		return err
+	}
+	if err := f.db.warnOfProblems(ctx, f.write); err != nil {
 		return err
 	}
 	conn, err := f.write.Conn(ctx)
@@ -70,7 +76,7 @@ func (f *file) start(ctx context.Context) (err error) {
 	}
 	f.disk = filepath.Dir(resolve(f.path))
 	f.lookAtRoom()
-	if f.read, err = openPool(readerDSN(f.path, f.readerCache), readers); err != nil {
+	if f.read, err = f.openForModule(readerDSN(f.path, f.readerCache), readers); err != nil {
 		return err
 	}
 	for _, b := range f.db.binds {
@@ -182,10 +188,22 @@ func dsn(path string, v url.Values) string {
 	return file.String() + "?" + strings.ReplaceAll(v.Encode(), "+", "%20")
 }
 
-func openPool(dsn string, size int) (*sql.DB, error) {
+// openForModule opens connections that the module's own statements run on.
+func (f *file) openForModule(dsn string, size int) (*sql.DB, error) {
+	if f.db.portable {
+		return openPool(dsn, size, portable.Wrap)
+	}
+	return openPool(dsn, size)
+}
+
+func openPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
+	portable.Register()
 	c, err := sqlite.NewConnector(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("open database: %w", err)
+	}
+	for _, wrap := range wrappers {
+		c = wrap(c)
 	}
 	db := sql.OpenDB(c)
 	db.SetMaxOpenConns(size)

@@ -74,7 +74,7 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.warnNotOnServer(); err != nil {
 		return err
 	}
-	return d.engine.start(ctx)
+	return d.explainTaken(d.engine.start(ctx))
 }
 
 // Vet returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several

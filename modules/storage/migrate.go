@@ -12,6 +12,8 @@ import (
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // part is something with tables of its own in a module's database.
@@ -118,7 +120,8 @@ func (f *file) history(name string, migrations fs.FS, table string) (history, er
 	}
 	h := history{name: name, migrations: migrations}
 	told := telling{versions, func(version int64) { f.db.migrating(h, version) }}
-	h.provider, err = goose.NewProvider(goose.DialectCustom, f.write, migrations, goose.WithStore(told), goose.WithDisableGlobalRegistry(true))
+	h.provider, err = goose.NewProvider(goose.DialectCustom, f.write, portable.ForFile(migrations),
+		goose.WithStore(told), goose.WithDisableGlobalRegistry(true))
 	if err != nil {
 		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/pressly/goose/v3"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // Format is the layout of this package's own tables, and the newest that it reads and writes.
@@ -125,8 +127,8 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 			switch {
 			case line == breaks && s.Version <= version:
 				last = max(last, s.Version)
-			case strings.HasPrefix(line, directive) && line != breaks:
-				return 0, fmt.Errorf("%s: unknown line %q: use %q", s.Path, line, breaks)
+			case strings.HasPrefix(line, directive) && line != breaks && line != portable.Directive:
+				return 0, fmt.Errorf("%s: unknown line %q: use %q or %q", s.Path, line, breaks, portable.Directive)
 			}
 		}
 	}

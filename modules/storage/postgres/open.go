@@ -53,6 +53,8 @@ type Role struct {
 	Shared bool
 	// OnlySchema has names looked for in Schema alone, which also hides extensions.
 	OnlySchema bool
+	// UTC has times returned in UTC, and not in the local time zone.
+	UTC bool
 }
 
 // Open returns a pool of sessions, which connects when it is used. Unless the role is shared, each of the size sessions has a connection
@@ -62,7 +64,7 @@ func (c Config) Open(r Role, size int) *sql.DB {
 	if !r.Patient {
 		settings.Statement, settings.Lock, settings.IdleInTransaction = statementTimeout, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
 	}
-	db := c.poolOf(r, size).Open(pgdriver.Role{Settings: settings, Reads: r.Reads, Loose: r.Loose})
+	db := c.poolOf(r, size).Open(pgdriver.Role{Settings: settings, Reads: r.Reads, Loose: r.Loose, UTC: r.UTC})
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	if !r.Shared {

@@ -13,6 +13,8 @@ type Role struct {
 	Settings
 	// Reads refuses writes. Loose is READ COMMITTED in place of SERIALIZABLE.
 	Reads, Loose bool
+	// UTC has times returned in UTC.
+	UTC bool
 }
 
 // mayWait reports whether the role is that of a module's writes, which can wait long for a lock or for the standby.

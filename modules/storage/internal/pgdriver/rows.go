@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -60,7 +61,11 @@ func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, err
 	if !known {
 		return nil, fmt.Errorf("its type %d is unknown", f.DataTypeOID)
 	}
-	return t.Codec.DecodeDatabaseSQLValue(r.session.types, f.DataTypeOID, f.Format, raw)
+	value, err := t.Codec.DecodeDatabaseSQLValue(r.session.types, f.DataTypeOID, f.Format, raw)
+	if at, is := value.(time.Time); is && r.session.role.UTC {
+		return at.UTC(), err
+	}
+	return value, err
 }
 
 // Next returns the next row, or io.EOF.

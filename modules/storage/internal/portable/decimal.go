@@ -1,0 +1,106 @@
+package portable
+
+import (
+	"cmp"
+	"math/big"
+	"strconv"
+	"strings"
+)
+
+// Decimal is an exact number: sign × 0.digits × 10^point.
+type Decimal struct {
+	sign int
+	// digits neither begin nor end with a zero.
+	digits string
+	point  int
+	// scale is how many digits were written after the point.
+	scale int
+}
+
+// The most digits that PostgreSQL keeps before and after the point.
+const maxWhole, maxScale = 131072, 16383
+
+// ParseDecimal reads a number such as -12.50 or 1e3.
+func ParseDecimal(text string) (d Decimal, ok bool) {
+	d.sign = 1
+	if text != "" && (text[0] == '-' || text[0] == '+') {
+		if text[0] == '-' {
+			d.sign = -1
+		}
+		text = text[1:]
+	}
+	exponent := 0
+	if at := strings.IndexAny(text, "eE"); at >= 0 {
+		e, err := strconv.ParseInt(text[at+1:], 10, 20)
+		if err != nil {
+			return Decimal{}, false
+		}
+		text, exponent = text[:at], int(e)
+	}
+	whole, fraction, _ := strings.Cut(text, ".")
+	all := whole + fraction
+	if all == "" || strings.ContainsFunc(all, func(r rune) bool { return r < '0' || r > '9' }) {
+		return Decimal{}, false
+	}
+	significant := strings.TrimLeft(all, "0")
+	d.digits, d.point, d.scale = strings.TrimRight(significant, "0"), len(significant)-len(fraction)+exponent, max(len(fraction)-exponent, 0)
+	if d.digits == "" {
+		d.sign, d.point = 0, 0
+	}
+	return d, d.point <= maxWhole && d.scale <= maxScale
+}
+
+// Compare orders by value, so 1.5 equals 1.50.
+func (d Decimal) Compare(o Decimal) int {
+	return cmp.Or(cmp.Compare(d.sign, o.sign), d.sign*cmp.Or(cmp.Compare(d.point, o.point), strings.Compare(d.digits, o.digits)))
+}
+
+// Digits returns how many digits the value needs before the point, after it, and from its first to its last that is not zero.
+func (d Decimal) Digits() (whole, fraction, significant int) {
+	return max(d.point, 0), max(len(d.digits)-d.point, 0), len(d.digits)
+}
+
+// Key is a short text that equal values have in common.
+func (d Decimal) Key() string {
+	return [...]string{"-0.", "0.0", "0."}[d.sign+1] + d.digits + "e" + strconv.Itoa(d.point)
+}
+
+// Round returns the value with a number of digits after the point. It rounds halves away from zero, as the server does.
+func (d Decimal) Round(scale int) Decimal {
+	if _, fraction, _ := d.Digits(); fraction > scale {
+		exact, _ := new(big.Rat).SetString(d.Key()) // which is a number
+		d, _ = ParseDecimal(exact.FloatString(scale))
+	}
+	d.scale = scale
+	return d
+}
+
+// String writes the number as the server does: without an exponent, and with the zeros that it was written with.
+func (d Decimal) String() string {
+	whole, _, _ := d.Digits()
+	all := strings.Repeat("0", max(-d.point, 0)) + d.digits
+	all += strings.Repeat("0", whole+d.scale-len(all))
+	text := cmp.Or(all[:whole], "0")
+	if d.scale > 0 {
+		text += "." + all[whole:]
+	}
+	if d.sign < 0 {
+		return "-" + text
+	}
+	return text
+}
+
+// compareDecimals is the collation of decimal columns. Text that is not a number comes last, as NaN does on the server.
+func compareDecimals(left, right string) int {
+	l, lOK := ParseDecimal(left)
+	r, rOK := ParseDecimal(right)
+	switch {
+	case lOK && rOK:
+		return l.Compare(r)
+	case lOK:
+		return -1
+	case rOK:
+		return 1
+	}
+	return strings.Compare(left, right)
+}

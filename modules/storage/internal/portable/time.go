@@ -1,0 +1,59 @@
+package portable
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// timeLayout is how a file keeps a time. It has a fixed width and is in UTC, so the text sorts as the times do. SQLite's date functions
+// read it.
+const timeLayout = "2006-01-02 15:04:05.000000Z"
+
+// FormatTime returns a time as a file keeps it. It drops what is below a microsecond, as the server's driver does.
+func FormatTime(t time.Time) (string, error) {
+	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
+		return "", fmt.Errorf("a file keeps times of the years 0 to 9999, not of the year %d", t.Year())
+	}
+	return t.Format(timeLayout), nil
+}
+
+// storedTime reads exactly what FormatTime writes.
+func storedTime(text string) (time.Time, bool) {
+	if len(text) != len(timeLayout) || text[len(text)-1] != 'Z' {
+		return time.Time{}, false
+	}
+	t, err := time.Parse(timeLayout, text)
+	return t, err == nil
+}
+
+// otherLayouts are those of ISO 8601, SQLite and PostgreSQL. Each also reads fractions of a second.
+var otherLayouts = [...]string{
+	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05Z07", time.DateTime, "2006-01-02 15:04", time.DateOnly,
+}
+
+// ParseTime reads a time in any form that a file may have, also that of time.Time.String, which SQLite's driver writes by default.
+// A time without an offset is in UTC.
+func ParseTime(text string) (time.Time, bool) {
+	if day := len(time.DateOnly); len(text) > day && text[day] == 'T' {
+		text = text[:day] + " " + text[day+1:]
+	}
+	if words := strings.SplitN(text, " ", 4); len(words) == 4 { // the zone's name and the monotonic clock
+		text = strings.Join(words[:3], " ")
+	}
+	for _, layout := range otherLayouts {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// normalTime rewrites a time in any form as a file keeps it.
+func normalTime(text string) (string, error) {
+	t, ok := ParseTime(text)
+	if !ok {
+		return "", fmt.Errorf("%q is not a time such as 2026-01-31 12:00:00Z", text)
+	}
+	return FormatTime(t)
+}

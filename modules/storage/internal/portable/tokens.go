@@ -1,0 +1,88 @@
+package portable
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// token is a word, a literal or a sign of SQL, and where it stands.
+type token struct {
+	text       string
+	start, end int
+}
+
+type tokens []token
+
+var tokenPattern = regexp.MustCompile(`--[^\n]*|/\*(?s:.*?)\*/|'(?:[^']|'')*'|"(?:[^"]|"")*"|[\w$\x{80}-\x{10FFFF}]+|::|\S`)
+
+// scan splits SQL, and leaves out comments.
+func scan(sql string) (all tokens) {
+	for _, at := range tokenPattern.FindAllStringIndex(sql, -1) {
+		if text := sql[at[0]:at[1]]; !strings.HasPrefix(text, "--") && !strings.HasPrefix(text, "/*") {
+			all = append(all, token{text, at[0], at[1]})
+		}
+	}
+	return all
+}
+
+// is reports whether the token is one of some keywords or signs.
+func (t token) is(words ...string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return strings.EqualFold(t.text, word) })
+}
+
+// cut returns what follows some words, and whether the tokens begin with them.
+func (ts tokens) cut(words string) (tokens, bool) {
+	rest := ts
+	for word := range strings.FieldsSeq(words) {
+		if len(rest) == 0 || !rest[0].is(word) {
+			return ts, false
+		}
+		rest = rest[1:]
+	}
+	return rest, true
+}
+
+// find returns where some words first stand outside of parentheses, or -1.
+func (ts tokens) find(words string) int {
+	depth := 0
+	for i, t := range ts {
+		if _, found := ts[i:].cut(words); found && depth == 0 {
+			return i
+		}
+		switch t.text {
+		case "(":
+			depth++
+		case ")":
+			depth--
+		}
+	}
+	return -1
+}
+
+// split cuts at a sign that stands outside of parentheses.
+func (ts tokens) split(sign string) (parts []tokens) {
+	for at := ts.find(sign); at >= 0; at = ts.find(sign) {
+		parts, ts = append(parts, ts[:at]), ts[at+1:]
+	}
+	return append(parts, ts)
+}
+
+// group returns what stands in the parentheses that the tokens begin with, and what follows them.
+func (ts tokens) group() (inner, rest tokens, ok bool) {
+	if inner, ok = ts.cut("("); ok {
+		if end := inner.find(")"); end >= 0 {
+			return inner[:end], inner[end+1:], true
+		}
+	}
+	return nil, ts, false
+}
+
+// join returns the texts with a separator between them.
+func (ts tokens) join(separator string) string {
+	texts := make([]string, len(ts))
+	for i, t := range ts {
+		texts[i] = t.text
+	}
+	return strings.Join(texts, separator)
+}

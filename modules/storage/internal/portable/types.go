@@ -1,0 +1,85 @@
+package portable
+
+import (
+	"strconv"
+	"strings"
+)
+
+// The names of adapted types. Those with "text" in them have SQLite store text as it is given.
+const (
+	timeType    = "timestamptz_text"
+	dateType    = "date_text"
+	decimalType = "numeric_text"
+	jsonType    = "json_text"
+)
+
+// Type is a column's type as a file declares it.
+type Type struct {
+	// Name is in lower case and has no arguments, such as "double precision". That of an array ends in [].
+	Name string
+	// Scale is how many digits a decimal type has after the point, -1 for any number.
+	Scale int
+}
+
+// ParseType reads a declared type such as NUMERIC(20, 2).
+func ParseType(declared string) Type {
+	name, arguments, has := strings.Cut(strings.ToLower(declared), "(")
+	t := Type{Name: strings.Join(strings.Fields(name), " "), Scale: -1}
+	if has {
+		_, scale, _ := strings.Cut(strings.TrimSuffix(arguments, ")"), ",")
+		t.Scale, _ = strconv.Atoi(strings.TrimSpace(scale)) // numeric(20) has none
+	}
+	return t
+}
+
+// Adapted reports whether Adapt has declared the type.
+func (t Type) Adapted() bool {
+	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
+}
+
+// KeepsText reports whether SQLite leaves text as it is in such a column. In others it turns text that looks like a number into one.
+func (t Type) KeepsText() bool {
+	has := func(part string) bool { return strings.Contains(t.Name, part) }
+	return !has("int") && (has("text") || has("char") || has("clob") || has("blob") || t.Name == "" || t.Name == "any")
+}
+
+// Serial reports whether the type is one that only the server fills by itself.
+func (t Type) Serial() bool { return families[t.Name] == serials }
+
+// Show returns a number as a column of the type gives it back.
+func (t Type) Show(d Decimal) Decimal {
+	if t.Name != decimalType || t.Scale < 0 {
+		return d
+	}
+	return d.Round(t.Scale)
+}
+
+// family is a group of the server's types that a file treats alike.
+type family int
+
+const (
+	// unknown types are those that db copy refuses, or that the server does not have.
+	unknown family = iota
+	alike
+	integers
+	reals
+	serials
+	times
+	localTimes
+	dates
+	decimals
+	documents
+)
+
+var families = map[string]family{
+	"text": alike, "varchar": alike, "character varying": alike, "uuid": alike, "boolean": alike, "bool": alike, "bytea": alike,
+	"double precision": alike, "float8": alike, "float": alike,
+	"real": reals, "float4": reals,
+	"smallint": integers, "int2": integers, "integer": integers, "int": integers, "int4": integers, "bigint": integers, "int8": integers,
+	"smallserial": serials, "serial2": serials, "serial": serials, "serial4": serials, "bigserial": serials, "serial8": serials,
+	"timestamptz": times, "timestamp with time zone": times,
+	"timestamp": localTimes, "timestamp without time zone": localTimes,
+	"date":    dates,
+	"numeric": decimals, "decimal": decimals,
+	"json": documents, "jsonb": documents,
+}
