@@ -63,6 +63,8 @@ type Module struct {
 // Node is what a module may know of the process it runs in.
 type Node struct {
 	Name, Version string
+	// Program is the name of the binary, such as holon.
+	Program string
 	// Boot is the UUIDv7 of this start.
 	Boot string
 	// DataDir holds the modules' databases; Dir, below it, is this node's alone.

@@ -34,7 +34,7 @@ func Inspect(s *settings.Settings) (*web.API, error) {
 
 // InspectAll puts the graph together without running it, and returns what it has.
 func InspectAll(s *settings.Settings) (found Inspected, err error) {
-	n := modules.Node{Name: "inspected", Version: s.Program.Version, DataDir: s.Config.Data.Dir}
+	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
 	err = assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
@@ -101,7 +101,7 @@ func Store(s *settings.Settings, module, dataDir string, server *storage.Server)
 func stores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
 	var host *modules.Host
 	n := modules.Node{
-		Name: "inspected", Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
+		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
 	}
 	if err := assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
 		return nil, err

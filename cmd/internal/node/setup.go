@@ -89,7 +89,7 @@ func identity(s *settings.Settings, f *folder.Folder) (modules.Node, error) {
 	}
 	return modules.Node{
 		Server: server,
-		Name:   f.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
+		Name:   f.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
 		Ports: new(modules.Ports), Roots: roots,
 	}, nil
 }
