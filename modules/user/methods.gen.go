@@ -26,6 +26,54 @@ var CheckAPIKey = contract.Method[CheckAPIKeyRequest, CheckAPIKeyReply]{Name: "u
 var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent: true,
 	Callers: []contract.Caller{"registry"}}
 
+// Find describes the method user.find. See [Operators.Find] for what it does.
+var Find = contract.Method[FindRequest, User]{Name: "user.find", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// FindSessions describes the method user.find_sessions. See [Operators.FindSessions] for what it does.
+var FindSessions = contract.Method[FindRequest, SessionList]{Name: "user.find_sessions", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// SignOut describes the method user.sign_out. See [Operators.SignOut] for what it does.
+var SignOut = contract.Method[SignOutRequest, EndSessionsReply]{Name: "user.sign_out",
+	Callers: []contract.Caller{contract.Node}}
+
+// AssignRoles describes the method user.assign_roles. See [Operators.AssignRoles] for what it does.
+var AssignRoles = contract.Method[AssignRolesRequest, User]{Name: "user.assign_roles", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// ChangePassword describes the method user.change_password. See [Passwords.ChangePassword] for what it does.
+var ChangePassword = contract.Method[ChangePasswordRequest, Session]{Name: "user.change_password",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SetPassword describes the method user.set_password. See [Passwords.SetPassword] for what it does.
+var SetPassword = contract.Method[SetPasswordRequest, User]{Name: "user.set_password",
+	Callers: []contract.Caller{contract.Node}}
+
+// ListRevocations describes the method user.list_revocations. See [Revocations.ListRevocations] for what it does.
+var ListRevocations = contract.Method[ListRevocationsRequest, RevocationPage]{Name: "user.list_revocations", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SetRoles describes the method user.set_roles. See [Roles.SetRoles] for what it does.
+var SetRoles = contract.Method[SetRolesRequest, User]{Name: "user.set_roles", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// Refresh describes the method user.refresh. See [Sessions.Refresh] for what it does.
+var Refresh = contract.Method[RefreshRequest, Session]{Name: "user.refresh", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ListSessions describes the method user.list_sessions. See [Sessions.ListSessions] for what it does.
+var ListSessions = contract.Method[ListSessionsRequest, SessionList]{Name: "user.list_sessions", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// EndSessions describes the method user.end_sessions. See [Sessions.EndSessions] for what it does.
+var EndSessions = contract.Method[EndSessionsRequest, EndSessionsReply]{Name: "user.end_sessions",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// IssueSession describes the method user.issue_session. See [Sessions.IssueSession] for what it does.
+var IssueSession = contract.Method[IssueSessionRequest, Session]{Name: "user.issue_session", Idempotent: true,
+	Callers: []contract.Caller{}}
+
 // Register describes the method user.register. See [Service.Register] for what it does.
 var Register = contract.Method[RegisterRequest, User]{Name: "user.register",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -77,6 +125,18 @@ var methods = []contract.Described{
 	RevokeAPIKey,
 	CheckAPIKey,
 	Gone,
+	Find,
+	FindSessions,
+	SignOut,
+	AssignRoles,
+	ChangePassword,
+	SetPassword,
+	ListRevocations,
+	SetRoles,
+	Refresh,
+	ListSessions,
+	EndSessions,
+	IssueSession,
 	Register,
 	Login,
 	Keys,

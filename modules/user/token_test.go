@@ -48,7 +48,9 @@ func TestToken(t *testing.T) {
 			require.Equal(t, ada.ID, claims["sub"])
 			require.NoError(t, uuid.Validate(claims["jti"].(string)))
 			require.NotContains(t, claims, "roles")
-			require.Len(t, claims, 6, "nothing else: %v", claims)
+			require.NoError(t, uuid.Validate(claims["sid"].(string)))
+			require.Contains(t, claims, "rev")
+			require.Len(t, claims, 8, "nothing else: %v", claims)
 		})
 		t.Run("good for an hour from now", func(t *testing.T) {
 			iat, err := claims.GetIssuedAt()

@@ -39,7 +39,7 @@ type Service interface {
 	// address, without regard to case; StorageFull. Not idempotent: a repeat answers "email_taken".
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
-	// Login issues an access token. Unauthenticated "wrong_credentials" for an unknown address and a wrong password
+	// Login opens a session. Unauthenticated "wrong_credentials" for an unknown address and a wrong password
 	// alike, in equal time.
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
@@ -56,7 +56,7 @@ type Service interface {
 	// Invalid, Conflict "email_taken"; PreconditionFailed when IfVersion is given and is not the profile's version.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
-	// Delete removes an account, its API keys and what is known of its orders, for itself or an admin. PermissionDenied,
+	// Delete removes an account, its sessions, its API keys and what is known of its orders, for itself or an admin. PermissionDenied,
 	// NotFound, PreconditionFailed.
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
@@ -106,11 +106,15 @@ type LoginRequest struct {
 	Client string `json:"client,omitempty"`
 }
 
-// Session is an access token and how long it is good for, in seconds.
+// Session holds the tokens of a sign-in. ExpiresIn is how long the access token is valid, in seconds.
 type Session struct {
 	AccessToken string `json:"access_token"`
 	TokenType   string `json:"token_type"`
 	ExpiresIn   int64  `json:"expires_in"`
+	// RefreshToken gets the next access token, once. It and SessionID are empty if the disk was too full to store a session.
+	RefreshToken string `json:"refresh_token,omitempty"`
+	SessionID    string `json:"session_id,omitempty"`
+	UserID       string `json:"user_id,omitempty"`
 }
 
 // KeysRequest asks for the public keys.

@@ -2,6 +2,7 @@
 package userfx
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -45,9 +46,9 @@ func declare(o Options) modules.Module {
 	}
 }
 
-func newCore(s core.Store, db *storage.DB, o *events.Outbox, settings *Settings, metrics prometheus.Registerer) (*core.Core, error) {
+func newCore(s core.Store, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
 	set := settings.core()
-	set.Replicas = db.Shared()
+	set.Replicas, set.Roles, set.Log = db.Shared(), options.Roles, log
 	c, err := core.New(s, o, set, time.Now)
 	if err != nil {
 		return nil, err

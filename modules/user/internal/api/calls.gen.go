@@ -14,6 +14,11 @@ type everyMethodOfTheContract interface {
 	user.Service
 	user.APIKeys
 	user.Census
+	user.Operators
+	user.Passwords
+	user.Revocations
+	user.Roles
+	user.Sessions
 	user.Demoter
 }
 
@@ -30,6 +35,18 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
 		rpc.Handle(user.RevokeAPIKey, impl.RevokeAPIKey),
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
+		rpc.Handle(user.Find, impl.Find),
+		rpc.Handle(user.FindSessions, impl.FindSessions),
+		rpc.Handle(user.SignOut, impl.SignOut),
+		rpc.Handle(user.AssignRoles, impl.AssignRoles),
+		rpc.Handle(user.ChangePassword, impl.ChangePassword),
+		rpc.Handle(user.SetPassword, impl.SetPassword),
+		rpc.Handle(user.ListRevocations, impl.ListRevocations).WithoutMiddleware(),
+		rpc.Handle(user.SetRoles, impl.SetRoles),
+		rpc.Handle(user.Refresh, impl.Refresh),
+		rpc.Handle(user.ListSessions, impl.ListSessions),
+		rpc.Handle(user.EndSessions, impl.EndSessions),
+		rpc.Handle(user.IssueSession, impl.IssueSession),
 		rpc.Handle(user.Register, impl.Register),
 		rpc.Handle(user.Login, impl.Login),
 		rpc.Handle(user.Keys, impl.Keys).WithoutMiddleware(),
@@ -47,42 +64,66 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
 // NewClient is the Client of module user. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) user.Service {
 	return &generatedClient{
-		callCreateAPIKey: rpc.Bind(link, user.CreateAPIKey),
-		callListAPIKeys:  rpc.Bind(link, user.ListAPIKeys),
-		callRevokeAPIKey: rpc.Bind(link, user.RevokeAPIKey),
-		callCheckAPIKey:  rpc.Bind(link, user.CheckAPIKey),
-		callGone:         rpc.Bind(link, user.Gone),
-		callRegister:     rpc.Bind(link, user.Register),
-		callLogin:        rpc.Bind(link, user.Login),
-		callKeys:         rpc.Bind(link, user.Keys),
-		callGet:          rpc.Bind(link, user.Get),
-		callUpdate:       rpc.Bind(link, user.Update),
-		callDelete:       rpc.Bind(link, user.Delete),
-		callList:         rpc.Bind(link, user.List),
-		callExists:       rpc.Bind(link, user.Exists),
-		callPromote:      rpc.Bind(link, user.Promote),
-		callRotateKeys:   rpc.Bind(link, user.RotateKeys),
-		callDemote:       rpc.Bind(link, user.Demote),
+		callCreateAPIKey:    rpc.Bind(link, user.CreateAPIKey),
+		callListAPIKeys:     rpc.Bind(link, user.ListAPIKeys),
+		callRevokeAPIKey:    rpc.Bind(link, user.RevokeAPIKey),
+		callCheckAPIKey:     rpc.Bind(link, user.CheckAPIKey),
+		callGone:            rpc.Bind(link, user.Gone),
+		callFind:            rpc.Bind(link, user.Find),
+		callFindSessions:    rpc.Bind(link, user.FindSessions),
+		callSignOut:         rpc.Bind(link, user.SignOut),
+		callAssignRoles:     rpc.Bind(link, user.AssignRoles),
+		callChangePassword:  rpc.Bind(link, user.ChangePassword),
+		callSetPassword:     rpc.Bind(link, user.SetPassword),
+		callListRevocations: rpc.Bind(link, user.ListRevocations),
+		callSetRoles:        rpc.Bind(link, user.SetRoles),
+		callRefresh:         rpc.Bind(link, user.Refresh),
+		callListSessions:    rpc.Bind(link, user.ListSessions),
+		callEndSessions:     rpc.Bind(link, user.EndSessions),
+		callIssueSession:    rpc.Bind(link, user.IssueSession),
+		callRegister:        rpc.Bind(link, user.Register),
+		callLogin:           rpc.Bind(link, user.Login),
+		callKeys:            rpc.Bind(link, user.Keys),
+		callGet:             rpc.Bind(link, user.Get),
+		callUpdate:          rpc.Bind(link, user.Update),
+		callDelete:          rpc.Bind(link, user.Delete),
+		callList:            rpc.Bind(link, user.List),
+		callExists:          rpc.Bind(link, user.Exists),
+		callPromote:         rpc.Bind(link, user.Promote),
+		callRotateKeys:      rpc.Bind(link, user.RotateKeys),
+		callDemote:          rpc.Bind(link, user.Demote),
 	}
 }
 
 type generatedClient struct {
-	callCreateAPIKey func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
-	callListAPIKeys  func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
-	callRevokeAPIKey func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
-	callCheckAPIKey  func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
-	callGone         func(context.Context, user.GoneRequest) (user.GoneReply, error)
-	callRegister     func(context.Context, user.RegisterRequest) (user.User, error)
-	callLogin        func(context.Context, user.LoginRequest) (user.Session, error)
-	callKeys         func(context.Context, user.KeysRequest) (user.KeySet, error)
-	callGet          func(context.Context, user.GetRequest) (user.User, error)
-	callUpdate       func(context.Context, user.UpdateRequest) (user.User, error)
-	callDelete       func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
-	callList         func(context.Context, user.ListRequest) (user.Page, error)
-	callExists       func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
-	callPromote      func(context.Context, user.PromoteRequest) (user.User, error)
-	callRotateKeys   func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
-	callDemote       func(context.Context, user.DemoteRequest) (user.User, error)
+	callCreateAPIKey    func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
+	callListAPIKeys     func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
+	callRevokeAPIKey    func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
+	callCheckAPIKey     func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
+	callGone            func(context.Context, user.GoneRequest) (user.GoneReply, error)
+	callFind            func(context.Context, user.FindRequest) (user.User, error)
+	callFindSessions    func(context.Context, user.FindRequest) (user.SessionList, error)
+	callSignOut         func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
+	callAssignRoles     func(context.Context, user.AssignRolesRequest) (user.User, error)
+	callChangePassword  func(context.Context, user.ChangePasswordRequest) (user.Session, error)
+	callSetPassword     func(context.Context, user.SetPasswordRequest) (user.User, error)
+	callListRevocations func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
+	callSetRoles        func(context.Context, user.SetRolesRequest) (user.User, error)
+	callRefresh         func(context.Context, user.RefreshRequest) (user.Session, error)
+	callListSessions    func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
+	callEndSessions     func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
+	callIssueSession    func(context.Context, user.IssueSessionRequest) (user.Session, error)
+	callRegister        func(context.Context, user.RegisterRequest) (user.User, error)
+	callLogin           func(context.Context, user.LoginRequest) (user.Session, error)
+	callKeys            func(context.Context, user.KeysRequest) (user.KeySet, error)
+	callGet             func(context.Context, user.GetRequest) (user.User, error)
+	callUpdate          func(context.Context, user.UpdateRequest) (user.User, error)
+	callDelete          func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
+	callList            func(context.Context, user.ListRequest) (user.Page, error)
+	callExists          func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
+	callPromote         func(context.Context, user.PromoteRequest) (user.User, error)
+	callRotateKeys      func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
+	callDemote          func(context.Context, user.DemoteRequest) (user.User, error)
 }
 
 func (c *generatedClient) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
@@ -103,6 +144,54 @@ func (c *generatedClient) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyReq
 
 func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.GoneReply, error) {
 	return c.callGone(ctx, r)
+}
+
+func (c *generatedClient) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
+	return c.callFind(ctx, r)
+}
+
+func (c *generatedClient) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
+	return c.callFindSessions(ctx, r)
+}
+
+func (c *generatedClient) SignOut(ctx context.Context, r user.SignOutRequest) (user.EndSessionsReply, error) {
+	return c.callSignOut(ctx, r)
+}
+
+func (c *generatedClient) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
+	return c.callAssignRoles(ctx, r)
+}
+
+func (c *generatedClient) ChangePassword(ctx context.Context, r user.ChangePasswordRequest) (user.Session, error) {
+	return c.callChangePassword(ctx, r)
+}
+
+func (c *generatedClient) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
+	return c.callSetPassword(ctx, r)
+}
+
+func (c *generatedClient) ListRevocations(ctx context.Context, r user.ListRevocationsRequest) (user.RevocationPage, error) {
+	return c.callListRevocations(ctx, r)
+}
+
+func (c *generatedClient) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
+	return c.callSetRoles(ctx, r)
+}
+
+func (c *generatedClient) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session, error) {
+	return c.callRefresh(ctx, r)
+}
+
+func (c *generatedClient) ListSessions(ctx context.Context, r user.ListSessionsRequest) (user.SessionList, error) {
+	return c.callListSessions(ctx, r)
+}
+
+func (c *generatedClient) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user.EndSessionsReply, error) {
+	return c.callEndSessions(ctx, r)
+}
+
+func (c *generatedClient) IssueSession(ctx context.Context, r user.IssueSessionRequest) (user.Session, error) {
+	return c.callIssueSession(ctx, r)
 }
 
 func (c *generatedClient) Register(ctx context.Context, r user.RegisterRequest) (user.User, error) {

@@ -78,6 +78,10 @@ func TestListUsers(t *testing.T) {
 		page := func(t *testing.T, query string) (ids []any, next string) {
 			got := get(t, n, "/users"+query, admin).OK(t, http.StatusOK, "items", "next_cursor")
 			for _, item := range got["items"].([]any) {
+				if item.(object)["id"] == root {
+					require.Equal(t, []any{"admin"}, item.(object)["roles"])
+					delete(item.(object), "roles")
+				}
 				modulestest.HasNames(t, item, profileNames...)
 				ids = append(ids, item.(object)["id"])
 			}

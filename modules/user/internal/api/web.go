@@ -13,7 +13,7 @@ import (
 )
 
 // NewSurface returns the module's routes over its client.
-func NewSurface(s user.Service) web.Surface {
+func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles) web.Surface {
 	r := &routes{s}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Make an account",
@@ -33,12 +33,13 @@ func NewSurface(s user.Service) web.Surface {
 			About: "For the account itself and admins.", Status: http.StatusNoContent,
 			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
-			About:  "Returns an access token for the Authorization header of other requests.",
+			About:  "Returns an access token for the Authorization header of other requests, and a refresh token that gets the next one.",
 			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
 			Codes: []status.Code{status.Unauthenticated, status.Exhausted}}, r.login)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
 			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
 			Access: web.Public}, r.keys)
+		accessRoutes{sessions, passwords, roles}.add(a)
 	}}
 }
 
@@ -49,6 +50,7 @@ type profile struct {
 	ID          string           `json:"id"`
 	Name        string           `json:"name"`
 	Email       string           `json:"email"`
+	Roles       []string         `json:"roles,omitempty" doc:"Absent for an account without roles."`
 	CreatedAt   time.Time        `json:"created_at"`
 	UpdatedAt   time.Time        `json:"updated_at"`
 	OrderCount  int64            `json:"order_count" doc:"Orders that were not cancelled. It follows them within moments."`
@@ -56,7 +58,7 @@ type profile struct {
 }
 
 func profileOf(u user.User) profile {
-	return profile{ID: u.ID, Name: u.Name, Email: u.Email, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
+	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
 		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals}
 }
 

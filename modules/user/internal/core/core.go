@@ -1,8 +1,10 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"holon/modules/user"
@@ -15,9 +17,11 @@ type Account struct {
 	ID, Name, Email string
 	PasswordHash    string
 	Admin           bool
-	Version         int64
-	CreatedAt       time.Time
-	UpdatedAt       time.Time
+	// Roles are the program's own, sorted.
+	Roles     []string
+	Version   int64
+	CreatedAt time.Time
+	UpdatedAt time.Time
 	// Orders are what the account has ordered. Only OrderChanged writes them.
 	Orders Sums
 }
@@ -38,6 +42,8 @@ type Store interface {
 	View(ctx context.Context, fn func(context.Context, Rows) error) error
 	Update(ctx context.Context, fn func(context.Context, Rows) error) error
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
+	// Shrink is Update for a write that adds no more than it removes. It is still taken when the disk is nearly full.
+	Shrink(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
 // Rows are the operations inside View, Update and Join. Addresses are compared without regard to case.
@@ -67,6 +73,8 @@ type Rows interface {
 	RemoveSigningKey(ctx context.Context, id string) error
 
 	APIKeyRows
+	SessionRows
+	RevocationRows
 	GuessRows
 }
 
@@ -80,6 +88,12 @@ type Settings struct {
 	Hashes int
 	// Guesses is how many wrong passwords an account takes before each further one has to wait; 0 bounds nothing.
 	Guesses int
+	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle after the last refresh. 0 means the default.
+	SessionTTL, SessionIdle time.Duration
+	// Roles are the program's own.
+	Roles []string
+	// Log may be nil.
+	Log *slog.Logger
 	// Replicas says that other instances may work on the same store.
 	Replicas bool
 }
@@ -96,6 +110,11 @@ type Core struct {
 
 // New returns the module's rules over a store. now is the clock, time.Now but in tests.
 func New(store Store, facts Announcer, s Settings, now func() time.Time) (*Core, error) {
+	if err := checkRoles(s.Roles); err != nil {
+		return nil, err
+	}
+	s.SessionTTL, s.SessionIdle = cmp.Or(s.SessionTTL, DefaultSessionTTL), cmp.Or(s.SessionIdle, DefaultSessionIdle)
+	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
 	h, err := newHasher(s.Hashes, now)
 	if err != nil {
 		return nil, err
@@ -116,6 +135,24 @@ func allow(ctx context.Context, id string) error {
 	return status.New(status.PermissionDenied, "", "only the account itself or an admin may do this")
 }
 
+// allowSignedIn is allow for what controls access to an account. It refuses API keys and the users of other issuers, whatever
+// their scopes and roles are.
+func allowSignedIn(ctx context.Context, id string) error {
+	if p := contract.PrincipalOf(ctx); p.Key != "" || p.Outside() {
+		return status.New(status.PermissionDenied, "sign_in_required", "an API key or a token of another issuer may not do this").
+			With(status.DetailHint, "sign in with an email address and a password")
+	}
+	return allow(ctx, id)
+}
+
+// allowOwner is allowSignedIn without admins, but with granted modules.
+func allowOwner(ctx context.Context, id string) error {
+	if p := contract.PrincipalOf(ctx); p.Subject != id && !p.Module() {
+		return status.New(status.PermissionDenied, "", "only the account itself may do this")
+	}
+	return allowSignedIn(ctx, id)
+}
+
 func allowAdmin(ctx context.Context) error {
 	if contract.PrincipalOf(ctx).Admin() {
 		return nil
@@ -128,14 +165,11 @@ func allowAdmin(ctx context.Context) error {
 func (a Account) public() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
-		OrderTotals: make(map[string]int64, len(a.Orders)),
+		Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
 	}
 	for _, s := range a.Orders {
 		u.OrderCount += s.Orders
 		u.OrderTotals[s.Currency] = s.total()
-	}
-	if a.Admin {
-		u.Roles = []string{contract.RoleAdmin}
 	}
 	return u
 }

@@ -57,12 +57,8 @@ func (c *Core) Start(ctx context.Context) error {
 }
 
 // signer returns the key that signs now. It is read each time: another node may have rotated the keys.
-func (c *Core) signer(ctx context.Context) (*SigningKey, error) {
-	var keys []SigningKey
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		keys, err = rows.SigningKeys(ctx)
-		return err
-	})
+func signer(ctx context.Context, rows Rows) (*SigningKey, error) {
+	keys, err := rows.SigningKeys(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -3,20 +3,40 @@ package core
 import (
 	"context"
 	"errors"
-	"fmt"
 	"unicode/utf8"
-
-	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
 
-// Login issues an access token for an address and its password. Whatever is wrong, the answer and the time it takes
+// errWrongPassword means that a password is not the account's, or not any more.
+var errWrongPassword = errors.New("wrong password")
+
+// Login opens a session for an address and its password. Whatever is wrong, the answer and the time it takes
 // are the same, so that nobody learns which addresses have an account. Who is wrong too often has to wait.
-func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, error) {
+func (c *Core) Login(ctx context.Context, r user.LoginRequest) (s user.Session, err error) {
+	a, err := c.verify(ctx, r)
+	if err == nil {
+		s, err = c.signIn(ctx, a.ID, r.Client, a.samePassword)
+	}
+	if errors.Is(err, errWrongPassword) || errors.Is(err, ErrNotFound) {
+		err = status.New(status.Unauthenticated, "wrong_credentials", "the e-mail address or the password is wrong")
+	}
+	return s, err
+}
+
+// IssueSession opens a session without a password, for a module that has identified the user itself.
+func (c *Core) IssueSession(ctx context.Context, r user.IssueSessionRequest) (user.Session, error) {
+	if p := contract.PrincipalOf(ctx); !p.Nobody() && !p.Module() {
+		return user.Session{}, status.New(status.PermissionDenied, "", "only a module that was granted user.IssueSession may issue a session")
+	}
+	s, err := c.signIn(ctx, r.ID, r.Client, func(Account) error { return nil })
+	return s, failure(err)
+}
+
+// verify returns the account that has an address and a password, or errWrongPassword. It counts as a guess.
+func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(r.Password) > user.MaxPassword || len(r.Email) > user.MaxEmail {
 		// Such a password cannot be anybody's; hashing it would cost by its length.
 		r.Password, r.Email = "", ""
@@ -27,7 +47,7 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, er
 	account := EmailKey(r.Email)
 	try, err := c.guesses.begin(ctx, account, r.Client)
 	if err != nil {
-		return user.Session{}, err
+		return Account{}, err
 	}
 	var a Account
 	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
@@ -35,52 +55,51 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (user.Session, er
 		return err
 	})
 	if err != nil && !errors.Is(err, ErrNotFound) {
-		return user.Session{}, err
+		return Account{}, err
 	}
 	ok, err := c.hasher.matches(ctx, r.Password, a.PasswordHash,
 		asker{names: []string{"account " + account, "client " + countable(r.Client)}, known: try.known})
 	if err != nil {
-		return user.Session{}, err
+		return Account{}, err
 	}
 	if err := try.end(ctx, ok); err != nil {
-		return user.Session{}, err
+		return Account{}, err
 	}
 	if !ok {
-		return user.Session{}, status.New(status.Unauthenticated, "wrong_credentials", "the e-mail address or the password is wrong")
+		return Account{}, errWrongPassword
 	}
-	return c.session(ctx, a)
+	return a, nil
 }
 
-// claims are what a token says. Roles are those of the moment of signing in.
-type claims struct {
-	jwt.RegisteredClaims
-	Roles []string `json:"roles,omitempty"`
+// samePassword returns errWrongPassword if the password has changed since a was read: a hash takes long enough for that.
+func (a Account) samePassword(now Account) error {
+	if now.PasswordHash != a.PasswordHash {
+		return errWrongPassword
+	}
+	return nil
 }
 
-func (c *Core) session(ctx context.Context, a Account) (user.Session, error) {
-	signer, err := c.signer(ctx)
+// signIn opens a session if check accepts the account. On a full disk, the user gets an access token without a
+// session: people can still read, and admins can still make room.
+func (c *Core) signIn(ctx context.Context, userID, client string, check func(Account) error) (user.Session, error) {
+	var g grant
+	read := func(ctx context.Context, rows Rows) (err error) {
+		if g, err = c.newGrant(ctx, rows, userID); err != nil {
+			return err
+		}
+		return check(g.account)
+	}
+	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+		if err := read(ctx, rows); err != nil {
+			return err
+		}
+		return c.openSession(ctx, rows, &g, client)
+	})
+	if status.CodeOf(err) == status.StorageFull {
+		err = c.store.View(ctx, read)
+	}
 	if err != nil {
 		return user.Session{}, err
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return user.Session{}, fmt.Errorf("make a token id: %w", err)
-	}
-	now := c.now()
-	body := claims{RegisteredClaims: jwt.RegisteredClaims{
-		Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: a.ID, ID: id.String(),
-		IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(c.settings.TokenTTL)),
-	}}
-	if a.Admin {
-		body.Roles = []string{contract.RoleAdmin}
-	}
-	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, body)
-	token.Header["kid"] = signer.ID
-	signed, err := token.SignedString(signer.Private)
-	if err != nil {
-		return user.Session{}, fmt.Errorf("sign a token: %w", err)
-	}
-	return user.Session{
-		AccessToken: signed, TokenType: "Bearer", ExpiresIn: int64(c.settings.TokenTTL.Seconds()),
-	}, nil
+	return g.sign()
 }

@@ -68,7 +68,7 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 	return after.public(), nil
 }
 
-// Delete removes an account and with it its API keys, what was known of its orders and the address, which is free again.
+// Delete removes an account and with it its sessions, its API keys, what was known of its orders and the address, which is free again.
 func (c *Core) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteReply, error) {
 	if err := allow(ctx, r.ID); err != nil {
 		return user.DeleteReply{}, err
@@ -79,6 +79,9 @@ func (c *Core) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteRep
 			return err
 		}
 		if err := rows.Remove(ctx, r.ID); err != nil {
+			return err
+		}
+		if err := c.endSessions(ctx, rows, r.ID, ""); err != nil {
 			return err
 		}
 		return c.announce(ctx, user.WasDeleted, r.ID, last.Version+1, c.stamp())
@@ -106,29 +109,4 @@ func (c *Core) Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsRep
 		return user.ExistsReply{}, nil
 	}
 	return user.ExistsReply{Exists: err == nil}, err
-}
-
-// Promote makes an admin. It is no change of the profile, so it keeps the version and is not announced.
-func (c *Core) Promote(ctx context.Context, r user.PromoteRequest) (user.User, error) {
-	return c.appoint(ctx, r.Email, true)
-}
-
-// Demote makes an admin an account like others.
-func (c *Core) Demote(ctx context.Context, r user.DemoteRequest) (user.User, error) {
-	return c.appoint(ctx, r.Email, false)
-}
-
-func (c *Core) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
-	var a Account
-	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
-		if a, err = rows.AccountByEmail(ctx, email); err != nil || a.Admin == admin {
-			return err
-		}
-		a.Admin = admin
-		return rows.Save(ctx, a)
-	})
-	if err != nil {
-		return user.User{}, failure(err)
-	}
-	return a.public(), nil
 }

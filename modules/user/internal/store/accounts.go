@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"strings"
 
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
@@ -54,7 +55,7 @@ func (r *rows) Save(ctx context.Context, a core.Account) error {
 	r.accounts.Changed(a.ID)
 	return taken(r.q.SaveAccount(ctx, db.SaveAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
-		Admin: a.Admin, Version: a.Version, UpdatedAt: micros(a.UpdatedAt),
+		Admin: a.Admin, Version: a.Version, UpdatedAt: micros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
 	}))
 }
 
@@ -80,7 +81,7 @@ func taken(err error) error {
 func account(row db.Account) (core.Account, error) {
 	orders, err := decodeSums(row.OrderSums)
 	return core.Account{
-		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin,
+		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,
 	}, err
 }

@@ -60,6 +60,11 @@ func (s store) Join(ctx context.Context, fn func(context.Context, core.Rows) err
 	return s.joining.Join(ctx, fn)
 }
 
+// Shrink may use the disk's reserve.
+func (s store) Shrink(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+	return s.Update(storage.Freeing(ctx), fn)
+}
+
 // rows are core.Rows over the generated queries. Each that writes an account says so to those known.
 type rows struct {
 	q        *db.Queries

@@ -10,7 +10,7 @@ import (
 )
 
 const account = `-- name: Account :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums FROM accounts WHERE id = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE id = $1
 `
 
 func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
@@ -27,12 +27,13 @@ func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
 		&i.CreatedAt,
 		&i.UpdatedAt,
 		&i.OrderSums,
+		&i.Roles,
 	)
 	return i, err
 }
 
 const accountByEmail = `-- name: AccountByEmail :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums FROM accounts WHERE email_key = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE email_key = $1
 `
 
 func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account, error) {
@@ -49,12 +50,13 @@ func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account,
 		&i.CreatedAt,
 		&i.UpdatedAt,
 		&i.OrderSums,
+		&i.Roles,
 	)
 	return i, err
 }
 
 const accountsAfter = `-- name: AccountsAfter :many
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
 `
 
 type AccountsAfterParams struct {
@@ -82,6 +84,7 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 			&i.CreatedAt,
 			&i.UpdatedAt,
 			&i.OrderSums,
+			&i.Roles,
 		); err != nil {
 			return nil, err
 		}
@@ -139,7 +142,7 @@ func (q *Queries) RemoveAccount(ctx context.Context, id string) error {
 
 const saveAccount = `-- name: SaveAccount :exec
 UPDATE accounts
-SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8
+SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9
 WHERE id = $1
 `
 
@@ -152,6 +155,7 @@ type SaveAccountParams struct {
 	Admin        bool
 	Version      int64
 	UpdatedAt    int64
+	Roles        string
 }
 
 func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error {
@@ -164,6 +168,7 @@ func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error 
 		arg.Admin,
 		arg.Version,
 		arg.UpdatedAt,
+		arg.Roles,
 	)
 	return err
 }

@@ -54,11 +54,23 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.insertAccountStmt, err = db.PrepareContext(ctx, insertAccount); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertAccount: %w", err)
 	}
+	if q.insertRevocationStmt, err = db.PrepareContext(ctx, insertRevocation); err != nil {
+		return nil, fmt.Errorf("error preparing query InsertRevocation: %w", err)
+	}
+	if q.lastRevocationStmt, err = db.PrepareContext(ctx, lastRevocation); err != nil {
+		return nil, fmt.Errorf("error preparing query LastRevocation: %w", err)
+	}
+	if q.lastRevocationOfStmt, err = db.PrepareContext(ctx, lastRevocationOf); err != nil {
+		return nil, fmt.Errorf("error preparing query LastRevocationOf: %w", err)
+	}
 	if q.orderSumsStmt, err = db.PrepareContext(ctx, orderSums); err != nil {
 		return nil, fmt.Errorf("error preparing query OrderSums: %w", err)
 	}
 	if q.putGuessMarkStmt, err = db.PrepareContext(ctx, putGuessMark); err != nil {
 		return nil, fmt.Errorf("error preparing query PutGuessMark: %w", err)
+	}
+	if q.putSessionStmt, err = db.PrepareContext(ctx, putSession); err != nil {
+		return nil, fmt.Errorf("error preparing query PutSession: %w", err)
 	}
 	if q.putSigningKeyStmt, err = db.PrepareContext(ctx, putSigningKey); err != nil {
 		return nil, fmt.Errorf("error preparing query PutSigningKey: %w", err)
@@ -72,11 +84,26 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.removeAccountStmt, err = db.PrepareContext(ctx, removeAccount); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveAccount: %w", err)
 	}
+	if q.removeAllSessionsStmt, err = db.PrepareContext(ctx, removeAllSessions); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveAllSessions: %w", err)
+	}
 	if q.removeExpiredAPIKeysStmt, err = db.PrepareContext(ctx, removeExpiredAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveExpiredAPIKeys: %w", err)
 	}
 	if q.removeGuessMarksStmt, err = db.PrepareContext(ctx, removeGuessMarks); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveGuessMarks: %w", err)
+	}
+	if q.removeOldRevocationsStmt, err = db.PrepareContext(ctx, removeOldRevocations); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveOldRevocations: %w", err)
+	}
+	if q.removeOldSessionsStmt, err = db.PrepareContext(ctx, removeOldSessions); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveOldSessions: %w", err)
+	}
+	if q.removeSessionStmt, err = db.PrepareContext(ctx, removeSession); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveSession: %w", err)
+	}
+	if q.removeSessionsOfStmt, err = db.PrepareContext(ctx, removeSessionsOf); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveSessionsOf: %w", err)
 	}
 	if q.removeSigningKeyStmt, err = db.PrepareContext(ctx, removeSigningKey); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveSigningKey: %w", err)
@@ -87,6 +114,9 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.removeUserOrdersStmt, err = db.PrepareContext(ctx, removeUserOrders); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveUserOrders: %w", err)
 	}
+	if q.revocationsFromStmt, err = db.PrepareContext(ctx, revocationsFrom); err != nil {
+		return nil, fmt.Errorf("error preparing query RevocationsFrom: %w", err)
+	}
 	if q.saveAccountStmt, err = db.PrepareContext(ctx, saveAccount); err != nil {
 		return nil, fmt.Errorf("error preparing query SaveAccount: %w", err)
 	}
@@ -95,6 +125,12 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	}
 	if q.saveUserOrderStmt, err = db.PrepareContext(ctx, saveUserOrder); err != nil {
 		return nil, fmt.Errorf("error preparing query SaveUserOrder: %w", err)
+	}
+	if q.sessionStmt, err = db.PrepareContext(ctx, session); err != nil {
+		return nil, fmt.Errorf("error preparing query Session: %w", err)
+	}
+	if q.sessionsOfStmt, err = db.PrepareContext(ctx, sessionsOf); err != nil {
+		return nil, fmt.Errorf("error preparing query SessionsOf: %w", err)
 	}
 	if q.signingKeysStmt, err = db.PrepareContext(ctx, signingKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query SigningKeys: %w", err)
@@ -160,6 +196,21 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing insertAccountStmt: %w", cerr)
 		}
 	}
+	if q.insertRevocationStmt != nil {
+		if cerr := q.insertRevocationStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing insertRevocationStmt: %w", cerr)
+		}
+	}
+	if q.lastRevocationStmt != nil {
+		if cerr := q.lastRevocationStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing lastRevocationStmt: %w", cerr)
+		}
+	}
+	if q.lastRevocationOfStmt != nil {
+		if cerr := q.lastRevocationOfStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing lastRevocationOfStmt: %w", cerr)
+		}
+	}
 	if q.orderSumsStmt != nil {
 		if cerr := q.orderSumsStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing orderSumsStmt: %w", cerr)
@@ -168,6 +219,11 @@ func (q *Queries) Close() error {
 	if q.putGuessMarkStmt != nil {
 		if cerr := q.putGuessMarkStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing putGuessMarkStmt: %w", cerr)
+		}
+	}
+	if q.putSessionStmt != nil {
+		if cerr := q.putSessionStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing putSessionStmt: %w", cerr)
 		}
 	}
 	if q.putSigningKeyStmt != nil {
@@ -190,6 +246,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing removeAccountStmt: %w", cerr)
 		}
 	}
+	if q.removeAllSessionsStmt != nil {
+		if cerr := q.removeAllSessionsStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeAllSessionsStmt: %w", cerr)
+		}
+	}
 	if q.removeExpiredAPIKeysStmt != nil {
 		if cerr := q.removeExpiredAPIKeysStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeExpiredAPIKeysStmt: %w", cerr)
@@ -198,6 +259,26 @@ func (q *Queries) Close() error {
 	if q.removeGuessMarksStmt != nil {
 		if cerr := q.removeGuessMarksStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeGuessMarksStmt: %w", cerr)
+		}
+	}
+	if q.removeOldRevocationsStmt != nil {
+		if cerr := q.removeOldRevocationsStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeOldRevocationsStmt: %w", cerr)
+		}
+	}
+	if q.removeOldSessionsStmt != nil {
+		if cerr := q.removeOldSessionsStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeOldSessionsStmt: %w", cerr)
+		}
+	}
+	if q.removeSessionStmt != nil {
+		if cerr := q.removeSessionStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeSessionStmt: %w", cerr)
+		}
+	}
+	if q.removeSessionsOfStmt != nil {
+		if cerr := q.removeSessionsOfStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeSessionsOfStmt: %w", cerr)
 		}
 	}
 	if q.removeSigningKeyStmt != nil {
@@ -215,6 +296,11 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing removeUserOrdersStmt: %w", cerr)
 		}
 	}
+	if q.revocationsFromStmt != nil {
+		if cerr := q.revocationsFromStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing revocationsFromStmt: %w", cerr)
+		}
+	}
 	if q.saveAccountStmt != nil {
 		if cerr := q.saveAccountStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing saveAccountStmt: %w", cerr)
@@ -228,6 +314,16 @@ func (q *Queries) Close() error {
 	if q.saveUserOrderStmt != nil {
 		if cerr := q.saveUserOrderStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing saveUserOrderStmt: %w", cerr)
+		}
+	}
+	if q.sessionStmt != nil {
+		if cerr := q.sessionStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing sessionStmt: %w", cerr)
+		}
+	}
+	if q.sessionsOfStmt != nil {
+		if cerr := q.sessionsOfStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing sessionsOfStmt: %w", cerr)
 		}
 	}
 	if q.signingKeysStmt != nil {
@@ -294,20 +390,32 @@ type Queries struct {
 	guessMarksStmt           *sql.Stmt
 	insertAPIKeyStmt         *sql.Stmt
 	insertAccountStmt        *sql.Stmt
+	insertRevocationStmt     *sql.Stmt
+	lastRevocationStmt       *sql.Stmt
+	lastRevocationOfStmt     *sql.Stmt
 	orderSumsStmt            *sql.Stmt
 	putGuessMarkStmt         *sql.Stmt
+	putSessionStmt           *sql.Stmt
 	putSigningKeyStmt        *sql.Stmt
 	removeAPIKeyStmt         *sql.Stmt
 	removeAPIKeysOfStmt      *sql.Stmt
 	removeAccountStmt        *sql.Stmt
+	removeAllSessionsStmt    *sql.Stmt
 	removeExpiredAPIKeysStmt *sql.Stmt
 	removeGuessMarksStmt     *sql.Stmt
+	removeOldRevocationsStmt *sql.Stmt
+	removeOldSessionsStmt    *sql.Stmt
+	removeSessionStmt        *sql.Stmt
+	removeSessionsOfStmt     *sql.Stmt
 	removeSigningKeyStmt     *sql.Stmt
 	removeUserOrderStmt      *sql.Stmt
 	removeUserOrdersStmt     *sql.Stmt
+	revocationsFromStmt      *sql.Stmt
 	saveAccountStmt          *sql.Stmt
 	saveOrderSumsStmt        *sql.Stmt
 	saveUserOrderStmt        *sql.Stmt
+	sessionStmt              *sql.Stmt
+	sessionsOfStmt           *sql.Stmt
 	signingKeysStmt          *sql.Stmt
 	userOrderStmt            *sql.Stmt
 	userOrdersAfterStmt      *sql.Stmt
@@ -327,20 +435,32 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		guessMarksStmt:           q.guessMarksStmt,
 		insertAPIKeyStmt:         q.insertAPIKeyStmt,
 		insertAccountStmt:        q.insertAccountStmt,
+		insertRevocationStmt:     q.insertRevocationStmt,
+		lastRevocationStmt:       q.lastRevocationStmt,
+		lastRevocationOfStmt:     q.lastRevocationOfStmt,
 		orderSumsStmt:            q.orderSumsStmt,
 		putGuessMarkStmt:         q.putGuessMarkStmt,
+		putSessionStmt:           q.putSessionStmt,
 		putSigningKeyStmt:        q.putSigningKeyStmt,
 		removeAPIKeyStmt:         q.removeAPIKeyStmt,
 		removeAPIKeysOfStmt:      q.removeAPIKeysOfStmt,
 		removeAccountStmt:        q.removeAccountStmt,
+		removeAllSessionsStmt:    q.removeAllSessionsStmt,
 		removeExpiredAPIKeysStmt: q.removeExpiredAPIKeysStmt,
 		removeGuessMarksStmt:     q.removeGuessMarksStmt,
+		removeOldRevocationsStmt: q.removeOldRevocationsStmt,
+		removeOldSessionsStmt:    q.removeOldSessionsStmt,
+		removeSessionStmt:        q.removeSessionStmt,
+		removeSessionsOfStmt:     q.removeSessionsOfStmt,
 		removeSigningKeyStmt:     q.removeSigningKeyStmt,
 		removeUserOrderStmt:      q.removeUserOrderStmt,
 		removeUserOrdersStmt:     q.removeUserOrdersStmt,
+		revocationsFromStmt:      q.revocationsFromStmt,
 		saveAccountStmt:          q.saveAccountStmt,
 		saveOrderSumsStmt:        q.saveOrderSumsStmt,
 		saveUserOrderStmt:        q.saveUserOrderStmt,
+		sessionStmt:              q.sessionStmt,
+		sessionsOfStmt:           q.sessionsOfStmt,
 		signingKeysStmt:          q.signingKeysStmt,
 		userOrderStmt:            q.userOrderStmt,
 		userOrdersAfterStmt:      q.userOrdersAfterStmt,

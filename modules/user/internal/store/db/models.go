@@ -15,6 +15,7 @@ type Account struct {
 	CreatedAt    int64
 	UpdatedAt    int64
 	OrderSums    string
+	Roles        string
 }
 
 type ApiKey struct {
@@ -30,6 +31,29 @@ type ApiKey struct {
 type GuessMark struct {
 	Name   string
 	EndsAt int64
+}
+
+type Revocation struct {
+	Seq           int64
+	UserID        string
+	SessionID     string
+	ExceptSession string
+	Role          string
+	TokenUntil    int64
+}
+
+type Session struct {
+	ID         string
+	UserID     string
+	Family     []byte
+	Secret     []byte
+	Salt       []byte
+	Client     string
+	CreatedAt  int64
+	UsedAt     int64
+	ExpiresAt  int64
+	TokenUntil int64
+	KeptUntil  int64
 }
 
 type SigningKey struct {

@@ -1,0 +1,144 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// accessRoutes control the access to an account: its sessions, its password and its roles.
+type accessRoutes struct {
+	sessions  user.Sessions
+	passwords user.Passwords
+	roles     user.Roles
+}
+
+// add adds the routes. They yield, because a program may have built the same ones before the module had them.
+func (r accessRoutes) add(a *web.API) {
+	const owners = "For the account itself and admins, but not for API keys. "
+	ending := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
+		About:  "A refresh token works once. A repeat within 30 seconds gets the same new one; a later repeat ends the session.",
+		Access: web.Public, NeedsClient: true, Yields: true,
+		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
+		About: owners + "The most recently used comes first.", NeedsToken: true, Yields: true,
+		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.list)
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/current", ID: "sign-out", Summary: "Sign out",
+		About:  "Ends the session of this request's token. For a token without a session, it ends all sessions of the account.",
+		Status: http.StatusNoContent, NeedsToken: true, Yields: true,
+		Codes: []status.Code{status.PermissionDenied, status.StorageFull}}, r.signOut)
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/{id}", ID: "end-session", Summary: "End a session",
+		About: owners + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: ending}, r.end)
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions", ID: "end-sessions", Summary: "Sign out everywhere",
+		About: owners + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: ending}, r.endAll)
+	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
+		About: "For the account itself, but not for API keys. It ends all sessions and returns a new one.", NeedsClient: true, Yields: true,
+		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Exhausted, status.StorageFull}}, r.changePassword)
+	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/roles", ID: "set-roles", Summary: "Set the roles of an account",
+		About: "For admins. It replaces the roles that the program declares, and neither gives nor takes the role admin.", Yields: true,
+		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}}, r.setRoles)
+}
+
+type refreshSessionIn struct {
+	Body struct {
+		RefreshToken string `json:"refresh_token" minLength:"1" doc:"From the sign-in or the last refresh."`
+	}
+}
+
+func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
+	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientOf(ctx)})
+	return &loginOut{CacheControl: "no-store", Body: s}, err
+}
+
+// Whose names the account whose sessions are meant. It is exported for huma, like Target.
+type Whose struct {
+	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
+}
+
+func (w Whose) account(ctx context.Context) string {
+	return cmp.Or(w.UserID, contract.PrincipalOf(ctx).Subject)
+}
+
+type accountSession struct {
+	ID        string    `json:"id"`
+	Current   bool      `json:"current" doc:"Whether this request's token belongs to it."`
+	CreatedAt time.Time `json:"created_at"`
+	UsedAt    time.Time `json:"used_at" doc:"The time of the sign-in or the last refresh."`
+	Client    string    `json:"client,omitempty" doc:"The IP address that this came from."`
+	ExpiresAt time.Time `json:"expires_at" doc:"When the session ends unless it is refreshed."`
+}
+
+type accountSessionsOut struct {
+	Body struct {
+		Items []accountSession `json:"items"`
+	}
+}
+
+func (r accessRoutes) list(ctx context.Context, in *Whose) (*accountSessionsOut, error) {
+	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.account(ctx)})
+	current := user.SessionID(web.TokenOf(ctx))
+	out := &accountSessionsOut{}
+	out.Body.Items = make([]accountSession, len(list.Items))
+	for i, s := range list.Items {
+		out.Body.Items[i] = accountSession{
+			ID: s.ID, Current: s.ID == current, CreatedAt: s.CreatedAt, UsedAt: s.UsedAt, Client: s.Client, ExpiresAt: s.ExpiresAt,
+		}
+	}
+	return out, err
+}
+
+func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx))})
+	if status.CodeOf(err) == status.NotFound { // it has ended already
+		return nil, nil
+	}
+	return nil, err
+}
+
+type endSessionIn struct {
+	Target
+	Whose
+}
+
+func (r accessRoutes) end(ctx context.Context, in *endSessionIn) (*struct{}, error) {
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx), Session: in.ID})
+	return nil, err
+}
+
+func (r accessRoutes) endAll(ctx context.Context, in *Whose) (*struct{}, error) {
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx)})
+	return nil, err
+}
+
+type changeAccountPasswordIn struct {
+	Target
+	Body struct {
+		Current  string `json:"current_password" minLength:"1" maxLength:"128" example:"correct horse"`
+		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
+	}
+}
+
+func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
+	s, err := r.passwords.ChangePassword(ctx,
+		user.ChangePasswordRequest{ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientOf(ctx)})
+	return &loginOut{CacheControl: "no-store", Body: s}, err
+}
+
+type setAccountRolesIn struct {
+	Target
+	Body struct {
+		Roles []string `json:"roles" nullable:"false" maxItems:"128"`
+	}
+}
+
+func (r accessRoutes) setRoles(ctx context.Context, in *setAccountRolesIn) (*profileOut, error) {
+	u, err := r.roles.SetRoles(ctx, user.SetRolesRequest{ID: in.ID, Roles: in.Body.Roles})
+	return &profileOut{ETag: etag(u.Version), Body: profileOf(u)}, err
+}

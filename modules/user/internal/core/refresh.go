@@ -1,0 +1,83 @@
+package core
+
+import (
+	"context"
+	"crypto/hmac"
+	"errors"
+	"time"
+
+	"holon/modules/user"
+	"holon/transport/status"
+)
+
+// reuseGrace is how long a refresh token that was replaced still gets its successor: two tabs refresh at once, and replies get lost.
+const reuseGrace = 30 * time.Second
+
+var (
+	errRefreshToken = status.New(status.Unauthenticated, "invalid_refresh_token", "the refresh token is not valid, or its session has ended").
+			With(status.DetailHint, "sign in again")
+	errRefreshReused = status.New(status.Unauthenticated, "refresh_token_reused", "the refresh token was used before, so its session was ended").
+				With(status.DetailHint, "sign in again, and keep only the newest refresh token")
+)
+
+// Refresh replaces a refresh token and issues an access token. A token that was replaced earlier may have been stolen, and nobody
+// can tell the thief from the owner: it ends the session.
+func (c *Core) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session, error) {
+	t, ok := parseRefreshToken(r.RefreshToken)
+	if !ok {
+		return user.Session{}, errRefreshToken
+	}
+	var (
+		g      grant
+		s      Session
+		reused bool
+	)
+	find := func(ctx context.Context, rows Rows) (err error) {
+		if s, err = rows.Session(ctx, t.session.String()); err != nil {
+			return err
+		}
+		if !hmac.Equal(s.Family, sum(t.family)) || !c.stamp().Before(c.expiry(s)) {
+			return ErrNotFound
+		}
+		return nil
+	}
+	err := c.store.View(ctx, find) // anybody can make up tokens, and those must not keep the writer busy
+	if err == nil {
+		err = c.store.Shrink(ctx, func(ctx context.Context, rows Rows) (err error) {
+			if err := find(ctx, rows); err != nil {
+				return err
+			}
+			if g, err = c.newGrant(ctx, rows, s.UserID); err != nil {
+				return err
+			}
+			next, ok := c.advance(&s, t, g.issued, r.Client)
+			if reused = !ok; reused {
+				return c.endSession(ctx, rows, s)
+			}
+			return c.attach(ctx, rows, &g, s, next)
+		})
+	}
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return user.Session{}, errRefreshToken
+	case err != nil:
+		return user.Session{}, err
+	case reused:
+		c.settings.Log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", s.UserID, "session", s.ID)
+		return user.Session{}, errRefreshReused
+	}
+	return g.sign()
+}
+
+// advance returns the successor of a token of this session, or false if the token is no longer good for one.
+func (c *Core) advance(s *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
+	if hmac.Equal(s.Secret, sum(t.secret)) {
+		s.Salt = random()
+		next := t.next(s.Salt)
+		s.Secret = sum(next.secret)
+		c.use(s, now, client)
+		return next, true
+	}
+	next := t.next(s.Salt)
+	return next, hmac.Equal(s.Secret, sum(next.secret)) && now.Sub(s.UsedAt) < reuseGrace
+}

@@ -1,0 +1,117 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// maxRoles is how many roles a program may declare: all of them may stand in one token.
+const maxRoles = 64
+
+var roleName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
+
+// checkRoles refuses a program's list of roles if they cannot stand in tokens and headers.
+func checkRoles(roles []string) error {
+	if len(roles) > maxRoles {
+		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
+	}
+	for _, role := range roles {
+		if role == contract.RoleAdmin {
+			return fmt.Errorf("userfx.Options.Roles has %q, which every program has: remove it from the list", role)
+		}
+		if !roleName.MatchString(role) {
+			return fmt.Errorf("userfx.Options.Roles has %q: use 1 to 64 letters, digits and _.:- and begin with a letter", role)
+		}
+	}
+	return nil
+}
+
+// allRoles returns the admin role, if the account has it, and the program's own.
+func (a Account) allRoles() []string {
+	var roles []string
+	if a.Admin {
+		roles = []string{contract.RoleAdmin}
+	}
+	return append(roles, a.Roles...)
+}
+
+// SetRoles replaces the program's own roles of an account, for an admin.
+func (c *Core) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
+	if err := allowAdmin(ctx); err != nil {
+		return user.User{}, err
+	}
+	if err := allowSignedIn(ctx, r.ID); err != nil {
+		return user.User{}, err
+	}
+	return c.changeRoles(ctx, func(ctx context.Context, rows Rows) (Account, error) { return rows.Account(ctx, r.ID) },
+		func(a *Account) error { return c.assign(a, r.Roles) })
+}
+
+// assign gives an account these roles of the program. It may keep a role that the program no longer declares.
+func (c *Core) assign(a *Account, roles []string) error {
+	if err := c.knowsRoles(*a, roles); err != nil {
+		return err
+	}
+	a.Roles = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(roles))), func(role string) bool { return role == contract.RoleAdmin })
+	return nil
+}
+
+// knowsRoles refuses a role that the program does not declare and the account does not have.
+func (c *Core) knowsRoles(a Account, roles []string) error {
+	has := a.allRoles()
+	for _, role := range roles {
+		switch {
+		case slices.Contains(has, role) || slices.Contains(c.settings.Roles, role):
+		case role == contract.RoleAdmin:
+			return errAdminRole
+		case len(c.settings.Roles) == 0:
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: this program declares no roles", role).
+				With(status.DetailHint, "list them in userfx.Options.Roles")
+		default:
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.settings.Roles, ", "))
+		}
+	}
+	return nil
+}
+
+var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
+	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")
+
+// changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
+// change of the profile, so it keeps the version and is not announced.
+func (c *Core) changeRoles(ctx context.Context, find func(context.Context, Rows) (Account, error), change func(*Account) error) (user.User, error) {
+	var a Account
+	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
+		if a, err = find(ctx, rows); err != nil {
+			return err
+		}
+		before := a.allRoles()
+		if err := change(&a); err != nil {
+			return err
+		}
+		after := a.allRoles()
+		if slices.Equal(before, after) {
+			return nil
+		}
+		for _, role := range before {
+			if slices.Contains(after, role) {
+				continue
+			}
+			if err := c.revoke(ctx, rows, user.Revocation{User: a.ID, Role: role}); err != nil {
+				return err
+			}
+		}
+		return rows.Save(ctx, a)
+	})
+	if err != nil {
+		return user.User{}, failure(err)
+	}
+	return a.public(), nil
+}

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+
+	"holon/modules/user"
+	"holon/modules/user/internal/store/db"
+)
+
+func (r *rows) LastRevocation(ctx context.Context) (int64, error) {
+	seq, err := r.q.LastRevocation(ctx)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil
+	}
+	return seq, err
+}
+
+func (r *rows) LastRevocationOf(ctx context.Context, userID string) (user.Revocation, error) {
+	row, err := r.q.LastRevocationOf(ctx, userID)
+	return revocation(row), found(err)
+}
+
+func (r *rows) RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
+	list, err := r.q.RevocationsFrom(ctx, db.RevocationsFromParams{Seq: seq, Limit: int32(limit)})
+	out := make([]user.Revocation, len(list))
+	for i, row := range list {
+		out[i] = revocation(row)
+	}
+	return out, err
+}
+
+func (r *rows) InsertRevocation(ctx context.Context, v user.Revocation) error {
+	return r.q.InsertRevocation(ctx, db.InsertRevocationParams{
+		Seq: v.Seq, UserID: v.User, SessionID: v.Session, ExceptSession: v.Except, Role: v.Role, TokenUntil: micros(v.Until),
+	})
+}
+
+func (r *rows) RemoveOldRevocations(ctx context.Context, before time.Time) error {
+	return r.q.RemoveOldRevocations(ctx, micros(before))
+}
+
+func revocation(row db.Revocation) user.Revocation {
+	return user.Revocation{
+		Seq: row.Seq, User: row.UserID, Session: row.SessionID, Except: row.ExceptSession, Role: row.Role, Until: fromMicros(row.TokenUntil),
+	}
+}

@@ -1,0 +1,52 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/store/db"
+)
+
+func (r *rows) Session(ctx context.Context, id string) (core.Session, error) {
+	row, err := r.q.Session(ctx, id)
+	return session(row), found(err)
+}
+
+func (r *rows) SessionsOf(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
+	list, err := r.q.SessionsOf(ctx, db.SessionsOfParams{UserID: userID, ExpiresAt: micros(now)})
+	out := make([]core.Session, len(list))
+	for i, row := range list {
+		out[i] = session(row)
+	}
+	return out, err
+}
+
+func (r *rows) PutSession(ctx context.Context, s core.Session) error {
+	return r.q.PutSession(ctx, db.PutSessionParams{
+		ID: s.ID, UserID: s.UserID, Family: s.Family, Secret: s.Secret, Salt: s.Salt, Client: s.Client,
+		CreatedAt: micros(s.CreatedAt), UsedAt: micros(s.UsedAt), ExpiresAt: micros(s.ExpiresAt), TokenUntil: micros(s.TokenUntil),
+		KeptUntil: max(micros(s.ExpiresAt), micros(s.TokenUntil)),
+	})
+}
+
+func (r *rows) RemoveSession(ctx context.Context, id string) error { return r.q.RemoveSession(ctx, id) }
+
+func (r *rows) RemoveSessionsOf(ctx context.Context, userID, except string) (bool, error) {
+	n, err := r.q.RemoveSessionsOf(ctx, db.RemoveSessionsOfParams{UserID: userID, ID: except})
+	return n > 0, err
+}
+
+func (r *rows) RemoveAllSessions(ctx context.Context) error { return r.q.RemoveAllSessions(ctx) }
+
+func (r *rows) RemoveOldSessions(ctx context.Context, before time.Time) error {
+	return r.q.RemoveOldSessions(ctx, micros(before))
+}
+
+func session(row db.Session) core.Session {
+	return core.Session{
+		ID: row.ID, UserID: row.UserID, Family: row.Family, Secret: row.Secret, Salt: row.Salt, Client: row.Client,
+		CreatedAt: fromMicros(row.CreatedAt), UsedAt: fromMicros(row.UsedAt), ExpiresAt: fromMicros(row.ExpiresAt),
+		TokenUntil: fromMicros(row.TokenUntil),
+	}
+}

@@ -1,0 +1,44 @@
+package user
+
+import "context"
+
+// Operators has the methods behind the commands of holon user. They name an account by its email address, and answer NotFound
+// if there is none.
+type Operators interface {
+	// Find returns an account. Grant it to a module that signs users in by their address, together with IssueSession.
+	//holon:idempotent callers=node
+	Find(ctx context.Context, r FindRequest) (User, error)
+
+	// FindSessions returns the sessions of an account.
+	//holon:idempotent callers=node
+	FindSessions(ctx context.Context, r FindRequest) (SessionList, error)
+
+	// SignOut ends sessions.
+	//holon:callers=node
+	SignOut(ctx context.Context, r SignOutRequest) (EndSessionsReply, error)
+
+	// AssignRoles adds and removes roles that the program declares. Invalid "unknown_role".
+	//holon:idempotent callers=node
+	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
+}
+
+// FindRequest names an account by its email address.
+type FindRequest struct {
+	Email string `json:"email"`
+}
+
+// SignOutRequest ends the sessions of the account with this email address, or of all accounts.
+type SignOutRequest struct {
+	Email string `json:"email,omitempty"`
+	// Session is the ID of the session to end. If it is empty, all sessions of the account end.
+	Session string `json:"session,omitempty"`
+	// Everybody ends all sessions of all accounts. The other fields must be empty then.
+	Everybody bool `json:"everybody,omitempty"`
+}
+
+// AssignRolesRequest adds and removes roles of the account with this email address.
+type AssignRolesRequest struct {
+	Email  string   `json:"email"`
+	Add    []string `json:"add,omitempty"`
+	Remove []string `json:"remove,omitempty"`
+}

@@ -1,0 +1,33 @@
+package user
+
+import "context"
+
+// Passwords changes the passwords of accounts. A new password ends the account's sessions, but not its API keys.
+type Passwords interface {
+	// ChangePassword replaces the password for the account itself, ends all its sessions and returns a new one. A wrong current
+	// password is PermissionDenied "wrong_password" and counts like one in Login, up to Exhausted. Invalid; NotFound.
+	ChangePassword(ctx context.Context, r ChangePasswordRequest) (Session, error)
+
+	// SetPassword replaces the password without the current one, for operators and granted modules. A granted module must make
+	// sure that the user may do this: refuse API keys, for example. Invalid; NotFound.
+	//holon:callers=node
+	SetPassword(ctx context.Context, r SetPasswordRequest) (User, error)
+}
+
+// ChangePasswordRequest replaces the password of the account with this ID.
+type ChangePasswordRequest struct {
+	ID string `json:"id"`
+	// Current is the password that the account has now, and Password is the new one.
+	Current  string `json:"current"`
+	Password string `json:"password"`
+	// Client is the client's IP address, or "" if it is not known. Wrong passwords are counted by it.
+	Client string `json:"client,omitempty"`
+}
+
+// SetPasswordRequest gives the account with this ID a new password.
+type SetPasswordRequest struct {
+	ID       string `json:"id"`
+	Password string `json:"password"`
+	// Keep is the ID of one session that does not end, usually SessionID of the user's token. It may be empty.
+	Keep string `json:"keep,omitempty"`
+}

@@ -1,0 +1,45 @@
+package user
+
+import (
+	"context"
+	"time"
+)
+
+// Revocations tells gateways which access tokens have ended early.
+type Revocations interface {
+	// ListRevocations returns the revocations that a gateway does not have yet. Each gateway calls it once a second.
+	//holon:idempotent nomiddleware
+	ListRevocations(ctx context.Context, r ListRevocationsRequest) (RevocationPage, error)
+}
+
+// Revocation ends access tokens before they expire, or takes a role from them. It applies to the tokens whose claim "rev" is
+// less than Seq.
+type Revocation struct {
+	// Seq grows in the order of the commits. It is at least the time in microseconds since 1970, so "iat" can stand in for "rev"
+	// in the tokens of earlier releases.
+	Seq int64 `json:"seq"`
+	// User is the account's ID, or "" for all accounts.
+	User string `json:"user,omitempty"`
+	// Session limits the revocation to one session, and Except spares one.
+	Session string `json:"session,omitempty"`
+	Except  string `json:"except,omitempty"`
+	// Role, if set, is what the tokens lose. They stay valid.
+	Role string `json:"role,omitempty"`
+	// Until is when the last of these tokens has expired.
+	Until time.Time `json:"until"`
+}
+
+// ListRevocationsRequest asks for the revocations after the one with this Seq, or for all if it is 0.
+type ListRevocationsRequest struct {
+	After int64 `json:"after,omitempty"`
+}
+
+// RevocationPage holds revocations in the order of their Seq. One replaces an earlier one with the same User, Session and Role.
+type RevocationPage struct {
+	Items []Revocation `json:"items,omitempty"`
+	// More reports that another page follows.
+	More bool `json:"more,omitempty"`
+	// Reset reports that the module does not have the revocation After, for example because its data was restored. The page then
+	// starts the list from the beginning.
+	Reset bool `json:"reset,omitempty"`
+}

@@ -1,0 +1,98 @@
+package user
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+)
+
+// Sessions manages the sessions that Service.Login opens. When a session ends, every gateway refuses its access tokens within
+// five seconds.
+type Sessions interface {
+	// Refresh exchanges a refresh token for a new one and an access token with the account's present roles. A repeat within 30
+	// seconds gets the same refresh token. After that, the old token ends the session: Unauthenticated "refresh_token_reused".
+	// Any other bad token is Unauthenticated "invalid_refresh_token".
+	//holon:idempotent
+	Refresh(ctx context.Context, r RefreshRequest) (Session, error)
+
+	// ListSessions returns the sessions of an account to itself or an admin. PermissionDenied, also for API keys and users of other
+	// issuers; NotFound.
+	//holon:idempotent
+	ListSessions(ctx context.Context, r ListSessionsRequest) (SessionList, error)
+
+	// EndSessions ends one session of an account or all of them, for the same callers as ListSessions. NotFound "user_not_found"
+	// or "session_not_found".
+	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
+
+	// IssueSession opens a session without a password, for a module that has identified the user in its own way. The program must
+	// grant it to that module. NotFound.
+	//holon:idempotent callers=none
+	IssueSession(ctx context.Context, r IssueSessionRequest) (Session, error)
+}
+
+// MaxSessions is how many sessions an account has at most. A further sign-in makes the least recently used one expire: its
+// refresh token stops working, and its access token runs out.
+const MaxSessions = 100
+
+// RefreshRequest exchanges a refresh token for new tokens.
+type RefreshRequest struct {
+	RefreshToken string `json:"refresh_token"`
+	// Client is the client's IP address, or "" if it is not known.
+	Client string `json:"client,omitempty"`
+}
+
+// IssueSessionRequest asks for a session of the account with this ID.
+type IssueSessionRequest struct {
+	ID string `json:"id"`
+	// Client is the client's IP address, or "" if it is not known.
+	Client string `json:"client,omitempty"`
+}
+
+// ListSessionsRequest asks for the sessions of the account with this ID.
+type ListSessionsRequest struct {
+	ID string `json:"id"`
+}
+
+// SessionInfo describes a session. It holds no token.
+type SessionInfo struct {
+	ID        string    `json:"id"`
+	CreatedAt time.Time `json:"created_at"`
+	// UsedAt is the time of the sign-in or of the last refresh, and Client is the IP address that it came from, if known.
+	UsedAt time.Time `json:"used_at"`
+	Client string    `json:"client,omitempty"`
+	// ExpiresAt is when the session ends unless it is refreshed.
+	ExpiresAt time.Time `json:"expires_at"`
+}
+
+// SessionList holds the sessions of an account, the most recently used first.
+type SessionList struct {
+	Items []SessionInfo `json:"items"`
+}
+
+// EndSessionsRequest ends sessions of the account with this ID.
+type EndSessionsRequest struct {
+	ID string `json:"id"`
+	// Session is the ID of the session to end. If it is empty, all sessions end.
+	Session string `json:"session,omitempty"`
+}
+
+// EndSessionsReply confirms that the sessions have ended.
+type EndSessionsReply struct{}
+
+// SessionID returns the ID of the session that an access token belongs to. It returns "" for any other text, such as an API key
+// or a token without a session. It does not verify the token: pass one that the gateway has accepted, from web.TokenOf.
+func SessionID(accessToken string) string {
+	_, rest, _ := strings.Cut(accessToken, ".")
+	body, _, _ := strings.Cut(rest, ".")
+	var claims struct {
+		Issuer  string `json:"iss"`
+		Session string `json:"sid"`
+	}
+	raw, err := base64.RawURLEncoding.DecodeString(body)
+	if err != nil || json.Unmarshal(raw, &claims) != nil || claims.Issuer != Issuer {
+		return ""
+	}
+	return claims.Session
+}
