@@ -58,6 +58,7 @@ type DB struct {
 	binds []binding
 	parts []part
 	gate  gate
+	sql   sqlHandle
 
 	// life is held, as a token, by whoever opens or closes. It guards phase, and what the engine opens.
 	life  chan struct{}

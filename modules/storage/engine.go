@@ -2,9 +2,12 @@ package storage
 
 import (
 	"context"
+	"database/sql"
 	"io/fs"
 	"sync/atomic"
 	"time"
+
+	"holon/modules/storage/internal/sqldriver"
 )
 
 // engine keeps the data of a DB: it is a *file for SQLite and a *server for PostgreSQL. The errors that its writes, reads and checks
@@ -27,6 +30,9 @@ type engine interface {
 	check(context.Context) error
 	// querier reads this package's own tables. The caller is inside the gate.
 	querier() querier
+	// sqlWriter is the connection of a running write function, and sqlReaders are the readers and their pool, for the handle of SQL.
+	sqlWriter(*request) sqldriver.Conn
+	sqlReaders() (sqldriver.Conn, *sql.DB)
 	// settle is DB.Settle.
 	settle(ctx context.Context, since time.Time, mark string) error
 	// connect returns a snapshot that has not begun.

@@ -44,3 +44,9 @@ func AgeLease(db *DB) {
 	db.engine.(*server).lease.held.Store(&then)
 	db.engine.(*server).lease.allowed.Store(&then)
 }
+
+// SetSQLLimits sets how long a write of the handle of db waits for its turn, and how long a transaction may be idle.
+func SetSQLLimits(db *DB, turn, idle time.Duration) {
+	h := db.sql.get(db)
+	h.Limits.Turn, h.Limits.Idle = turn, idle
+}

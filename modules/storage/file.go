@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"holon/modules/storage/internal/sqldriver"
 )
 
 // queueLimit is how many writes may wait before the next waits for room: far more than there are callers in a healthy
@@ -36,6 +38,8 @@ type file struct {
 	conn   *pinned
 	read   *sql.DB
 	writer *writer
+	// preparedWrite and preparedRead are conn and read for the handle of SQL.
+	preparedWrite, preparedRead sqldriver.Conn
 
 	// opened is the opened file, and shrinks whether it can give space back; set before the gate opens.
 	opened  os.FileInfo
@@ -71,6 +75,9 @@ func (f *file) location() string             { return f.path }
 func (f *file) querier() querier             { return f.read }
 func (f *file) transactions() *atomic.Uint64 { return &f.ended }
 func (f *file) uses() (used, limit int)      { return len(f.queue), cap(f.queue) }
+
+func (f *file) sqlWriter(*request) sqldriver.Conn     { return f.preparedWrite }
+func (f *file) sqlReaders() (sqldriver.Conn, *sql.DB) { return f.preparedRead, f.read }
 
 // No server is involved, and no other program.
 

@@ -18,6 +18,7 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqldriver"
 )
 
 func (f *file) claim() (err error) {
@@ -88,6 +89,7 @@ func (f *file) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	f.preparedWrite, f.preparedRead = sqldriver.Preparing(f.conn), sqldriver.Preparing(f.read)
 	tx, err := newTransaction(ctx, f.conn, f.twice)
 	if err != nil {
 		return err

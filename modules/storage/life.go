@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"holon/modules/storage/internal/sqldriver"
 )
 
 type phase int
@@ -41,6 +43,7 @@ func (d *DB) Open(ctx context.Context) error {
 	}
 	d.phase = phaseOpen
 	d.gate.unlock()
+	d.sql.opened.Store(true)
 	return nil
 }
 
@@ -91,10 +94,12 @@ func (d *DB) Close(ctx context.Context) error {
 	}
 	defer d.giveLife()
 	if d.phase != phaseOpen {
+		d.sql.end((*sqldriver.Handle).Shutdown)
 		d.end()
 		return d.engine.release() // of what was only claimed
 	}
 	idle := d.gate.shut()
+	d.sql.end((*sqldriver.Handle).Stop)
 	select {
 	case <-idle: // also for one who comes with an ended ctx: there is nothing to wait for
 	default:
@@ -105,6 +110,7 @@ func (d *DB) Close(ctx context.Context) error {
 		}
 	}
 	defer d.end()
+	d.sql.end((*sqldriver.Handle).Shutdown)
 	return d.engine.stop(ctx)
 }
 

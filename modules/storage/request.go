@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/interruptible"
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -22,14 +25,20 @@ type request struct {
 	state atomic.Int32
 	// repeats says that run may be called again, and guesses that its next run on a server does so (see server.write).
 	repeats, guesses bool
+	// once says that run must not be called again, not even in strict mode or after a conflict.
+	once bool
 	// queued is set by the caller, begun and err by the writer before it signals done.
 	queued, begun time.Time
 	err           error
 	done          chan struct{}
 	// turn counts how often run has ended: a context of an earlier turn belongs to no transaction any more.
 	turn atomic.Uint64
-	// tallies are what run has added up for its end.
+	// ending is held to change turn or sql. sql is what statements of the handle of SQL share of this turn, nil before the first.
+	ending sync.Mutex
+	sql    *sqldriver.Run
+	// tallies are what run has added up for its end. The first sealed ones are older than a savepoint, and nothing is added to them.
 	tallies []tallied
+	sealed  int
 	// after is what run wants done once it is committed.
 	after []func()
 	// last are statements that go with the commit, on a server.
@@ -59,9 +68,11 @@ func (r *request) settle() { r.done <- struct{}{} }
 // call runs the function and turns a panic into its error.
 func (r *request) call() (err error) {
 	defer func() {
+		if unfit := r.endTurn(); err == nil {
+			err = unfit
+		}
 		clear(r.tallies)
-		r.tallies = r.tallies[:0]
-		r.turn.Add(1)
+		r.tallies, r.sealed = r.tallies[:0], 0
 		if v := recover(); v != nil {
 			err = status.Wrap(fmt.Errorf("panic in a write function: %v\n%s", v, debug.Stack()))
 		}
@@ -70,6 +81,29 @@ func (r *request) call() (err error) {
 		return err
 	}
 	return r.writeTallies()
+}
+
+// endTurn makes the function's context one of no transaction. It returns an error if what the function has written must not be committed.
+func (r *request) endTurn() error {
+	r.ending.Lock()
+	run := r.sql
+	r.sql = nil
+	r.turn.Add(1)
+	r.ending.Unlock()
+	if run == nil {
+		return nil
+	}
+	return run.End()
+}
+
+// mark is called at a savepoint. undo drops what the function has asked to be done at its end or at its commit since then.
+func (r *request) mark() (undo func()) {
+	after, last, tallies := len(r.after), len(r.last), len(r.tallies)
+	r.sealed = tallies
+	return func() {
+		r.after, r.last = slices.Delete(r.after, after, len(r.after)), slices.Delete(r.last, last, len(r.last))
+		r.tallies, r.sealed = slices.Delete(r.tallies, tallies, len(r.tallies)), tallies
+	}
 }
 
 // again makes the request ready for another call, after what the one before wrote was undone.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/postgres"
 )
 
@@ -113,6 +114,9 @@ func (s *server) closeSessions() error {
 	s.writing, s.reading, s.loose = nil, nil, nil
 	return errors.Join(errs...)
 }
+
+func (*server) sqlWriter(r *request) sqldriver.Conn     { return r.session.conn }
+func (s *server) sqlReaders() (sqldriver.Conn, *sql.DB) { return s.reading, s.reading }
 
 func (s *server) uses() (used, limit int) { return len(s.slots) - len(s.free), len(s.slots) }
 

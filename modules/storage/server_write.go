@@ -27,7 +27,12 @@ func (s *server) submit(ctx context.Context, r *request) (reusable bool, err err
 func (s *server) write(ctx context.Context, r *request) error {
 	m := s.db.metrics
 	r.guesses, r.queued, r.begun = r.repeats, time.Now(), time.Time{}
-	err := s.again(ctx, func() error { return s.attempt(ctx, r) })
+	var err error
+	if r.once {
+		err = s.attempt(ctx, r)
+	} else {
+		err = s.again(ctx, func() error { return s.attempt(ctx, r) })
+	}
 	if r.begun.IsZero() && ctx.Err() != nil {
 		m.abandoned.Inc()
 		return s.db.left(ctx.Err())
@@ -65,7 +70,7 @@ func (s *server) attempt(ctx context.Context, r *request) error {
 		case kind == postgres.Other && guessed && errors.Is(err, pgdriver.ErrGuess):
 			r.guesses = false
 			s.retried()
-		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected:
+		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected && !r.once:
 			reconnected, r.guesses = true, false // statements that travel together may have been too slow for one answer
 		default:
 			return err

@@ -13,7 +13,7 @@ type Tally[T any] struct {
 }
 
 // NewTally returns one that begin begins for each write function that asks for it. write is called at the end of the function,
-// in its transaction, when all of it went well; an error of write undoes the function.
+// in its transaction, when all of it went well; an error of write undoes the function. A savepoint of [SQL] begins a new one.
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{begin, write}
 }
@@ -31,7 +31,7 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	if r == nil {
 		return none, fmt.Errorf("add up for the end of a write: %w", errOutside)
 	}
-	for i := range r.tallies {
+	for i := r.sealed; i < len(r.tallies); i++ {
 		if r.tallies[i].of == t {
 			return r.tallies[i].value.(T), nil
 		}

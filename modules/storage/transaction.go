@@ -78,13 +78,14 @@ func (t *transaction) begin(ctx context.Context) error {
 // member runs r within the transaction and undoes it alone when it fails. The first error is r's own; the second says
 // why the transaction cannot go on.
 func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, fatal error) {
-	alone = alone && !t.twice
+	twice := t.twice && !r.once
+	alone = alone && !twice
 	if !alone {
 		if _, err := t.savepoint.ExecContext(ctx); err != nil {
 			return nil, gaveUp(err)
 		}
 	}
-	if own = r.call(); own == nil && t.twice && !t.lost {
+	if own = r.call(); own == nil && twice && !t.lost {
 		if _, err := t.undo.ExecContext(ctx); err != nil {
 			return own, gaveUp(err)
 		}

@@ -1,0 +1,184 @@
+package sqldriver
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+
+	sqlite "modernc.org/sqlite/lib"
+
+	"holon/transport/contract"
+)
+
+// Connect returns a connection, which holds nothing until it begins a transaction.
+func (h *Handle) Connect(context.Context) (driver.Conn, error) { return &conn{handle: h}, nil }
+
+// Driver returns the handle itself, so that it can be found from its sql.DB.
+func (h *Handle) Driver() driver.Driver { return h }
+
+// Open refuses: a handle has no address.
+func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
+
+// transaction is a nested or a held one.
+type transaction interface {
+	driver.Tx
+	do(context.Context, *call) error
+	// within runs fn with a context that belongs to the transaction.
+	within(ctx context.Context, fn func(context.Context) error) error
+}
+
+// conn is a connection in the words of database/sql.
+type conn struct {
+	handle *Handle
+	// tx is nil outside of a sql.Tx.
+	tx       transaction
+	readOnly bool
+}
+
+// BeginTx takes any isolation level: all transactions are serializable.
+func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	var tx transaction
+	run, err := c.handle.store.Join(ctx)
+	if run != nil {
+		tx, err = run.begin(ctx)
+	} else if err == nil {
+		tx, err = c.handle.hold(ctx, o.ReadOnly)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.tx, c.readOnly = tx, o.ReadOnly
+	return c, nil
+}
+
+func (c *conn) Commit() error   { return c.leave().Commit() }
+func (c *conn) Rollback() error { return c.leave().Rollback() }
+
+func (c *conn) leave() (tx transaction) {
+	tx, c.tx, c.readOnly = c.tx, nil, false
+	return tx
+}
+
+func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	if p := probeIn(args); p != nil {
+		return result{}, p.find(c)
+	}
+	call := c.callOf(text, args)
+	err := c.do(ctx, call)
+	return call.result, err
+}
+
+func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	if h := c.handle; !h.postgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
+		return &oneValue{sqlite.SQLITE_VERSION}, nil // gorm.Open asks, in a constructor
+	}
+	call := c.callOf(text, args)
+	call.wantsRows = true
+	if err := c.do(ctx, call); err != nil {
+		return nil, err
+	}
+	if call.rows == nil { // a savepoint
+		return &rows{}, nil
+	}
+	return call.rows, nil
+}
+
+func (c *conn) callOf(text string, named []driver.NamedValue) *call {
+	call := &call{statement: parse(text), args: make([]any, len(named))}
+	if c.handle.postgres && call.questions && len(named) > 0 {
+		call.text = call.numbered()
+	}
+	for i, a := range named {
+		if call.args[i] = a.Value; a.Name != "" {
+			call.args[i] = sql.Named(a.Name, a.Value)
+		}
+	}
+	return call
+}
+
+func (c *conn) do(ctx context.Context, call *call) error {
+	switch {
+	case c.tx == nil:
+		return c.handle.do(ctx, call)
+	case c.readOnly && call.kind == writes:
+		return errReadOnly
+	}
+	return c.tx.do(ctx, call)
+}
+
+// CheckNamedValue leaves arguments to the database's own driver.
+func (c *conn) CheckNamedValue(*driver.NamedValue) error { return nil }
+
+// Ping succeeds before the store has opened, because libraries ping in their constructors.
+func (c *conn) Ping(ctx context.Context) error {
+	if !c.handle.store.Opened() {
+		return nil
+	}
+	return c.do(ctx, c.callOf("SELECT 1", nil))
+}
+
+// Prepare only keeps the text, so it works before the store has opened.
+func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text}, nil }
+
+// With these two, database/sql keeps a connection whose transaction was rolled back because its context ended.
+func (*conn) ResetSession(context.Context) error { return nil }
+func (*conn) IsValid() bool                      { return true }
+func (*conn) Close() error                       { return nil }
+
+type stmt struct {
+	conn *conn
+	text string
+}
+
+func (s stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return s.conn.ExecContext(ctx, s.text, args)
+}
+
+func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return s.conn.QueryContext(ctx, s.text, args)
+}
+
+func (stmt) NumInput() int { return -1 }
+func (stmt) Close() error  { return nil }
+
+// database/sql calls the forms with a context instead of these.
+func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.ErrUnsupported }
+func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
+func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
+
+// probe is the argument of a statement that finds the transaction behind a sql.Tx, and behind whatever wraps one.
+type probe struct{ tx transaction }
+
+func probeIn(args []driver.NamedValue) (p *probe) {
+	if len(args) == 1 {
+		p, _ = args[0].Value.(*probe)
+	}
+	return p
+}
+
+func (p *probe) find(c *conn) error {
+	if p.tx = c.tx; c.readOnly {
+		return errors.New("the transaction is read-only")
+	}
+	return nil
+}
+
+var errNoTx = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
+
+// Within runs fn with a context that belongs to the transaction that exec runs its statements in.
+func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
+	var p probe
+	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
+		return fmt.Errorf("join a transaction: %w", err)
+	}
+	switch {
+	case p.tx != nil:
+		return p.tx.within(ctx, fn)
+	case contract.InTransaction(ctx): // exec is the handle's, as in a hook of GORM with SkipDefaultTransaction
+		return fn(ctx)
+	}
+	return fmt.Errorf("join a transaction: %w", errNoTx)
+}

@@ -1,0 +1,261 @@
+package sqldriver
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/transport/status"
+)
+
+// Store is a module's database. Except for Join and Explain, its methods refuse a store that is not open.
+type Store interface {
+	// Join returns the run of the write function that ctx belongs to, and nil for a context without a transaction.
+	Join(ctx context.Context) (*Run, error)
+	// Write runs fn as a write function.
+	Write(ctx context.Context, runs Runs, fn func(context.Context, Conn) error) error
+	// Read runs fn with the readers, and again after a conflict.
+	Read(ctx context.Context, fn func(context.Context, Conn) error) error
+	// ReadOnce runs fn once, with the pool of the readers.
+	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
+	// Explain gives an error of the database its meaning for callers.
+	Explain(error) error
+	// Opened reports whether the store has ever been open, and NotOpen is the error of using it while it is not.
+	Opened() bool
+	NotOpen() error
+}
+
+// Runs says how often a write function may run.
+type Runs int
+
+const (
+	// Again lets it run again after a conflict, and in strict mode.
+	Again Runs = iota
+	// Freely also lets it run again to save round trips and savepoints.
+	Freely
+	// Once is for a function that cannot be repeated.
+	Once
+)
+
+// Limits keep a mistake of the caller from blocking the module for ever.
+type Limits struct {
+	// Turn is how long a write waits for the writer. Idle is how long a transaction of Begin may go without a statement. It is the
+	// longer one, so that a statement that waits for its own goroutine's transaction gets the error that says so.
+	Turn, Idle time.Duration
+}
+
+// maxStreams is how many large results keep a reader at once; further ones are read whole. It is half the readers of a file, so that
+// queries inside of loops over rows always find one.
+const maxStreams = 4
+
+// Handle is the driver and the connector of one store.
+type Handle struct {
+	DB     *sql.DB
+	Limits Limits
+
+	store  Store
+	module string
+	// postgres tells the engines apart.
+	postgres bool
+	log      *slog.Logger
+
+	streams  chan struct{}
+	stopping context.Context
+	// mu orders stop and the additions to busy, which counts held transactions and streams.
+	mu   sync.Mutex
+	stop context.CancelFunc
+	busy sync.WaitGroup
+}
+
+// New returns the handle of a store. Shutdown must follow.
+func New(store Store, module string, postgres bool, log *slog.Logger) *Handle {
+	h := &Handle{
+		Limits: Limits{Turn: 5 * time.Second, Idle: 10 * time.Second},
+		store:  store, module: module, postgres: postgres, log: log, streams: make(chan struct{}, maxStreams),
+	}
+	h.stopping, h.stop = context.WithCancel(context.Background())
+	h.DB = sql.OpenDB(h)
+	h.DB.SetMaxIdleConns(64) // they are a few bytes each
+	return h
+}
+
+// Stop rolls back the transactions of Begin and ends streams, so that the store does not wait for them.
+func (h *Handle) Stop() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stop()
+}
+
+// Shutdown closes the sql.DB, after the store's work has ended.
+func (h *Handle) Shutdown() {
+	h.Stop()
+	h.busy.Wait()
+	_ = h.DB.Close() // its connections hold nothing
+}
+
+// enter adds one to busy, unless the handle is stopped.
+func (h *Handle) enter() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopping.Err() == nil {
+		h.busy.Add(1)
+		return true
+	}
+	return false
+}
+
+// Transact runs fn in a transaction: a new one, or a nested one if ctx has one already.
+func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) error {
+	run, err := h.store.Join(ctx)
+	if err != nil {
+		return err
+	}
+	if run == nil {
+		return h.write(ctx, Again, func(ctx context.Context, _ Conn) error { return fn(ctx) })
+	}
+	tx, err := run.begin(context.WithoutCancel(ctx))
+	if err != nil {
+		return err
+	}
+	if err := fn(ctx); err != nil { // after a panic the savepoint stays open, which fails the outer function
+		_ = tx.Rollback() // so does a rollback that fails
+		return err
+	}
+	return tx.Commit()
+}
+
+// do runs a statement that is not part of a sql.Tx.
+func (h *Handle) do(ctx context.Context, c *call) error {
+	switch run, err := h.store.Join(ctx); {
+	case err != nil:
+		return err
+	case run != nil:
+		return run.do(ctx, c)
+	case c.kind == reads:
+		if err := h.read(ctx, c); !errors.Is(err, errReadOnly) {
+			return err
+		}
+	case c.kind != writes:
+		return errControls
+	}
+	return h.write(ctx, Freely, func(ctx context.Context, conn Conn) error { return c.on(ctx, conn, whole) })
+}
+
+// read runs a query on a reader. It returns errReadOnly if PostgreSQL finds that it writes, as SELECT nextval('s') does.
+func (h *Handle) read(ctx context.Context, c *call) error {
+	refused := false
+	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
+		err := c.on(ctx, conn, readAhead)
+		if refused = isReadOnly(err); refused {
+			return nil
+		}
+		if err != nil || c.rows == nil || c.rows.rest == nil || h.stream(c.rows) {
+			return err
+		}
+		return c.rows.fill(whole)
+	})
+	if err != nil && c.rows != nil {
+		_ = c.rows.Close() // err says more
+	}
+	if refused {
+		return cmp.Or(err, errReadOnly)
+	}
+	return err
+}
+
+func isReadOnly(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == "25006"
+}
+
+// stream lets the rest of a result be read later, until the handle stops. It reports whether there was room for that.
+func (h *Handle) stream(r *rows) bool {
+	select {
+	case h.streams <- struct{}{}:
+	default:
+		return false
+	}
+	if !h.enter() {
+		<-h.streams
+		return false
+	}
+	rest := r.rest
+	end := func() {
+		_ = rest.Close() // the reader of the rows gets the error
+		<-h.streams
+		h.busy.Done()
+	}
+	cancel := context.AfterFunc(h.stopping, end)
+	r.explain = h.store.Explain
+	r.done = func() error {
+		if !cancel() {
+			return h.store.NotOpen()
+		}
+		end()
+		return nil
+	}
+	return true
+}
+
+var errNoTurn = errors.New("no turn")
+
+// inTime runs work with a context that ends if work has not called begun within the limit.
+func (h *Handle) inTime(ctx context.Context, work func(ctx context.Context, begun func() bool) error) error {
+	limited, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(h.Limits.Turn, func() { cancel(errNoTurn) })
+	defer timer.Stop()
+	err := work(limited, timer.Stop)
+	if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(limited), errNoTurn) {
+		return err
+	}
+	const hint = "inside a transaction, give each statement the transaction's context or its Tx: without, it waits for that transaction"
+	h.log.WarnContext(ctx, "a statement has waited too long for other transactions", "waited", h.Limits.Turn.String(), "hint", hint)
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s has been busy with other transactions for %s", h.module, h.Limits.Turn).
+		With(status.DetailRetryAfter, "1").Because(errors.New(hint))
+}
+
+func (h *Handle) write(ctx context.Context, runs Runs, fn func(context.Context, Conn) error) error {
+	return h.inTime(ctx, func(ctx context.Context, begun func() bool) error {
+		return h.store.Write(ctx, runs, func(ctx context.Context, conn Conn) error {
+			begun()
+			return fn(ctx, conn)
+		})
+	})
+}
+
+// snapshot runs fn with a read-only transaction on a reader.
+func (h *Handle) snapshot(ctx context.Context, fn func(*Run) error) error {
+	return h.inTime(ctx, func(ctx context.Context, begun func() bool) error {
+		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {
+			conn, err := pool.Conn(ctx)
+			if begun(); err != nil {
+				return err
+			}
+			defer func() { _ = conn.Close() }() // which only puts it back
+			tx, err := conn.BeginTx(context.WithoutCancel(ctx), nil)
+			if err != nil {
+				return err
+			}
+			if err := fn(&Run{Conn: tx, Mark: func() func() { return func() {} }, Interruptible: true}); err != nil {
+				_ = tx.Rollback() // nothing was written
+				return err
+			}
+			return tx.Commit()
+		})
+	})
+}
+
+// leftIdle logs that a transaction is rolled back for its caller, and returns the error for the caller's next use of it.
+func (h *Handle) leftIdle(ctx context.Context) error {
+	const hint = "add `defer tx.Rollback()` after BeginTx, and wait for nothing else inside a transaction"
+	h.log.ErrorContext(ctx, "rolled back a transaction that was left open without a statement", "after", h.Limits.Idle.String(), "hint", hint)
+	return fmt.Errorf("a transaction of module %s was rolled back after %s without a statement: %s", h.module, h.Limits.Idle, hint)
+}

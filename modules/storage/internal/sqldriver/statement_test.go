@@ -1,0 +1,57 @@
+package sqldriver
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var kinds = map[string]kind{
+	"select 1": reads, " /* insert */ -- delete\n(SELECT 'update', \"into\", `delete`) ;; ": reads, "SELECT updated_at, $a$ ; delete $a$ FROM t": reads,
+	`WITH a AS (SELECT E'\' delete') SELECT * FROM a`: reads, "EXPLAIN SELECT 1": reads,
+
+	"": writes, "PRAGMA x": writes, "SELECT 1 FOR UPDATE": writes, "SELECT 1; DROP TABLE t": writes, "SELECT * INTO u FROM t": writes,
+	"WITH a AS (DELETE FROM t RETURNING *) SELECT * FROM a": writes, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END": writes,
+
+	"BEGIN": controls, "commit;": controls, "END": controls, "ROLLBACK": controls, "ROLLBACK TRANSACTION": controls, "ROLLBACK WORK a": controls,
+	"SAVEPOINT": controls, "SAVEPOINT a; DELETE FROM t": controls, "; COMMIT": controls,
+
+	"SAVEPOINT A": setsSavepoint, "RELEASE a": releasesSavepoint, `RELEASE SAVEPOINT "a";`: releasesSavepoint,
+	"ROLLBACK TO a": rollsBackToSavepoint, "rollback transaction to savepoint `a`": rollsBackToSavepoint,
+}
+
+func TestParse(t *testing.T) {
+	t.Parallel()
+	for text, want := range kinds {
+		st := parse(text)
+		require.Equal(t, want, st.kind, text)
+		require.Equal(t, want != reads && want != writes && want != controls, st.savepoint == "a", text)
+	}
+}
+
+func TestNumbered(t *testing.T) {
+	t.Parallel()
+	st := parse(`SELECT ?, '?''?', "?", $$?$$, ?5, ? -- ?`)
+	require.True(t, st.questions)
+	require.Equal(t, `SELECT $1, '?''?', "?", $$?$$, $5, $6 -- ?`, st.numbered())
+	require.False(t, parse(`SELECT data ? $1`).questions)
+}
+
+func FuzzParse(f *testing.F) {
+	for text := range kinds {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		st, end := parse(text), 0
+		for at, token := range tokens(text) {
+			require.True(t, at >= end && token != "" && strings.HasPrefix(text[at:], token))
+			end = at + len(token)
+		}
+		if !strings.Contains(text, "?") {
+			require.Equal(t, text, st.numbered())
+		}
+		require.Equal(t, st.kind, parse("/* DELETE */ "+text).kind, "a comment changes nothing")
+		require.NotEqual(t, reads, parse("DELETE FROM t; "+text).kind)
+	})
+}
