@@ -53,7 +53,7 @@ var market = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	with := strings.Replace(string(list), "\t\tgatewayfx.Module(),\n", "\t\tgatewayfx.Module(),\n\t\tmarketfx.Module(),\n", 1)
+	with := strings.Replace(string(list), "\t\torderfx.Module(),\n", "\t\tmarketfx.Module(),\n\t\torderfx.Module(),\n", 1)
 	with = strings.Replace(with, "func four()", "func all()", 1)
 	with = strings.Replace(with, "\t\"holon/modules/order/orderfx\"\n", "\t\"holon/modules/market/marketfx\"\n\t\"holon/modules/order/orderfx\"\n", 1)
 	root, err := filepath.Abs(filepath.Join("..", ".."))

@@ -11,7 +11,7 @@ import (
 // all is the list of the binary's modules. A new module is a folder below modules/ and a line here.
 func all() []modules.Module {
 	return []modules.Module{
-		gatewayfx.Module(),
+		gatewayfx.With(apiInfo),
 		orderfx.Module(),
 		registryfx.Module(),
 		userfx.Module(),

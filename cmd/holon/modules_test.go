@@ -12,7 +12,7 @@ import (
 // hold a rule for every module look at all().
 func four() []modules.Module {
 	return []modules.Module{
-		gatewayfx.Module(),
+		gatewayfx.With(apiInfo),
 		orderfx.Module(),
 		registryfx.Module(),
 		userfx.Module(),

@@ -16,7 +16,7 @@ import (
 // Request is a request to a node's public API.
 type Request struct {
 	Method, Path string
-	// Token is sent as a bearer token, Header beside it.
+	// Token is sent in the Authorization header, with the gateway's scheme; Header beside it.
 	Token  string
 	Header map[string]string
 	// Body is sent as JSON; a string is sent as it is, nil not at all.
@@ -39,7 +39,7 @@ func (n *Node) Do(t *testing.T, r Request) Reply {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if r.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+r.Token)
+		req.Header.Set("Authorization", n.API.Scheme()+" "+r.Token)
 	}
 	for name, value := range r.Header {
 		req.Header.Set(name, value)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 )
 
 // Error is a failure in the form that crosses from one module to another. Its exported fields are the wire form:
@@ -58,6 +59,32 @@ func (e *Error) With(detail, value string) *Error {
 	}
 	c.Details[detail] = value
 	return &c
+}
+
+// detailField begins the details that WithField adds.
+const detailField = "field:"
+
+// WithField returns a copy of e that also says what is wrong with one field of the request, such as WithField("email", "is taken"). It
+// survives a call between nodes, and the HTTP response lists it among its errors.
+func (e *Error) WithField(field, message string) *Error {
+	message = strings.ReplaceAll(message, "\n", " ")
+	if before, ok := e.Details[detailField+field]; ok {
+		message = before + "\n" + message
+	}
+	return e.With(detailField+field, message)
+}
+
+// Fields returns the messages of WithField by field, nil if there are none.
+func (e *Error) Fields() (fields map[string][]string) {
+	for detail, messages := range e.Details {
+		if field, ok := strings.CutPrefix(detail, detailField); ok {
+			if fields == nil {
+				fields = make(map[string][]string)
+			}
+			fields[field] = strings.Split(messages, "\n")
+		}
+	}
+	return fields
 }
 
 // Because returns a copy of e that keeps cause for the log of this node; the cause does not cross.

@@ -35,7 +35,7 @@ func takeToken(r *http.Request) bool {
 		if err != nil {
 			token = ""
 		}
-		tokens = append(tokens, "Bearer "+token)
+		tokens = append(tokens, dialectOf(r.Context()).schemes[0]+" "+token)
 	}
 	if len(tokens) == 0 {
 		return false

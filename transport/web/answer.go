@@ -15,6 +15,10 @@ type answer struct {
 	conn *conn
 	// duplex says that the handler may read the request body after the answer has begun.
 	duplex bool
+	// private says that a cookie has signed the request in. Caches know by the Authorization header alone that an answer is for one client.
+	private bool
+	// instead replaces the status that the answer begins with, unless it is 0.
+	instead int16
 	// pages is what pages of other origins may, nil where that is not for the edge to say; origin is that of the one that asks.
 	pages  *CORS
 	origin string
@@ -24,6 +28,9 @@ type answer struct {
 
 // WriteHeader begins the answer.
 func (a *answer) WriteHeader(code int) {
+	if a.instead != 0 {
+		code = int(a.instead)
+	}
 	if code != http.StatusContinue && a.status < 200 && a.status != http.StatusSwitchingProtocols {
 		a.begin(code) // a provisional answer is not the answer
 	}
@@ -52,6 +59,9 @@ func (a *answer) begin(code int) {
 	a.status = code
 	if a.pages != nil && code >= http.StatusOK {
 		a.pages.tell(a.Header(), a.origin)
+	}
+	if a.private && a.Header()["Cache-Control"] == nil {
+		a.Header().Set("Cache-Control", "private")
 	}
 	if a.conn == nil {
 		return

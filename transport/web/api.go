@@ -2,13 +2,14 @@ package web
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/netip"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,10 +22,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
+	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 )
-
-const bearerScheme = "bearer"
 
 // Params are what an API needs.
 type Params struct {
@@ -32,9 +32,17 @@ type Params struct {
 	// License is the SPDX identifier of the API's, "" for none.
 	License string
 	Auth    Authenticator
-	Limits  Limits
-	Log     *slog.Logger
-	Metrics prometheus.Registerer
+	// Schemes are the accepted schemes of the Authorization header; none means Bearer.
+	Schemes []string
+	Cookie  Cookie
+	Errors  ErrorFormat
+	// Lenient is Route.Lenient for all routes.
+	Lenient bool
+	// Middleware wraps everything, the first outermost. It runs before routing, CORS and authentication.
+	Middleware []func(http.Handler) http.Handler
+	Limits     Limits
+	Log        *slog.Logger
+	Metrics    prometheus.Registerer
 	// Recorder keeps what failed and what was slow; nil keeps nothing.
 	Recorder *Recorder
 	// Tracer takes a span of every request; without one, requests only have a trace id.
@@ -55,25 +63,33 @@ type Params struct {
 
 // API is every route of a node behind one handler.
 type API struct {
-	mux           *http.ServeMux
-	huma          huma.API
-	problemSchema *huma.Schema
-	auth          Authenticator
-	limits        Limits
-	log           *slog.Logger
-	metrics       *metrics
-	recorder      *Recorder
-	tracer        trace.Tracer
-	guard         Guard
-	doorman       Doorman
-	front         http.Handler
-	overloaded    rate.Sometimes
-	denials       *rate.Limiter
-	outside       Outside
-	client        func(*http.Request) netip.Addr
+	mux     *http.ServeMux
+	huma    huma.API
+	dialect *dialect
+	// custom says that the program has chosen the dialect. Only then does every request carry it, which costs an allocation.
+	custom, lenient bool
+	// middleware is the whole API's, nil for none.
+	middleware http.Handler
+	// errorContent describes the body of errors in the document.
+	errorContent map[string]*huma.MediaType
+	auth         Authenticator
+	limits       Limits
+	log          *slog.Logger
+	metrics      *metrics
+	recorder     *Recorder
+	tracer       trace.Tracer
+	guard        Guard
+	doorman      Doorman
+	front        http.Handler
+	overloaded   rate.Sometimes
+	denials      *rate.Limiter
+	outside      Outside
+	client       func(*http.Request) netip.Addr
 	// pages is what pages of other origins may do on the routes of modules, nil for nothing.
 	pages  atomic.Pointer[CORS]
 	routes []*RouteInfo
+	// lenientOps are the routes that ignore unknown input, by ID.
+	lenientOps map[string]bool
 	// document is rendered when it is first asked for: that takes a tenth of a node's start.
 	document func() []byte
 	// module is whose routes are being added, and wrapper is its middleware, nil for none.
@@ -86,6 +102,13 @@ type API struct {
 // New mounts the surfaces. Two routes of one method and path are refused.
 func New(p Params) (*API, error) {
 	useProblems()
+	d, err := newDialect(p)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(p.Middleware, func(m func(http.Handler) http.Handler) bool { return m == nil }) {
+		return nil, errors.New("a Middleware of the gateway is nil: leave it out")
+	}
 	m, err := newMetrics(p.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("register http metrics: %w", err)
@@ -101,21 +124,25 @@ func New(p Params) (*API, error) {
 	// CDN, and no $schema is put into every answer.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", "", nil
 	config.Formats = formats()
-	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		bearerScheme: {Type: "http", Scheme: "bearer", Description: "The access_token of POST /sessions, an API key, or a token of another issuer that the gateway takes."},
-	}
-	a := &API{mux: mux, auth: p.Auth, limits: p.Limits, log: p.Log, metrics: m, recorder: p.Recorder, tracer: tracerOf(p.Tracer), guard: p.Guard, doorman: p.Doorman, front: p.Front, client: p.Client, overloaded: rate.Sometimes{Interval: time.Minute}, denials: newDenials()}
+	a := &API{mux: mux, dialect: d, custom: d.custom(), lenient: p.Lenient, lenientOps: make(map[string]bool),
+		auth: p.Auth, limits: p.Limits, log: p.Log, metrics: m, recorder: p.Recorder, tracer: tracerOf(p.Tracer), guard: p.Guard, doorman: p.Doorman, front: p.Front, client: p.Client, overloaded: rate.Sometimes{Interval: time.Minute}, denials: newDenials()}
 	config.Components.Schemas = huma.NewMapRegistry(schemaPrefix, a.schemaName)
+	config.Transformers = []huma.Transformer{a.transform}
 	a.huma = humago.New(mux, config)
-	a.problemSchema = a.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "Problem")
+	a.errorContent = d.errors.content(config.Components.Schemas)
 	// First what is ours: a module that takes a path of it is then told so like any other.
 	a.mountDocs(p.Title)
 	mux.HandleFunc("/", a.noRoute)
 	if err := a.mount(p.Surfaces, p.Prefixes); err != nil {
 		return nil, err
 	}
+	d.signIn = slices.ContainsFunc(a.routes, func(r *RouteInfo) bool { return r.Method+" "+r.Path == signInRoute })
+	config.Components.SecuritySchemes = d.securitySchemes()
+	if len(p.Middleware) > 0 {
+		a.middleware = httpchain.Wrap(http.HandlerFunc(a.inside), p.Middleware)
+	}
 	a.document = sync.OnceValue(func() []byte {
-		document, err := render(a.huma.OpenAPI())
+		document, err := render(a.huma.OpenAPI(), a.lenientOps)
 		if err != nil {
 			panic(fmt.Errorf("render the OpenAPI document: %w", err)) // a route's type cannot be described
 		}
@@ -124,17 +151,25 @@ func New(p Params) (*API, error) {
 	return a, nil
 }
 
-// schemaName puts the module before the name of its type: two modules may both have a page and know nothing of it.
+// schemaName puts the module before the name of its type: two modules may both have a page and know nothing of it. If another type has
+// that name already, it appends a number.
 func (a *API) schemaName(t reflect.Type, hint string) string {
-	name := huma.DefaultSchemaNamer(t, hint)
-	if a.module == "" || t == reflect.TypeFor[Problem]() || t == reflect.TypeFor[FieldError]() {
-		return name // every module answers with the same
+	base := huma.DefaultSchemaNamer(t, hint)
+	if t = deref(t); a.module != "" && t != reflect.TypeFor[Problem]() && t != reflect.TypeFor[FieldError]() { // all modules answer with those
+		base = strings.ToUpper(a.module[:1]) + a.module[1:] + base
 	}
-	return strings.ToUpper(a.module[:1]) + a.module[1:] + name
+	for name, n := base, 2; ; name, n = base+strconv.Itoa(n), n+1 {
+		if has := a.huma.OpenAPI().Components.Schemas.TypeFromRef(schemaPrefix + name); has == nil || has == t {
+			return name
+		}
+	}
 }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.
 func (a *API) Document() []byte { return a.document() }
+
+// Scheme returns the scheme that clients send tokens with: the first of Params.Schemes, or Bearer.
+func (a *API) Scheme() string { return a.dialect.schemes[0] }
 
 // Routes returns every route, sorted by path and method.
 func (a *API) Routes() []RouteInfo {
@@ -151,12 +186,13 @@ func (a *API) self() *API { return a }
 
 // problem turns an owner's error into the answer. A cause that is still there has not been logged by a call's guard.
 func (a *API) problem(ctx context.Context, err error) *Problem {
-	e := status.From(err)
-	if e.Code == status.Internal && e.Unwrap() != nil {
-		a.log.ErrorContext(ctx, "request failed", "err", e)
+	p := ProblemOf(ctx, err)
+	if e, closed := p.cause.(*status.Error); p.Status == http.StatusInternalServerError && (!closed || e.Unwrap() != nil) {
+		a.log.ErrorContext(ctx, "request failed", "err", p.cause)
 	}
-	p := ProblemOf(ctx, e)
-	contract.JournalOf(ctx).Fail(p.Code) // huma writes it, and does not say so
+	if isFailure(p.Status) {
+		contract.JournalOf(ctx).Fail(p.Code) // huma writes it, and does not say so
+	}
 	return p
 }
 
@@ -203,37 +239,4 @@ func wrongMethod(w http.ResponseWriter, r *http.Request, allow []string) *Proble
 	p := newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not for this path")
 	p.Hint = "use " + strings.Join(allow, " or ")
 	return p
-}
-
-// WriteProblem answers a request with an error of any kind, for handlers that stand outside of an API.
-func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
-	writeProblem(w, r, ProblemOf(r.Context(), err))
-}
-
-// WriteRefusal answers with a status that the closed set of errors does not have, such as 502, a code and a sentence.
-func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, detail string) {
-	p := newProblem(r.Context(), httpStatus, detail)
-	p.Code = code
-	writeProblem(w, r, p)
-}
-
-// writeProblem answers outside of huma.
-func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
-	contract.JournalOf(r.Context()).Fail(p.Code)
-	if v := visitOf(w); v != nil {
-		switch {
-		case p.denial != "":
-			v.denied, v.why = p.Code, p.denial
-		case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
-			v.why = p.Detail // of what clients did wrong, it could be about persons
-		}
-	}
-	for name, values := range p.GetHeaders() {
-		w.Header()[name] = values
-	}
-	w.Header().Set("Content-Type", p.ContentType(""))
-	w.WriteHeader(p.Status)
-	if r.Method != http.MethodHead {
-		_ = json.NewEncoder(w).Encode(p) // the client hung up: nobody is left to tell
-	}
 }

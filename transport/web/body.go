@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io"
 	"mime"
+	"mime/multipart"
 	"net/http"
 	"os"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -25,12 +27,23 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 			once.Key, err = keyOf(r.Header)
 		}
 		var body []byte
-		if err == nil {
-			body, err = a.readBody(r, route.MaxBody)
-		}
-		meant := body
-		if err == nil && route.takesJSON {
-			meant, err = plainJSON(body)
+		switch {
+		case err != nil:
+		case route.takesForm:
+			var form *multipart.Form
+			if form, err = a.readForm(r, route.MaxBody); err != nil {
+				break
+			}
+			defer removeForm(form)
+			r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
+			if once.Key != "" {
+				body, err = digestOf(form)
+			}
+		default:
+			body, err = a.takeBytes(r, route, c.Operation())
+			if route.takesJSON && route.takesRaw {
+				c = huma.WithValue(c, rawBodyKey{}, body)
+			}
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			WriteLateBody(w, r)
@@ -40,8 +53,6 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 			a.refuse(c, err)
 			return
 		}
-		r.Body = io.NopCloser(bytes.NewReader(meant))
-		plainMediaType(r.Header)
 		if once.Key != "" {
 			once.Fingerprint = fingerprint(r.URL, body)
 			c = huma.WithValue(c, onceKey{}, &asked{once: once})
@@ -50,24 +61,51 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 	}
 }
 
+// rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
+type rawBodyKey struct{}
+
+// takeBytes returns the body as it was sent, and leaves in the request what huma is to read.
+func (a *API) takeBytes(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
+	body, err := a.readBody(r, route.MaxBody)
+	meant := body
+	if err == nil && route.takesJSON {
+		meant, err = plainJSON(body)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if route.takesJSON && route.Lenient {
+		meant = withoutUnknown(meant, bodySchema(op), a.huma.OpenAPI().Components.Schemas)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(meant))
+	plainMediaType(r.Header)
+	return body, nil
+}
+
 // readBody reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
 func (a *API) readBody(r *http.Request, limit int64) ([]byte, error) {
 	if r.ContentLength > limit {
 		return nil, a.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
-	if over, ok := errors.AsType[*http.MaxBytesError](err); ok { // the limit of a middleware
-		return nil, status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
-	}
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, err
 	case err != nil:
-		return nil, status.New(status.Malformed, "", "the request body could not be read")
+		return nil, unreadable(err)
 	case int64(len(body)) > limit:
 		return nil, a.tooLarge(limit)
 	}
 	return body, nil
+}
+
+// unreadable explains why reading a body failed. It keeps os.ErrDeadlineExceeded.
+func unreadable(err error) error {
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok { // the limit of a middleware
+		return status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return status.New(status.Malformed, "", "the request body could not be read")
 }
 
 func (a *API) tooLarge(limit int64) error {
@@ -78,10 +116,10 @@ func (a *API) tooLarge(limit int64) error {
 // plainMediaType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.
 func plainMediaType(h http.Header) {
 	given := h.Get("Content-Type")
-	if given == "" || given == "application/json" {
+	if given == "" || given == jsonType {
 		return
 	}
-	if mediaType, _, err := mime.ParseMediaType(given); err == nil {
+	if mediaType, _, err := mime.ParseMediaType(given); err == nil && !strings.HasPrefix(mediaType, "multipart/") { // that needs its boundary
 		h.Set("Content-Type", mediaType)
 	}
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -13,7 +14,8 @@ const schemaPrefix = "#/components/schemas/"
 
 // render writes the document as tools read it. Huma knows more of a schema than OpenAPI, and holds answers to the rules of requests:
 // a request has no other members than those described, and an answer may have more in a later release.
-func render(api *huma.OpenAPI) ([]byte, error) {
+// The operations in lenient, by ID, accept other members too.
+func render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 	raw, err := json.Marshal(api)
 	if err != nil {
 		return nil, err
@@ -29,10 +31,15 @@ func render(api *huma.OpenAPI) ([]byte, error) {
 	for _, path := range at(doc, "paths") {
 		for _, op := range path.(map[string]any) {
 			if op, ok := op.(map[string]any); ok {
-				refer(op["requestBody"], schemas, sent)
+				if id, _ := op["operationId"].(string); !lenient[id] {
+					refer(op["requestBody"], schemas, sent)
+				}
 			}
 		}
 	}
+	used := make(map[string]bool)
+	refer(doc["paths"], schemas, used)
+	maps.DeleteFunc(schemas, func(name string, _ any) bool { return !used[name] }) // huma adds Problem whatever the ErrorFormat is
 	for name, schema := range schemas {
 		walk(schema, func(s map[string]any) {
 			if !sent[name] && s["additionalProperties"] == false {

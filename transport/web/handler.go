@@ -28,6 +28,9 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	if !ok { // no Server of ours is in front
 		w = &answer{ResponseWriter: rw}
 	}
+	if a.custom {
+		r = a.dialect.attach(r)
+	}
 	if a.doorman != nil && a.doorman.Busy() && !a.vital(r) {
 		turn, admitted := a.await(w, r)
 		if !admitted {
@@ -41,11 +44,27 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	r = r.WithContext(a.enter(w, r))
 	defer a.leave(w, r)
 	defer a.recoverPanic(w, r)
+	if a.middleware != nil {
+		a.around(w, r)
+		return
+	}
+	a.route(w, r)
+}
+
+// route passes a request to what serves it.
+func (a *API) route(w *answer, r *http.Request) {
 	p := a.find(r)
 	a.meet(w, r, p)
 	if p := a.tooMuch(r); p != nil {
 		a.turnAway(w, r, p)
 		return
+	}
+	if a.dialect.cookies != nil {
+		var forged *Problem
+		if r, forged = a.dialect.takeCookies(w, r, p); forged != nil {
+			a.turnAway(w, r, forged)
+			return
+		}
 	}
 	switch {
 	case !text(r.URL.Path):

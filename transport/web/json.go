@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,10 +10,19 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
+const jsonType = "application/json"
+
 // formats is JSON alone. "json" is what huma looks for behind a plus, as in application/problem+json.
 func formats() map[string]huma.Format {
 	f := huma.Format{Marshal: huma.DefaultJSONFormat.Marshal, Unmarshal: unmarshal}
-	return map[string]huma.Format{"application/json": f, "json": f}
+	return map[string]huma.Format{jsonType: f, "json": f}
+}
+
+// marshal encodes as huma does: it leaves <, > and & readable, and ends with a newline.
+func marshal(v any) ([]byte, error) {
+	var out bytes.Buffer
+	err := huma.DefaultJSONFormat.Marshal(&out, v)
+	return out.Bytes(), err
 }
 
 // unmarshal is json.Unmarshal with errors for whoever wrote the document: they name its fields, not our types, and

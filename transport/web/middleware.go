@@ -48,6 +48,9 @@ func (a *API) middlewares(r Route, info *RouteInfo) huma.Middlewares {
 	if r.NeedsClient && a.client != nil {
 		chain = append(chain, a.tellClient)
 	}
+	if a.dialect.cookies != nil {
+		chain = append(chain, openJar)
+	}
 	if r.Knows { // last: to the guard it is a public route, whatever an API key is for
 		chain = append(chain, a.recognise)
 	}
@@ -97,7 +100,7 @@ func (a *API) authenticate(timeout time.Duration, info *RouteInfo) func(huma.Con
 			ctx, cancel = context.WithTimeout(ctx, timeout)
 			defer cancel()
 		}
-		return Identify(ctx, a.auth, header)
+		return a.dialect.identify(ctx, a.auth, header)
 	}
 	return func(c huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(c)
@@ -133,7 +136,7 @@ func (a *API) require(roles []string) func(huma.Context, func(huma.Context)) {
 // tellToken puts the request's token into the context, for TokenOf.
 func (a *API) tellToken(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	if token, err := Bearer(r.Header["Authorization"]); err == nil {
+	if token, err := a.dialect.token(r.Header["Authorization"]); err == nil {
 		c = huma.WithValue(c, tokenKey{}, token)
 	}
 	next(c)
@@ -150,7 +153,7 @@ func (a *API) recognise(c huma.Context, next func(huma.Context)) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), recogniseTimeout)
-	p, err := Identify(ctx, a.auth, r.Header["Authorization"])
+	p, err := a.dialect.identify(ctx, a.auth, r.Header["Authorization"])
 	cancel()
 	if err == nil {
 		w.(*answer).visit.subject = p.Subject

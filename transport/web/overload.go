@@ -23,7 +23,7 @@ type Doorman interface {
 
 // Claim is what a request says of itself, which nobody has looked at.
 type Claim struct {
-	// Known requests have an Authorization, Keyed ones an Idempotency-Key.
+	// Known requests have an Authorization header or the Cookie, Keyed ones an Idempotency-Key.
 	Known, Keyed bool
 }
 
@@ -33,7 +33,7 @@ func (a *API) await(w *answer, r *http.Request) (turn int64, admitted bool) {
 	if w.conn != nil {
 		leaving = w.conn.server.leaving.Done()
 	}
-	return a.doorman.Come(Claim{Known: r.Header["Authorization"] != nil, Keyed: r.Header["Idempotency-Key"] != nil}, leaving)
+	return a.doorman.Come(Claim{Known: r.Header["Authorization"] != nil || a.dialect.cookies.sentWith(r), Keyed: r.Header["Idempotency-Key"] != nil}, leaving)
 }
 
 // vital reports whether a request is for what has to answer just when there is too much to do.
@@ -46,10 +46,12 @@ func (a *API) vital(r *http.Request) bool {
 	})
 }
 
+var errCrowded = status.New(status.Unavailable, "crowded", "this node is overloaded").
+	With(status.DetailHint, "repeat the request after the time in Retry-After; it had no effect")
+
 // crowded is the answer to all who find no room. It has no trace: nothing is written down of them.
 var crowded, crowdedHeader = func() ([]byte, http.Header) {
-	p := ProblemOf(context.Background(), status.New(status.Unavailable, "crowded", "this node is overloaded").
-		With(status.DetailHint, "repeat the request after the time in Retry-After; it had no effect"))
+	p := ProblemOf(context.Background(), errCrowded)
 	body, err := json.Marshal(p)
 	if err != nil {
 		panic(err) // it is a constant
@@ -74,6 +76,11 @@ func (a *API) tooMany(w *answer, r *http.Request) {
 		a.log.Warn("this node is overloaded, and refuses some requests", "metric", "holon_http_refused_total", "hint", "gateway.shed")
 	})
 	h := w.Header()
+	if a.dialect.errors.body != nil {
+		h.Set("X-Content-Type-Options", "nosniff")
+		WriteProblem(w, r, errCrowded)
+		return
+	}
 	for name, values := range crowdedHeader {
 		h[name] = slices.Clip(values)
 	}

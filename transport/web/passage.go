@@ -28,6 +28,10 @@ type Passage struct {
 	Upgrades bool
 	// Vital passages are open also while the node is overloaded.
 	Vital bool
+	// Token says that Handler checks the request's token or passes it on. It then gets that of a Cookie too, in the Authorization header.
+	Token bool
+	// Module says that a module's plain handler answers. Its problems are sent in the API's ErrorFormat.
+	Module bool
 	// CORS is what pages of other origins may, nil where the service behind it says so itself.
 	CORS *CORS
 	// Handler serves the requests. It writes its errors with WriteProblem and says who asks with Note.
@@ -78,10 +82,19 @@ func (a *API) pass(w *answer, r *http.Request, p *Passage) {
 	if w.answersPage(r) {
 		return
 	}
-	if w.conn != nil {
-		w.conn.streams = p.Streams || p.Upgrades && r.Header.Get("Upgrade") != ""
+	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
+		c.streams = p.Streams || p.Upgrades && r.Header.Get("Upgrade") != ""
 	}
-	p.Handler.ServeHTTP(w, r)
+	if !a.custom && !a.dialect.signIn && p.Token {
+		r = a.dialect.attach(r) // for the hints of Identify
+	}
+	if !p.Module || a.dialect.errors.body == nil {
+		p.Handler.ServeHTTP(w, r)
+		return
+	}
+	s := &restater{ResponseWriter: w}
+	p.Handler.ServeHTTP(s, r)
+	s.finish(r, a.dialect)
 }
 
 // bound returns the series of one method.

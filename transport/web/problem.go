@@ -2,8 +2,11 @@ package web
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -25,17 +28,17 @@ type Problem struct {
 	TraceID string       `json:"trace_id,omitempty" doc:"Find the request in the logs by it."`
 	Errors  []FieldError `json:"errors,omitempty" doc:"What is wrong where, when the request was invalid."`
 
-	retryAfter string
-	// challenge is what WWW-Authenticate says.
-	challenge string
+	// Details are those of the status.Error, or the JSON members of an error with GetStatus. They are for the function of ErrorsAs.
+	Details map[string]string `json:"-"`
+
+	header http.Header
+	// members are those of a route's own error type, which are sent beside the problem's.
+	members map[string]json.RawMessage
+	cause   error
 	// denial says to the operator why a token was refused.
 	denial string
-}
-
-// FieldError is one fault of a request. It never repeats the value, which may be a password.
-type FieldError struct {
-	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
-	Message  string `json:"message" doc:"What is wrong with it."`
+	// fromHuma says that huma is about to write the problem, and not a route that has it as its body.
+	fromHuma bool
 }
 
 // Error returns the detail.
@@ -44,35 +47,53 @@ func (p *Problem) Error() string { return p.Detail }
 // GetStatus returns the HTTP status; huma asks for it.
 func (p *Problem) GetStatus() int { return p.Status }
 
+// Unwrap returns the error that the problem was made from, for errors.Is and errors.As. It may be nil.
+func (p *Problem) Unwrap() error { return p.cause }
+
 const problemType = "application/problem+json"
 
 // ContentType makes huma label the body as a problem.
 func (p *Problem) ContentType(string) string { return problemType }
 
-// GetHeaders returns the headers that belong to the problem; huma writes them.
+// GetHeaders returns the headers that are sent with the problem. The caller may add to them.
 func (p *Problem) GetHeaders() http.Header {
-	h := make(http.Header, 2)
-	if p.retryAfter != "" {
-		h.Set("Retry-After", p.retryAfter)
+	if p.header == nil {
+		p.header = make(http.Header, 2)
 	}
-	if p.challenge != "" {
-		h.Set("WWW-Authenticate", p.challenge)
-	}
-	return h
+	return p.header
 }
 
-// ProblemOf turns any error into a problem. What is outside the closed set says nothing but "internal error".
+// ProblemOf turns any error into a problem. A status.Error and an error with the method GetStatus() int, such as huma's, keep their status
+// and message. Any other says nothing but "internal error".
 func ProblemOf(ctx context.Context, err error) *Problem {
-	e := status.From(err)
+	var p *Problem
+	if own := raised(err); own != nil {
+		p = problemOfRaised(ctx, own)
+		p.cause = err
+	} else {
+		p = problemOfStatus(ctx, status.From(err))
+	}
+	if with, ok := outside[huma.HeadersError](err); ok {
+		for name, values := range with.GetHeaders() {
+			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{standard.challenge()}) {
+				p.GetHeaders()[name] = slices.Clone(values) // huma.Error401Unauthorized cannot know the API's challenge
+			}
+		}
+	}
+	if (p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests) && p.header.Get("Retry-After") == "" {
+		p.GetHeaders().Set("Retry-After", "1")
+	}
+	return p
+}
+
+func problemOfStatus(ctx context.Context, e *status.Error) *Problem {
 	p := newProblem(ctx, e.Code.HTTP(), e.Message)
-	p.Code = e.Name()
-	p.Hint = e.Details[status.DetailHint]
-	p.retryAfter = e.Details[status.DetailRetryAfter]
-	if p.retryAfter == "" && (p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests) {
-		p.retryAfter = "1"
+	p.Code, p.Hint, p.Errors, p.Details, p.cause = e.Name(), e.Details[status.DetailHint], fieldErrors(e), maps.Clone(e.Details), e
+	if after := e.Details[status.DetailRetryAfter]; after != "" {
+		p.GetHeaders().Set("Retry-After", after)
 	}
 	if fault := e.Details[status.DetailTokenFault]; fault != "" {
-		p.challenge = bearerChallenge + tokenFault(fault, e)
+		p.GetHeaders().Set("WWW-Authenticate", dialectOf(ctx).challengeWith(tokenFault(fault, e)))
 		p.denial = e.Message
 		if why := e.Unwrap(); why != nil {
 			p.denial += ": " + why.Error()
@@ -91,7 +112,7 @@ func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 		p.Title = "Client Closed Request"
 	}
 	if httpStatus == http.StatusUnauthorized {
-		p.challenge = bearerChallenge
+		p.GetHeaders().Set("WWW-Authenticate", dialectOf(ctx).challenge())
 	}
 	p.Code = codeName(httpStatus)
 	if id := trace.SpanContextFromContext(ctx).TraceID(); id.IsValid() {
@@ -111,7 +132,8 @@ func codeName(httpStatus int) string {
 
 // humaProblem is how huma reports what it finds wrong with a request.
 func humaProblem(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
-	p := newProblem(ctx, httpStatus, detail)
+	p := problemWith(ctx, httpStatus, detail, errs)
+	p.fromHuma = true
 	switch httpStatus {
 	case http.StatusBadRequest:
 		if len(errs) > 0 { // none means that there is no body, which the detail says
@@ -121,12 +143,18 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 		p.Detail = "this route does not accept the request's content type"
 		p.Hint = "send JSON with Content-Type: application/json (curl: -H 'Content-Type: application/json')"
 	}
+	return p
+}
+
+// problemWith returns a problem that lists the errors.
+func problemWith(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
+	p := newProblem(ctx, httpStatus, detail)
 	for _, err := range errs {
-		f := FieldError{Message: err.Error()}
 		if d, ok := err.(huma.ErrorDetailer); ok {
-			f = FieldError{Location: d.ErrorDetail().Location, Message: d.ErrorDetail().Message}
+			p.Errors = append(p.Errors, fieldErrorOf(d))
+		} else if err != nil {
+			p.Errors = append(p.Errors, FieldError{Message: err.Error()})
 		}
-		p.Errors = append(p.Errors, f)
 	}
 	return p
 }
@@ -135,7 +163,9 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 // and always to the same effect.
 var useProblems = sync.OnceFunc(func() {
 	huma.NewError = func(s int, detail string, errs ...error) huma.StatusError {
-		return humaProblem(context.Background(), s, detail, errs)
+		p := problemWith(context.Background(), s, detail, errs)
+		p.GetHeaders() // made now, since requests may share the error
+		return p
 	}
 	huma.NewErrorWithContext = func(c huma.Context, s int, detail string, errs ...error) huma.StatusError {
 		return humaProblem(c.Context(), s, detail, errs)

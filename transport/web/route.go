@@ -20,7 +20,7 @@ import (
 type Access uint8
 
 const (
-	// SignedIn routes need a bearer token.
+	// SignedIn routes need a token.
 	SignedIn Access = iota
 	// Public routes need nothing; a token is not even looked at, unless the route Knows.
 	Public
@@ -61,10 +61,14 @@ type Route struct {
 	// Yields leaves the route out, instead of failing the start, when another module serves its method and path, has its ID, or is a
 	// handler whose prefix covers it. The prefix / does not count.
 	Yields bool
+	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
+	Lenient bool
 
 	// takesJSON says that the route's input has a body, takesBody that one is read: routes without an input body still
 	// take one where the method has a meaning for it, because they may carry a key.
 	takesJSON, takesBody bool
+	// takesRaw says that the input has a RawBody, takesForm that this is a form.
+	takesRaw, takesForm bool
 	// streams is the media type of an answer that has no end in sight, "" for others.
 	streams string
 }
@@ -78,7 +82,8 @@ type Surface struct {
 	Middleware []func(http.Handler) http.Handler
 }
 
-// Add puts a route on the API. In and Out are huma's input and output structs; fn returns errors of the closed set.
+// Add puts a route on the API. In and Out are huma's input and output structs; fn returns a status.Error, or an error of huma such as
+// huma.Error404NotFound. Any other error is logged and answered with 500.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if r.Yields {
 		a.yielding = append(a.yielding, yielding{r, a.module, a.wrapper, func() { add(a, r, fn) }})
@@ -104,21 +109,20 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, a.limits.RequestTimeout), cmp.Or(r.MaxBody, a.limits.MaxBody)
 	_, r.takesJSON = reflect.TypeFor[In]().FieldByName("Body")
-	r.takesBody = r.takesJSON || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
+	raw, takesRaw := reflect.TypeFor[In]().FieldByName("RawBody")
+	r.takesRaw, r.takesForm, r.Lenient = takesRaw, takesRaw && isForm(raw.Type), r.Lenient || a.lenient
+	a.lenientOps[r.ID] = r.Lenient
+	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
 	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope, Yields: r.Yields}
 	op := huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
 		Tags: []string{a.module}, DefaultStatus: r.Status, Responses: a.answersOf(r),
-		Middlewares: a.middlewares(r, info), RejectUnknownQueryParameters: true,
+		Middlewares: a.middlewares(r, info), RejectUnknownQueryParameters: !r.Lenient, Security: a.dialect.security(r),
 		// The body has been read by then, within limits that are not huma's.
-		MaxBodyBytes: r.MaxBody + 1, BodyReadTimeout: -1,
+		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
-	op.Security = []map[string][]string{} // needs nothing, which is not the same as to say nothing
-	if r.Access == SignedIn {
-		op.Security = []map[string][]string{{bearerScheme: {}}}
-	}
-	if r.Knows {
-		op.Security = []map[string][]string{{}, {bearerScheme: {}}}
+	if r.takesForm {
+		op.RequestBody = new(huma.RequestBody) // huma fills it in
 	}
 	if r.Keyed {
 		op.Parameters = append(op.Parameters, keyParam())
@@ -127,15 +131,22 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 		op.Parameters = append(op.Parameters, tokenParam())
 	}
 	huma.Register(a.huma, op, func(ctx context.Context, in *In) (*Out, error) {
+		if r.takesJSON && r.takesRaw && !r.takesForm {
+			sent, _ := ctx.Value(rawBodyKey{}).([]byte)
+			reflect.ValueOf(in).Elem().FieldByIndex(raw.Index).SetBytes(sent)
+		}
 		out, err := fn(ctx, in)
 		if err == nil && keyLeft(ctx) {
 			err = errKeyLeft
 		}
 		if err != nil {
-			return nil, a.problem(ctx, err)
+			return nil, failure{a.problem(ctx, err)}
 		}
 		return out, nil
 	})
+	if r.takesForm {
+		describeForm(op.RequestBody, raw.Type)
+	}
 	a.routes = append(a.routes, info)
 }
 
@@ -175,7 +186,7 @@ func (a *API) answersOf(r Route) map[string]*huma.Response {
 		out[strconv.Itoa(httpStatus)] = &huma.Response{
 			Description: http.StatusText(httpStatus),
 			Headers:     refusalHeaders(httpStatus),
-			Content:     map[string]*huma.MediaType{problemType: {Schema: a.problemSchema}},
+			Content:     a.errorContent,
 		}
 	}
 	for _, code := range slices.Concat(r.Codes, r.edgeCodes()) {
@@ -187,7 +198,10 @@ func (a *API) answersOf(r Route) map[string]*huma.Response {
 	if r.takesBody {
 		add(http.StatusRequestTimeout)
 	}
-	if r.takesJSON {
+	if a.dialect.cookies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead && out["403"] == nil {
+		add(http.StatusForbidden) // from another origin
+	}
+	if r.takesJSON || r.takesForm {
 		add(http.StatusUnsupportedMediaType)
 	}
 	if r.streams != "" {

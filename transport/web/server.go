@@ -103,7 +103,7 @@ func (s *Server) handler(h http.Handler) http.Handler {
 		if err := c.framing.fault(r); err != nil {
 			c.met(malformed)
 			w.Header().Set("Connection", "close") // what comes next may not be a request
-			WriteProblem(w, r, err)
+			WriteProblem(w, s.dialect().attach(r), err)
 			return
 		}
 		defer w.end()
@@ -112,6 +112,13 @@ func (s *Server) handler(h http.Handler) http.Handler {
 			w.begin(http.StatusOK) // net/http is about to write it
 		}
 	})
+}
+
+func (s *Server) dialect() *dialect {
+	if s.api == nil {
+		return &standard
+	}
+	return s.api.dialect
 }
 
 // Start serves on ln until Shutdown, beside the listeners of earlier calls. died is called, once, when serving there ends by

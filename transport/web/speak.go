@@ -2,9 +2,9 @@ package web
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"time"
 )
@@ -19,15 +19,14 @@ func (c *conn) speak(p []byte) (int, error) {
 	}
 	met, problem := unread(httpStatus)
 	c.met(met)
-	body, err := json.Marshal(problem)
-	if err != nil {
-		return 0, fmt.Errorf("encode a problem: %w", err)
-	}
+	h := make(http.Header)
+	blank := &http.Request{Method: http.MethodGet, URL: new(url.URL), Header: make(http.Header), Body: http.NoBody, RemoteAddr: c.RemoteAddr().String()}
+	body := c.server.dialect().prepare(h, blank, problem)
 	// Before it closes the connection, net/http reads what a client is still sending, as if a handler had been there.
 	_ = c.SetReadDeadline(time.Now().Add(bodyRest)) // reading says so
-	_, err = fmt.Fprintf(c.Conn, "HTTP/1.1 %d %s\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n"+
+	_, err := fmt.Fprintf(c.Conn, "HTTP/1.1 %d %s\r\nDate: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n"+
 		"X-Content-Type-Options: nosniff\r\nConnection: close\r\n\r\n%s",
-		problem.Status, problem.Title, time.Now().UTC().Format(http.TimeFormat), problemType, len(body), body)
+		problem.Status, http.StatusText(problem.Status), time.Now().UTC().Format(http.TimeFormat), h.Get("Content-Type"), len(body), body)
 	return len(p), err
 }
 

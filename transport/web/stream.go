@@ -107,7 +107,7 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 // still returns what tells whether a token speaks for whom it did. One of somebody who has lost a role speaks for somebody else.
 func (a *API) still(who contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		now, err := Identify(ctx, a.auth, header)
+		now, err := a.dialect.identify(ctx, a.auth, header)
 		if err == nil && !slices.Equal(now.Roles, who.Roles) {
 			err = status.New(status.PermissionDenied, "", "the caller has lost a role")
 		}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -34,42 +35,88 @@ func TokenOf(ctx context.Context) string {
 	return token
 }
 
-// Identify asks who the token in an Authorization header speaks for. Its refusals say what kind of fault the token has.
+// ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken) tells it
+// from a token that is malformed, invalid or expired.
+var ErrNoToken = errors.New("the request has no token")
+
+// Identify asks who the token in an Authorization header speaks for. Its refusals say what kind of fault the token has. It accepts the
+// schemes of the API that serves the context's request.
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
-	token, err := Bearer(header)
+	return dialectOf(ctx).identify(ctx, a, header)
+}
+
+func (d *dialect) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
+	token, err := d.token(header)
 	if err != nil {
 		return contract.Principal{}, err
 	}
 	p, err := a.Authenticate(ctx, token)
 	if status.CodeOf(err) == status.Unauthenticated {
-		err = status.From(err).With(status.DetailTokenFault, faultToken)
+		e := status.From(err).With(status.DetailTokenFault, faultToken)
+		if !d.signIn && strings.Contains(e.Details[status.DetailHint], signInRoute) {
+			e = e.With(status.DetailHint, "sign in again")
+		}
+		err = e
 	}
 	return p, err
 }
 
 // Bearer takes the token out of the Authorization header, or says Unauthenticated and what to send.
-func Bearer(header []string) (string, error) {
+func Bearer(header []string) (string, error) { return standard.token(header) }
+
+// token is Bearer for the dialect's schemes.
+func (d *dialect) token(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
-		return "", status.New(status.Unauthenticated, "", "this route needs a bearer token").
-			With(status.DetailHint, "get one from POST /sessions and send it as Authorization: Bearer TOKEN")
+		hint := "send it as "
+		if d.signIn {
+			hint = "get one from " + signInRoute + " and " + hint
+		}
+		return "", status.New(status.Unauthenticated, "", "this route needs a %s", d.noun()).With(status.DetailHint, hint+d.example()).Because(ErrNoToken)
 	}
-	scheme, token, _ := strings.Cut(header[0], " ")
-	named := strings.EqualFold(scheme, "Bearer")
+	_, token, _ := strings.Cut(header[0], " ")
+	named := d.names(header[0])
 	if len(header) == 1 && named && token != "" && !strings.ContainsAny(token, " ,") {
 		return token, nil
 	}
-	err := status.New(status.Unauthenticated, "", "the Authorization header is not a bearer token").
-		With(status.DetailHint, "send Authorization: Bearer TOKEN")
+	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", d.noun()).With(status.DetailHint, "send "+d.example())
 	if named || token == "" { // who comes with another scheme has not tried
-		err = err.With(status.DetailTokenFault, faultRequest)
+		return "", err.With(status.DetailTokenFault, faultRequest)
 	}
-	return "", err
+	return "", err.Because(ErrNoToken)
 }
 
-// bearerChallenge tells how to come.
-const bearerChallenge = `Bearer realm="holon"`
+// names reports whether an Authorization header has one of the schemes.
+func (d *dialect) names(header string) bool {
+	scheme, _, _ := strings.Cut(header, " ")
+	for _, own := range d.schemes {
+		if strings.EqualFold(scheme, own) {
+			return true
+		}
+	}
+	return false
+}
 
-// tokenFault is what follows it for who has come with a token that is not good enough.
+func (d *dialect) noun() string {
+	if d.schemes[0] == bearer {
+		return "bearer token"
+	}
+	return "token with the scheme " + d.schemes[0]
+}
+
+func (d *dialect) example() string { return "Authorization: " + d.schemes[0] + " TOKEN" }
+
+// challenge is the value of WWW-Authenticate.
+func (d *dialect) challenge() string { return d.challengeWith("") }
+
+func (d *dialect) challengeWith(fault string) string {
+	all := make([]string, len(d.schemes))
+	for i, scheme := range d.schemes {
+		all[i] = scheme + ` realm="` + d.realm + `"` + fault
+	}
+	return strings.Join(all, ", ")
+}
+
+// tokenFault is what follows a challenge for who has come with a token that is not good enough.
 func tokenFault(fault string, e *status.Error) string {
 	said := `, error="` + fault + `", error_description="` + strings.Map(plain, e.Message) + `"`
 	if scope := e.Details[status.DetailScope]; scope != "" {

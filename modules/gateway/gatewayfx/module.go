@@ -4,6 +4,7 @@ package gatewayfx
 import (
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,12 +30,15 @@ import (
 // Module is the gateway module. Its graph also gives the node a *web.API to serve, the web.Limits to serve it in, the *tls.Config
 // to serve it with, nil for none, and the *web.Recorder that keeps what failed and what was slow. It takes a
 // trace.TracerProvider where there is one.
-func Module() modules.Module {
+func Module() modules.Module { return With(Options{}) }
+
+// With is Module for a program that has its own token scheme, cookie, authenticator, error bodies or title.
+func With(o Options) modules.Module {
 	return modules.Module{
 		Name:     "gateway",
 		About:    "the public HTTP door to every module",
 		Contract: gateway.Contract,
-		Needs:    []string{"user"},
+		Needs:    slices.Compact(slices.Sorted(slices.Values(append([]string{"user"}, o.Needs...)))),
 		Uses:     []string{"registry", "user"},
 		Settings: func() any { return defaults() },
 		Surface:  api.NewSurface,
@@ -46,6 +50,8 @@ func Module() modules.Module {
 				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.Tell)}
 			}),
 			fx.Provide(fx.Private, newAccounts, newKeyring, newIssuers, newPrograms, newGatekeeper, newCertificateFile, newKeeper, newCertificates),
+			o.authentication(),
+			fx.Provide(o.style, fx.Private),
 			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Keeper).Config),
 		),
 	}
@@ -121,7 +127,8 @@ func newRecorder(settings *Settings) *web.Recorder { return web.NewRecorder(sett
 type edgeParams struct {
 	fx.In
 	Surfaces     modules.Surfaces
-	Gatekeeper   *core.Gatekeeper
+	Auth         edge.Authenticator
+	Style        edge.Style
 	Keys         *core.Keyring
 	Issuers      *core.Issuers
 	Certificates *edge.Certificates
@@ -144,7 +151,7 @@ type edgeParams struct {
 func newEdge(p edgeParams) (*web.API, *Routes, error) {
 	s := p.Settings
 	public, r, err := edge.New(edge.Params{
-		Surfaces: p.Surfaces.All, Gatekeeper: p.Gatekeeper, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
+		Surfaces: p.Surfaces.All, Auth: p.Auth, Style: p.Style, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
 		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), Trusted: s.trusted(),
 		MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
 		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, Trust: p.Trust,

@@ -13,14 +13,17 @@ import (
 //go:embed front.html
 var frontPage string
 
+// FrontPage is what the page shows: the API's title, and the name and version of the program.
+type FrontPage struct{ Title, Program, Version string }
+
 // Front is the page for people who open the public port in a browser while no module takes /.
-func Front(version string) (http.Handler, error) {
+func Front(of FrontPage) (http.Handler, error) {
 	t, err := template.New("front").Parse(frontPage)
 	if err != nil {
 		return nil, err
 	}
 	var page bytes.Buffer
-	if err := t.Execute(&page, version); err != nil {
+	if err := t.Execute(&page, of); err != nil {
 		return nil, err
 	}
 	// The policy allows the page its own style sheet and nothing else.

@@ -3,9 +3,11 @@
 package edge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -24,10 +26,21 @@ import (
 	"holon/transport/web"
 )
 
+// Style is what a program has chosen of its API; gatewayfx.Options describes the fields.
+type Style struct {
+	Title, Description, License string
+	Schemes                     []string
+	Cookie                      web.Cookie
+	Errors                      web.ErrorFormat
+	Lenient                     bool
+	Middleware                  []func(http.Handler) http.Handler
+}
+
 // Params are what a gateway's edge needs.
 type Params struct {
 	Surfaces     []web.Surface
-	Gatekeeper   *core.Gatekeeper
+	Auth         web.Authenticator
+	Style        Style
 	Issuers      *core.Issuers
 	Certificates *Certificates
 	Node         modules.Node
@@ -67,19 +80,23 @@ func New(p Params) (*web.API, *Routes, error) {
 	if beat != nil {
 		doorman = g
 	}
-	front, err := api.Front(p.Node.Version)
+	s, program := p.Style, cmp.Or(p.Node.Program, "holon")
+	s.Title = cmp.Or(s.Title, program)
+	front, err := api.Front(api.FrontPage{Title: s.Title, Program: program, Version: p.Node.Version})
 	if err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
 	}
 	public, err := web.New(web.Params{
-		Title: "holon", Version: p.Node.Version, About: about, License: "Apache-2.0", Auth: p.Gatekeeper, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
+		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, about), License: s.License,
+		Schemes: s.Schemes, Cookie: s.Cookie, Errors: s.Errors, Lenient: s.Lenient, Middleware: s.Middleware,
+		Auth: p.Auth, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
 		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.Client, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes(p.Modules),
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	door := proxy.New(proxy.Params{
-		Auth: p.Gatekeeper, Guard: g, Trusted: p.Trusted, Log: p.Log, Module: public.ServeModule, Handlers: p.Handlers, Trust: p.Trust,
+		Auth: p.Auth, Guard: g, Trusted: p.Trusted, Log: p.Log, Module: public.ServeModule, Handlers: p.Handlers, Trust: p.Trust,
 		Versions: handlerVersions(p.Modules), Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil,
 		Forget: func(p *web.Passage) {
 			public.Forget(p)
@@ -109,7 +126,6 @@ func New(p Params) (*web.API, *Routes, error) {
 	return public, r, err
 }
 
-// about opens the OpenAPI document.
-const about = "Errors are RFC 9457 problems; switch on their `code`. Times are RFC 3339 in UTC, money is in minor " +
-	"units, lists come in pages. Any route may answer 414 or 431 to a request that is too large to look at, 429 to a client that is " +
-	"over its rate limit, and 500, which is our fault and says no more."
+// about opens the OpenAPI document of a program that has no Description.
+const about = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
+	"rate limit, and 500 to a failure of the server."

@@ -106,7 +106,7 @@ func (r *Routes) checkWords(limits []guard.Rule, table *routes.Table) error {
 // builtins are the routes of modules beside which others stand.
 func (r *Routes) builtins() (own []routes.Builtin) {
 	for _, of := range r.api.Routes() {
-		own = append(own, routes.Builtin{Method: of.Method, Path: of.Path, Module: of.Module, Version: strconv.Itoa(r.majors[of.Module]) + ".0.0"})
+		own = append(own, routes.Builtin{Method: of.Method, Path: of.Path, Module: of.Module, Version: strconv.Itoa(r.majors[of.Module]) + ".0.0", Yields: of.Yields})
 	}
 	return append(own, routes.Builtin{Method: http.MethodGet, Path: "/openapi.json", Module: "gateway"},
 		routes.Builtin{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.Builtin{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})

@@ -159,8 +159,8 @@ func (h *handler) admit(ctx context.Context, authorization []string) (contract.P
 	defer cancel()
 	who, err := web.Identify(ctx, h.auth, authorization)
 	if err != nil && len(authorization) == 0 && c.Own {
-		err = status.From(err).With(status.DetailHint, "get a token from POST /sessions and send it as Authorization: Bearer TOKEN. "+
-			"To let everyone in, declare module "+c.Service+" with Access: web.Public")
+		e := status.From(err)
+		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
 	}
 	if err != nil {
 		return contract.Principal{}, err

@@ -14,7 +14,11 @@ import (
 )
 
 // Builtin is a route of a module, which stands beside those of a table. Version is the module's.
-type Builtin struct{ Method, Path, Module, Version string }
+type Builtin struct {
+	Method, Path, Module, Version string
+	// Yields says that a route of the table goes first, unless it is one for all paths.
+	Yields bool
+}
 
 // Table is a set of routes that was checked as a whole. It never changes.
 type Table struct {
@@ -88,7 +92,9 @@ func New(all []Route, policies []string, beside *Beside) (*Table, error) {
 		beside = new(Beside)
 	}
 	for _, b := range beside.Builtins {
-		t.anywhere.Handle(b.Method+" "+b.Path, builtin{b})
+		if !b.Yields {
+			t.anywhere.Handle(b.Method+" "+b.Path, builtin{b})
+		}
 	}
 	var errs []error
 	names := make(map[string]int)
@@ -127,11 +133,25 @@ func New(all []Route, policies []string, beside *Beside) (*Table, error) {
 		}
 		t.routes = append(t.routes, c)
 	}
+	t.addYielding(beside.Builtins)
 	slices.SortStableFunc(t.below, func(a, b namedMux) int { return cmp.Compare(len(b.suffix), len(a.suffix)) })
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	return t, nil
+}
+
+// addYielding adds the modules' routes that yield, where they take no requests from a route of the table.
+func (t *Table) addYielding(builtins []Builtin) {
+	for _, b := range builtins {
+		if !b.Yields {
+			continue
+		}
+		c := in(t.anywhere, &http.Request{Method: b.Method, URL: &url.URL{Path: b.Path}})
+		if c == nil || strings.Count(c.Path, "/") == 1 && strings.HasSuffix(c.Path, "...}") {
+			_ = handle(t.anywhere, b.Method+" "+b.Path, builtin{b}) // in a conflict it yields too
+		}
+	}
 }
 
 // add puts a route where its requests are looked for.
@@ -219,7 +239,7 @@ func (t *Table) conflict(c *Compiled, host string, beside *Beside, why error) er
 		}
 	}
 	for _, b := range beside.Builtins {
-		if host == "" && clash([]string{b.Method + " " + b.Path}) {
+		if host == "" && !b.Yields && clash([]string{b.Method + " " + b.Path}) {
 			return fmt.Errorf("%s takes requests of %s %s of module %s: give it hosts or another path", quote(c.Path), b.Method, b.Path, b.Module)
 		}
 	}

@@ -1,0 +1,61 @@
+package gatewayfx
+
+import (
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"go.uber.org/fx"
+
+	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/edge"
+	"holon/transport/web"
+)
+
+// Options fit the gateway to a program's own API. The zero value is Module. docs/own-api.md has examples.
+type Options struct {
+	// Title names the API in the OpenAPI document, on /docs and on the front page. The default is the program's name.
+	Title string
+	// Description opens the OpenAPI document, in Markdown. The default lists the errors that any route may return.
+	Description string
+	// License is the SPDX identifier of the API's license. By default the document names none.
+	License string
+	// Schemes are the accepted schemes of the Authorization header, such as "Token". The default is "Bearer" alone.
+	Schemes []string
+	// Cookie lets browsers send their token in a cookie.
+	Cookie web.Cookie
+	// Authenticator is a constructor in fx's form that returns a web.Authenticator, which then checks all tokens. It may take the clients of
+	// Needs, and a web.Authenticator: that is the built-in one, to fall back on.
+	Authenticator any
+	// Needs are the modules whose clients Authenticator takes. They may run on other nodes.
+	Needs []string
+	// Errors is the body of error responses, made by web.ErrorsAs. The default is an RFC 9457 problem.
+	Errors web.ErrorFormat
+	// Lenient has all typed routes ignore unknown query parameters and unknown members of JSON bodies, which they refuse by default.
+	Lenient bool
+	// Middleware wraps the whole gateway, the first outermost. It runs before routing, CORS, authentication and rate limits.
+	Middleware []func(http.Handler) http.Handler
+}
+
+// authentication provides the edge.Authenticator.
+func (o Options) authentication() fx.Option {
+	if o.Authenticator == nil {
+		return fx.Provide(func(g *core.Gatekeeper) edge.Authenticator { return g }, fx.Private)
+	}
+	t := reflect.TypeOf(o.Authenticator)
+	if t.Kind() != reflect.Func || t.NumOut() == 0 || !t.Out(0).Implements(reflect.TypeFor[web.Authenticator]()) {
+		return fx.Error(fmt.Errorf("gatewayfx.Options.Authenticator must be a constructor such as func(builtin web.Authenticator) web.Authenticator, not a %s", t))
+	}
+	return fx.Provide(fx.Private,
+		func(g *core.Gatekeeper) web.Authenticator { return g },
+		fx.Annotate(o.Authenticator, fx.As(new(edge.OwnAuthenticator))),
+		edge.Checked,
+	)
+}
+
+func (o Options) style() edge.Style {
+	return edge.Style{
+		Title: o.Title, Description: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors,
+		Lenient: o.Lenient, Middleware: o.Middleware,
+	}
+}

@@ -1,0 +1,76 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/contract"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// Authenticator checks the tokens of all routes.
+type Authenticator interface{ web.Authenticator }
+
+// OwnAuthenticator is the one that a program brings.
+type OwnAuthenticator interface{ web.Authenticator }
+
+// Checked guards against the mistakes of a program's authenticator.
+func Checked(own OwnAuthenticator, log *slog.Logger) (Authenticator, error) {
+	if own == nil {
+		return nil, errors.New("the constructor in gatewayfx.Options.Authenticator returned nil")
+	}
+	return checked{own, log}, nil
+}
+
+type checked struct {
+	own web.Authenticator
+	log *slog.Logger
+}
+
+var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
+
+// Authenticate recovers from a panic, since streams also call it from a timer.
+func (c checked) Authenticate(ctx context.Context, token string) (who contract.Principal, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			who, err = contract.Principal{}, c.failed(ctx, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+		}
+	}()
+	who, err = c.own.Authenticate(ctx, token)
+	switch {
+	case err != nil:
+		return contract.Principal{}, c.refusal(ctx, err)
+	case who.Subject == "":
+		return contract.Principal{}, errInvalidToken.Because(errors.New("the program's authenticator returned a principal without a Subject"))
+	case who.Module():
+		return contract.Principal{}, errInvalidToken.Because(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", who.Subject))
+	}
+	return who.WithWord(contract.Word{}), nil
+}
+
+// refusal turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
+func (c checked) refusal(ctx context.Context, err error) error {
+	e := status.From(err)
+	if raised, ok := err.(huma.StatusError); ok {
+		e = status.New(status.FromHTTP(raised.GetStatus()), "", "%s", raised.Error())
+	}
+	switch e.Code {
+	case status.NotFound, status.Invalid, status.Malformed:
+		return errInvalidToken.Because(err)
+	case status.Internal:
+		return c.failed(ctx, err)
+	default:
+		return e
+	}
+}
+
+func (c checked) failed(ctx context.Context, err error) error {
+	c.log.ErrorContext(ctx, "the program's authenticator failed", "err", err, "hint", "for a bad token, return a status.Unauthenticated error")
+	return status.New(status.Internal, "", "internal error")
+}

@@ -1,0 +1,207 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+)
+
+// Cookie lets browsers send their token in an HttpOnly cookie. The gateway then refuses requests from other sites that could change
+// something. Routes set the cookie with SetTokens.
+type Cookie struct {
+	// Name is the name of the cookie; "" means that there is none. A refresh token goes into a second one, Name + "_refresh".
+	Name string
+	// Domain shares the cookie with subdomains. By default only the gateway's host gets it.
+	Domain string
+	// SameSite is http.SameSiteLaxMode by default.
+	SameSite http.SameSite
+	// TrustedOrigins are other origins whose pages may use the cookie, such as "https://app.example.com". The origins of the gateway's
+	// CORS settings are trusted too, if those allow credentials.
+	TrustedOrigins []string
+}
+
+// Tokens are what SetTokens stores in a browser.
+type Tokens struct {
+	// Access is the token that signs requests in. Refresh may be empty.
+	Access, Refresh string
+	// AccessTTL and RefreshTTL say how long the browser keeps them; 0 means until it is closed.
+	AccessTTL, RefreshTTL time.Duration
+}
+
+// SetTokens has the response of a typed route set the cookies. It does nothing if the gateway has no Cookie, or if the request came from
+// an origin that is not trusted.
+func SetTokens(ctx context.Context, t Tokens) {
+	if j := jarOf(ctx); j.header != nil {
+		j.set(j.Name, t.Access, t.AccessTTL)
+		j.set(j.refreshName(), t.Refresh, t.RefreshTTL) // without one, that of an earlier user must go
+	}
+}
+
+// ClearTokens has the response of a typed route delete the cookies, also if the route returns an error.
+func ClearTokens(ctx context.Context) { SetTokens(ctx, Tokens{}) }
+
+// RefreshTokenOf returns the refresh token in the request's cookie, "" if there is none. A route that uses it should keep the new tokens
+// out of its response body, where scripts could read them.
+func RefreshTokenOf(ctx context.Context) string { return jarOf(ctx).refresh }
+
+// cookies is a Cookie that has been checked.
+type cookies struct {
+	Cookie
+	origins *http.CrossOriginProtection
+}
+
+func newCookies(c Cookie) (*cookies, error) {
+	if c.Name == "" && c.Domain == "" && c.SameSite == 0 && len(c.TrustedOrigins) == 0 {
+		return nil, nil
+	}
+	if err := (&http.Cookie{Name: c.Name, Domain: c.Domain}).Valid(); err != nil {
+		return nil, fmt.Errorf("the gateway's Cookie needs a Name such as session, and a host name or nothing as its Domain: %w", err)
+	}
+	if strings.HasPrefix(c.Name, "__Host-") && c.Domain != "" {
+		return nil, fmt.Errorf("browsers ignore the cookie %s if it has a Domain: remove the Domain of the gateway's Cookie", c.Name)
+	}
+	c.SameSite = cmp.Or(c.SameSite, http.SameSiteLaxMode)
+	out := &cookies{Cookie: c, origins: http.NewCrossOriginProtection()}
+	for _, origin := range c.TrustedOrigins {
+		if err := out.origins.AddTrustedOrigin(origin); err != nil {
+			return nil, fmt.Errorf("the TrustedOrigins of the gateway's Cookie must be like https://app.example.com: %w", err)
+		}
+	}
+	return out, nil
+}
+
+func (c *cookies) refreshName() string { return c.Name + "_refresh" }
+
+// sentWith reports whether a request seems to have the cookie, without parsing anything.
+func (c *cookies) sentWith(r *http.Request) bool {
+	return c != nil && slices.ContainsFunc(r.Header["Cookie"], func(line string) bool { return strings.Contains(line, c.Name+"=") })
+}
+
+// take removes both cookies from a request and returns their values. The other cookies stay as they were written.
+func (c *cookies) take(h http.Header) (access, refresh []string) {
+	var rest []string
+	for _, line := range h["Cookie"] {
+		for pair := range strings.SplitSeq(line, ";") {
+			name, value, _ := strings.Cut(pair, "=")
+			switch strings.TrimSpace(name) {
+			case c.Name:
+				access = append(access, value)
+			case c.refreshName():
+				refresh = append(refresh, value)
+			default:
+				rest = append(rest, strings.TrimSpace(pair))
+			}
+		}
+	}
+	if access == nil && refresh == nil {
+		return nil, nil
+	}
+	if delete(h, "Cookie"); len(rest) > 0 {
+		h.Set("Cookie", strings.Join(rest, "; "))
+	}
+	return access, refresh
+}
+
+// only returns the value of a cookie that came once. Of two, one may have been planted by a sibling domain, so neither counts.
+func only(values []string) string {
+	if len(values) != 1 {
+		return ""
+	}
+	value := strings.Trim(values[0], ` "`)
+	if plain, err := url.PathUnescape(value); err == nil {
+		return plain
+	}
+	return value
+}
+
+// foreign reports whether a request may change something and comes from a page that is not trusted.
+func (c *cookies) foreign(r *http.Request, pages *CORS) bool {
+	if r.Header.Get("Upgrade") != "" { // a WebSocket begins as GET, and CORS does not protect it
+		r = r.WithContext(r.Context())
+		r.Method = http.MethodPost
+	}
+	return c.origins.Check(r) != nil && (pages == nil || !pages.Credentials || !slices.Contains(pages.Origins, r.Header.Get("Origin")))
+}
+
+// takeCookies moves the token of a request's cookie into its Authorization header, where everything behind looks for it. It returns a
+// problem for a request that another site has forged. The passage is nil for the routes of modules.
+func (d *dialect) takeCookies(w *answer, r *http.Request, p *Passage) (*http.Request, *Problem) {
+	c := d.cookies
+	access, refresh := c.take(r.Header)
+	if p != nil && !p.Token && !p.Module {
+		return r, nil
+	}
+	inHeader := d.names(r.Header.Get("Authorization"))
+	inQuery := strings.Contains("&"+r.URL.RawQuery, "&"+tokenParameter+"=")
+	if c.foreign(r, w.pages) {
+		if inHeader || inQuery && r.Method == http.MethodGet || w.pages != nil && w.pages.allows(w.origin) {
+			return r, nil // it goes on without cookies, and cannot set any
+		}
+		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
+		refusal.Code, refusal.denial = "cross_origin", fmt.Sprintf("a page of %.100q sent it", w.origin)
+		refusal.Hint = "add the origin to gateway.cors.origins and set gateway.cors.credentials, or send the token in the Authorization header"
+		return r, refusal
+	}
+	if token := only(access); token != "" && !inHeader && !inQuery && (p == nil || p.Token) {
+		r.Header["Authorization"] = []string{d.schemes[0] + " " + token}
+		w.private = true
+	}
+	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !plainLoopback(w, r) // browsers insist for the first two
+	return r.WithContext(context.WithValue(r.Context(), jarKey{}, jar{cookies: c, refresh: only(refresh), secure: secure})), nil
+}
+
+// plainLoopback reports whether the client uses http://localhost or the like, where not all clients keep a Secure cookie.
+func plainLoopback(w *answer, r *http.Request) bool {
+	host := (&url.URL{Host: r.Host}).Hostname()
+	addr, _ := netip.ParseAddr(host)
+	c, _ := r.Context().Value(connKey{}).(*conn)
+	encrypted := r.TLS != nil || c != nil && c.server.tls != nil || strings.HasPrefix(w.origin, "https:")
+	proxied := r.Header["X-Forwarded-For"] != nil || r.Header["X-Forwarded-Proto"] != nil || r.Header["Forwarded"] != nil
+	return (host == "localhost" || strings.HasSuffix(host, ".localhost") || addr.IsLoopback()) && !encrypted && !proxied
+}
+
+// jar gives a route the cookies of a request from a trusted origin.
+type jar struct {
+	*cookies
+	refresh string
+	secure  bool
+	// header is the response's, nil outside of a typed route.
+	header http.Header
+}
+
+type jarKey struct{}
+
+func jarOf(ctx context.Context) jar {
+	j, _ := ctx.Value(jarKey{}).(jar)
+	return j
+}
+
+// openJar is the step of a route's chain that lets the route set cookies.
+func openJar(c huma.Context, next func(huma.Context)) {
+	if j := jarOf(c.Context()); j.cookies != nil {
+		_, w := humago.Unwrap(c)
+		j.header = w.Header()
+		c = huma.WithValue(c, jarKey{}, j)
+	}
+	next(c)
+}
+
+// set deletes the cookie if the value is empty.
+func (j jar) set(name, value string, ttl time.Duration) {
+	c := http.Cookie{Name: name, Value: url.PathEscape(value), Path: "/", Domain: j.Domain, HttpOnly: true, Secure: j.secure, SameSite: j.SameSite,
+		MaxAge: int((ttl + time.Second - 1) / time.Second)}
+	if value == "" || ttl < 0 {
+		c.MaxAge = -1
+	}
+	j.header.Add("Set-Cookie", c.String())
+	j.header.Set("Cache-Control", "no-store")
+}

@@ -1,0 +1,89 @@
+package web
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/validation"
+
+	"holon/transport/status"
+)
+
+// FieldError is one fault of a request. It never repeats the value, which may be a password.
+type FieldError struct {
+	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
+	Message  string `json:"message" doc:"What is wrong with it."`
+}
+
+// Field returns the name of the field or parameter: "email" for the location body.user.email, and also when body.user lacks its required
+// email. It returns "body" for a fault of the whole body.
+func (f FieldError) Field() string {
+	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
+	if rest, ok := strings.CutPrefix(f.Message, before); ok {
+		return strings.TrimSuffix(rest, after)
+	}
+	name, _, _ := strings.Cut(f.Location[strings.LastIndex(f.Location, ".")+1:], "[")
+	return name
+}
+
+// Rule returns the JSON Schema keyword that the field violates, such as required, minLength, maximum, pattern, format, enum or type. An
+// unknown field or query parameter violates additionalProperties. Rule returns "" for other faults, such as those that a module reports.
+func (f FieldError) Rule() string {
+	for _, r := range rules {
+		for _, message := range r.messages {
+			if start, _, open := strings.Cut(message, "%"); f.Message == start || open && strings.HasPrefix(f.Message, start) {
+				return r.keyword
+			}
+		}
+	}
+	return ""
+}
+
+// rules are huma's messages by keyword, the more specific first. Huma reports nothing but the message.
+var rules = []struct {
+	keyword  string
+	messages []string
+}{
+	{"required", []string{validation.MsgExpectedRequiredProperty, "required query %s", "required header %s", "required cookie %s",
+		"required path %s", "required form %s", "File required", "At least one file is required"}},
+	{"dependentRequired", []string{validation.MsgExpectedDependentRequiredProperty}},
+	{"additionalProperties", []string{validation.MsgUnexpectedProperty, "unknown query parameter"}},
+	{"enum", []string{validation.MsgExpectedOneOf}},
+	{"minLength", []string{validation.MsgExpectedMinLength}},
+	{"maxLength", []string{validation.MsgExpectedMaxLength}},
+	{"minimum", []string{validation.MsgExpectedMinimumNumber}},
+	{"maximum", []string{validation.MsgExpectedMaximumNumber}},
+	{"exclusiveMinimum", []string{validation.MsgExpectedExclusiveMinimumNumber}},
+	{"exclusiveMaximum", []string{validation.MsgExpectedExclusiveMaximumNumber}},
+	{"multipleOf", []string{validation.MsgExpectedNumberBeMultipleOf}},
+	{"minItems", []string{validation.MsgExpectedMinItems}},
+	{"maxItems", []string{validation.MsgExpectedMaxItems}},
+	{"uniqueItems", []string{validation.MsgExpectedArrayItemsUnique}},
+	{"minProperties", []string{validation.MsgExpectedMinProperties}},
+	{"maxProperties", []string{validation.MsgExpectedMaxProperties}},
+	{"format", []string{"expected string to be RFC %s", validation.MsgExpectedRFCIPAddr, "expected string to be regex", "expected duration",
+		validation.MsgExpectedBase64String}},
+	{"pattern", []string{validation.MsgExpectedMatchPattern, validation.MsgExpectedBePattern}},
+	{"type", []string{validation.MsgExpectedBoolean, validation.MsgExpectedNumber, validation.MsgExpectedInteger, validation.MsgExpectedString,
+		validation.MsgExpectedArray, validation.MsgExpectedObject, "invalid integer", "invalid float", "invalid boolean"}},
+}
+
+func fieldErrorOf(d huma.ErrorDetailer) FieldError {
+	return FieldError{Location: d.ErrorDetail().Location, Message: d.ErrorDetail().Message}
+}
+
+// fieldErrors returns the faults that status.Error.WithField has added, sorted by field.
+func fieldErrors(e *status.Error) (out []FieldError) {
+	fields := e.Fields()
+	if len(fields) == 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		for _, message := range fields[name] {
+			out = append(out, FieldError{Location: name, Message: message})
+		}
+	}
+	return out
+}

@@ -1,0 +1,201 @@
+package web
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"syscall"
+	"unicode/utf8"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"holon/transport/status"
+)
+
+const (
+	multipartType  = "multipart/form-data"
+	urlencodedType = "application/x-www-form-urlencoded"
+	// formMemory is how many bytes of a form's files stay in memory; the others go to a temporary file.
+	formMemory = 1 << 20
+	// maxFormText is what multipart.Reader.ReadForm allows for the fields that are not files.
+	maxFormText = 10 << 20
+	// maxFormFiles limits the files of a form, since each takes file descriptors.
+	maxFormFiles = 100
+)
+
+// isForm reports whether huma decodes a RawBody of this type as a form.
+func isForm(t reflect.Type) bool {
+	return t == reflect.TypeFor[multipart.Form]() || strings.HasPrefix(t.Name(), "MultipartFormFiles")
+}
+
+// describeForm corrects what huma says of a route's form.
+func describeForm(body *huma.RequestBody, t reflect.Type) {
+	form := body.Content[multipartType]
+	if form == nil {
+		return
+	}
+	if t == reflect.TypeFor[multipart.Form]() {
+		form.Schema = &huma.Schema{Type: huma.TypeObject} // huma invents two fields
+	}
+	body.Required = true
+	for _, field := range form.Schema.Properties {
+		if field.Format == "binary" || field.Items != nil && field.Items.Format == "binary" {
+			return
+		}
+	}
+	body.Content[urlencodedType] = &huma.MediaType{Schema: form.Schema}
+}
+
+// readForm reads a whole form, of either media type, within the limit. The caller passes it to removeForm.
+func (a *API) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
+	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	switch {
+	case mediaType == urlencodedType:
+		body, err := a.readBody(r, min(limit, maxFormText))
+		if err != nil {
+			return nil, err
+		}
+		form := new(multipart.Form)
+		if form.Value, err = url.ParseQuery(string(body)); err != nil {
+			return nil, status.New(status.Malformed, "", "the request body is not a URL-encoded form")
+		}
+		return form, checkForm(form)
+	case mediaType != multipartType:
+		p := newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's content type")
+		p.Hint = "send a form with Content-Type: multipart/form-data (curl: -F name=value -F file=@PATH)"
+		return nil, p
+	case params["boundary"] == "":
+		return nil, status.New(status.Malformed, "", "the request's Content-Type has no boundary").
+			With(status.DetailHint, "do not set the header by hand: the client that encodes the form adds it")
+	case r.ContentLength > limit:
+		return nil, a.tooLarge(limit)
+	}
+	body := &limited{from: r.Body, left: limit}
+	form, err := multipart.NewReader(body, params["boundary"]).ReadForm(formMemory)
+	if err != nil {
+		return nil, a.formError(err, body, limit)
+	}
+	_, _ = io.Copy(io.Discard, body) // the epilogue; body keeps the error
+	if err = body.err; err != nil {
+		err = a.formError(err, body, limit)
+	} else {
+		err = checkForm(form)
+	}
+	if err != nil {
+		removeForm(form)
+		return nil, err
+	}
+	return form, nil
+}
+
+func (a *API) formError(err error, body *limited, limit int64) error {
+	_, onDisk := errors.AsType[*fs.PathError](err)
+	switch {
+	case errors.Is(body.err, errOverLimit):
+		return a.tooLarge(limit)
+	case body.err != nil:
+		return unreadable(body.err)
+	case errors.Is(err, multipart.ErrMessageTooLarge):
+		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", size(maxFormText))
+	case errors.Is(err, syscall.ENOSPC):
+		return status.New(status.StorageFull, "", "the gateway has no disk space for the upload").Because(err)
+	case onDisk:
+		return status.Wrap(fmt.Errorf("store an upload: %w; set TMPDIR to a writable directory", err))
+	}
+	return status.New(status.Malformed, "", "the request body is not a complete multipart form")
+}
+
+func checkForm(form *multipart.Form) error {
+	files := 0
+	for _, list := range form.File {
+		files += len(list)
+	}
+	if files > maxFormFiles {
+		return status.New(status.TooLarge, "", "the form has over %d files", maxFormFiles)
+	}
+	for name, values := range form.Value {
+		if slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }) {
+			return status.New(status.Malformed, "not_utf8", "the field %.100q is not UTF-8", name).
+				With(status.DetailHint, "send binary data as a file, with a filename")
+		}
+	}
+	return nil
+}
+
+// removeForm deletes a form's temporary file. It empties the file first: huma leaves it open, which would keep its disk space in use until
+// the next garbage collection.
+func removeForm(form *multipart.Form) {
+	for _, list := range form.File {
+		for _, header := range list {
+			f, err := header.Open()
+			if err != nil {
+				continue // the handler has moved it
+			}
+			var at io.ReaderAt = f
+			if section, ok := f.(interface {
+				Outer() (io.ReaderAt, int64, int64)
+			}); ok {
+				at, _, _ = section.Outer()
+			}
+			if file, ok := at.(*os.File); ok {
+				_ = os.Truncate(file.Name(), 0) // removing it frees the space too, only later
+			}
+			_ = f.Close() // nothing was written
+		}
+	}
+	_ = form.RemoveAll() // the system's cleaning of its temporary directory is all that is left
+}
+
+// digestOf stands for a form in the fingerprint of a request. The bytes of the body would not do: each attempt has a new boundary.
+func digestOf(form *multipart.Form) ([]byte, error) {
+	sum := sha256.New()
+	_, _ = io.WriteString(sum, url.Values(form.Value).Encode()) // a hash does not fail
+	for _, name := range slices.Sorted(maps.Keys(form.File)) {
+		for _, header := range form.File[name] {
+			_, _ = fmt.Fprintf(sum, "\n%q %q %d\n", name, header.Filename, header.Size)
+			f, err := header.Open()
+			if err != nil {
+				return nil, fmt.Errorf("open an upload: %w", err)
+			}
+			_, err = io.Copy(sum, f)
+			if err = errors.Join(err, f.Close()); err != nil {
+				return nil, fmt.Errorf("read an upload: %w", err)
+			}
+		}
+	}
+	return sum.Sum(nil), nil
+}
+
+var errOverLimit = errors.New("the body is over its limit")
+
+// limited reads a body up to a limit, and keeps the error that ended it: the multipart reader does not pass all of them on.
+type limited struct {
+	from io.Reader
+	left int64
+	err  error
+}
+
+func (l *limited) Read(p []byte) (int, error) {
+	if l.err != nil {
+		return 0, l.err
+	}
+	n, err := l.from.Read(p)
+	if l.left -= int64(n); l.left < 0 {
+		n, err = 0, errOverLimit
+	}
+	if err != io.EOF {
+		l.err = err
+	}
+	return n, err
+}
