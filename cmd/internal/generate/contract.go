@@ -36,6 +36,13 @@ type method struct {
 	request, reply typeName
 }
 
+func (m *method) setDefaults() {
+	m.name, m.variable = cmp.Or(m.name, wireName(m.ident.Name)), cmp.Or(m.variable, m.ident.Name)
+	if m.callers == nil {
+		m.callers = []string{string(contract.Gateway)}
+	}
+}
+
 // reader builds a model, and collects every error on the way.
 type reader struct {
 	*source
@@ -176,11 +183,8 @@ func (r *reader) readMethod(of declaration, field *ast.Field) {
 			r.fail(c, "%v", err)
 		}
 	}
+	m.setDefaults()
 	name := m.ident.Name
-	m.name, m.variable = cmp.Or(m.name, wireName(name)), cmp.Or(m.variable, name)
-	if m.callers == nil {
-		m.callers = []string{string(contract.Gateway)}
-	}
 	signature := field.Type.(*ast.FuncType)
 	in, out := typesOf(signature.Params), typesOf(signature.Results)
 	if !m.ident.IsExported() || len(in) != 2 || len(out) != 2 || !isContext(of.file, in[0]) || !isName(out[1], "error") {

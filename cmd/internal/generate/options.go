@@ -82,7 +82,7 @@ func parseCallers(list string) ([]string, error) {
 }
 
 // capitalized matches capitals with the small letters and digits after them.
-var capitalized = regexp.MustCompile(`[A-Z]+[a-z0-9]*|[a-z0-9]+`)
+var capitalized = regexp.MustCompile(`[A-Z]+[^A-Z_]*|[^A-Z_]+`)
 
 // wireName turns ListAPIKeys into list_api_keys, and GetIDs into get_ids.
 func wireName(name string) string {

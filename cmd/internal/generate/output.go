@@ -26,10 +26,15 @@ type output struct {
 	taken   []string
 	// own is the import path of the contract, and empty in the contract's package.
 	own string
+	// known are the real names of packages by path. Any other import gets an explicit name.
+	known map[string]string
 }
 
 func newOutput(in *source, own string, names ...string) *output {
-	return &output{in: in, own: own, imports: make(map[string]string), taken: slices.AppendSeq(slices.Clone(names), maps.Keys(in.declared))}
+	return &output{
+		in: in, own: own, imports: make(map[string]string), taken: slices.AppendSeq(slices.Clone(names), maps.Keys(in.declared)),
+		known: map[string]string{"context": "context", contractPath: "contract", rpcPath: "rpc"},
+	}
 }
 
 // printf writes a line. It writes a typeName as this file has to spell it.
@@ -55,7 +60,7 @@ func (o *output) qualifier(pkg string) string {
 		return ""
 	}
 	if o.imports[pkg] == "" {
-		base := cmp.Or(packageName(pkg), "pkg")
+		base := cmp.Or(o.known[pkg], packageName(pkg), "pkg")
 		name := base
 		for n := 2; slices.Contains(o.taken, name) || token.IsKeyword(name) || doc.IsPredeclared(name); n++ {
 			name = base + strconv.Itoa(n)
@@ -70,7 +75,7 @@ func (o *output) bytes() ([]byte, error) {
 	var standard, others string
 	for pkg, name := range o.imports { // format.Source sorts them
 		line := strconv.Quote(pkg) + "\n"
-		if name != path.Base(pkg) {
+		if name != o.known[pkg] || name != path.Base(pkg) {
 			line = name + " " + line
 		}
 		if first, _, _ := strings.Cut(pkg, "/"); pkg == o.own || first == "holon" || strings.Contains(first, ".") {
@@ -135,6 +140,7 @@ func (c *model) callsFile(src, target *source) ([]byte, error) {
 		return nil, err
 	}
 	o := newOutput(target, pkg, append([]string{"link", "impl"}, callsNames...)...)
+	o.known[pkg] = src.name
 	ctx := name("context", "Context")
 
 	o.printf("// everyMethodOfTheContract is what the implementation of module %s must have.\ntype everyMethodOfTheContract interface {", c.module)

@@ -5,6 +5,7 @@ import (
 	"go/doc"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -88,7 +89,11 @@ func isContext(f *ast.File, e ast.Expr) bool {
 func imported(f *ast.File, name ast.Expr) string {
 	for _, spec := range f.Imports {
 		pkg, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
-		if spec.Name == nil && isName(name, packageName(pkg)) || spec.Name != nil && isName(name, spec.Name.Name) {
+		names := []string{packageName(pkg), path.Base(pkg)}
+		if spec.Name != nil {
+			names = []string{spec.Name.Name}
+		}
+		if slices.ContainsFunc(names, func(n string) bool { return isName(name, n) }) {
 			return pkg
 		}
 	}
@@ -97,7 +102,7 @@ func imported(f *ast.File, name ast.Expr) string {
 
 var (
 	majorVersion = regexp.MustCompile(`[/.]v[0-9]+$`)
-	notInName    = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|\W`)
+	notInName    = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|[\W_]`)
 )
 
 // packageName returns the name that a package has by convention.
