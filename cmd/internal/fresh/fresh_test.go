@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/generate"
 )
 
 // programIn makes a folder with a program whose list of modules stands in a file.
@@ -53,6 +55,9 @@ func TestNames(t *testing.T) {
 			dir := programIn(t, "main.go", main)
 			files, err := Module(dir, name, kind)
 			require.NoError(t, err)
+			if kind == Whole {
+				require.NoError(t, generate.Check(filepath.Join(dir, "modules", name)))
+			}
 			for _, file := range files {
 				text, err := os.ReadFile(file)
 				require.NoError(t, err)

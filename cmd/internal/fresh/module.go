@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/mod/modfile"
 
+	"holon/cmd/internal/generate"
 	"holon/transport/contract"
 )
 
@@ -35,9 +36,9 @@ const (
 
 // taken are names that the code of a new module uses for something else.
 var taken = []string{
-	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
+	"api", "body", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
 	"modules", "modulestest", "mux", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rows", "rpc", "sql",
-	"status", "storage", "store", "string", "strings", "table", "testing", "time", "uuid", "web",
+	"respond", "row", "status", "storage", "store", "strconv", "string", "strings", "table", "testing", "time", "uuid", "web",
 }
 
 // Module adds a module to the program whose go.mod is in a folder, and to its list of modules. It returns the files that it wrote.
@@ -74,6 +75,9 @@ func Module(root, name string, kind Kind) (files []string, err error) {
 		files = append(files, to)
 		return write(to, w.text(string(text)))
 	})
+	if err == nil && kind == Whole {
+		err = generate.Write(filepath.Join(root, "modules", name)) // renaming alone would not give what go generate gives
+	}
 	if err != nil {
 		return nil, fmt.Errorf("write module %s: %w", name, err)
 	}

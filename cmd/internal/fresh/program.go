@@ -92,7 +92,8 @@ func Require(ctx context.Context, dir string, from Source, log io.Writer) error 
 			source = "./" + source
 		}
 	}
-	for _, args := range [][]string{{"mod", "edit", "-require=holon@v0.0.0", "-replace=holon=" + source}, {"mod", "tidy"}} {
+	const tool = "-tool=holon/cmd/generate" // so that go mod vendor keeps it
+	for _, args := range [][]string{{"mod", "edit", "-require=holon@v0.0.0", "-replace=holon=" + source, tool}, {"mod", "tidy"}} {
 		c := exec.CommandContext(ctx, "go", args...)
 		c.Dir = dir
 		c.Stdout, c.Stderr = log, log

@@ -7,6 +7,7 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestContract fails when something is taken out of the contract that other nodes may still ask for. Write down what was added with:
-// go test . -update
+//go:generate go test contract_test.go -update
+
+// TestContract fails when the contract loses something that other nodes may still ask for. go generate records what was added.
 func TestContract(t *testing.T) { modulestest.Golden(t, thing.Contract) }

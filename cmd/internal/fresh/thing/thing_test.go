@@ -19,8 +19,9 @@ import (
 func TestThings(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), thingfx.Module()}, func(t *testing.T, n *modulestest.Node) {
+		require.JSONEq(t, `{"items":[]}`, string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/things"}).Body))
 		made := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/things", Body: `{"name":"first"}`}).
-			OK(t, http.StatusCreated, "id", "name", "noticed", "reminded", "created_at")
+			OK(t, http.StatusCreated, "id", "name", "noticed", "reminded", "created_at", "version")
 		require.Equal(t, "first", made["name"])
 
 		n.Settled(t) // every event is handled
@@ -33,14 +34,19 @@ func TestThings(t *testing.T) {
 	})
 }
 
+// TestGenerated fails when the contract has changed since the last go generate.
+func TestGenerated(t *testing.T) { modulestest.Generated(t) }
+
+// TestPortable fails for a column that would go wrong in a file or on PostgreSQL.
+func TestPortable(t *testing.T) { modulestest.Portable(t, thingfx.Module()) }
+
 // TestReminder has the event come at once that is due a day later.
 func TestReminder(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), thingfx.Module()})
-	made := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/things", Body: `{"name":"first"}`}).
-		OK(t, http.StatusCreated, "id", "name", "noticed", "reminded", "created_at")
+	n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/things", Body: `{"name":"first"}`})
 	n.Settled(t)
-	require.NoError(t, n.Events().MoveTimer(t.Context(), thing.IsDue.Name, made["id"].(string), time.Now()))
+	require.NoError(t, n.Events().MoveTimer(t.Context(), thing.IsDue.Name, "1", time.Now()))
 	require.Eventually(t, func() bool {
 		list := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/things"})
 		return strings.Contains(string(list.Body), `"reminded":true`)

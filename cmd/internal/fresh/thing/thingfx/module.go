@@ -24,7 +24,7 @@ func Module() modules.Module {
 		Surface:     api.NewSurface,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods),
+			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			fx.Provide(fx.Private, store.New, func(s core.Store, o *events.Outbox) *core.Core { return core.New(s, o) }),
 		),

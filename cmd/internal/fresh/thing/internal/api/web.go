@@ -1,71 +1,36 @@
+// Package api brings calls, requests and events to the rules of the thing module.
 package api
 
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"holon/cmd/internal/fresh/thing"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's routes. They call the service, which may run on another node. Without Access: web.Public a route
-// is for those who have signed in, and contract.PrincipalOf(ctx) tells the rules who that is.
-func NewSurface(s thing.Service) web.Surface {
-	r := &routes{s}
-	return web.Surface{Module: "thing", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a thing", Access: web.Public,
-			Status: http.StatusCreated, Codes: []status.Code{status.StorageFull}}, r.add)
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/things", ID: "list-things", Summary: "List the newest things",
-			Access: web.Public}, r.list)
-	}}
-}
+// body is a request or a response that has only a JSON body.
+type body[T any] struct{ Body T }
 
-type routes struct{ s thing.Service }
-
-// document is a thing as the public sees it.
-type document struct {
-	ID        string    `json:"id"`
-	Name      string    `json:"name"`
-	Noticed   bool      `json:"noticed"`
-	Reminded  bool      `json:"reminded"`
-	CreatedAt time.Time `json:"created_at"`
-}
-
-func documentOf(t thing.Thing) document {
-	return document{ID: t.ID, Name: t.Name, Noticed: t.Noticed, Reminded: t.Reminded, CreatedAt: t.CreatedAt}
-}
-
-type addIn struct {
-	Body struct {
-		Name string `json:"name" minLength:"1" maxLength:"100" example:"first"`
-	}
-}
-
-type addOut struct{ Body document }
-
-func (r *routes) add(ctx context.Context, in *addIn) (*addOut, error) {
-	t, err := r.s.Add(ctx, thing.AddRequest{Name: in.Body.Name})
-	return &addOut{documentOf(t)}, err
-}
-
-type listIn struct {
+type listQuery struct {
 	Limit int `query:"limit" minimum:"1" maximum:"100" default:"20"`
 }
 
-type listOut struct {
-	Body struct {
-		Items []document `json:"items"`
-	}
+// NewSurface returns the module's routes. They call the service, which may run on another node. Without Access: web.Public a route
+// is for those who have signed in, and contract.PrincipalOf(ctx) tells the rules who that is.
+func NewSurface(s thing.Service) web.Surface {
+	return web.Surface{Module: "thing", Routes: func(a *web.API) {
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a thing", Access: web.Public,
+			Status: http.StatusCreated, Codes: []status.Code{status.StorageFull}},
+			func(ctx context.Context, in *body[thing.AddRequest]) (*body[thing.Thing], error) {
+				return respond(s.Add(ctx, in.Body))
+			})
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/things", ID: "list-things", Summary: "List the newest things", Access: web.Public},
+			func(ctx context.Context, in *listQuery) (*body[thing.Things], error) {
+				return respond(s.List(ctx, thing.ListRequest{Limit: in.Limit}))
+			})
+	}}
 }
 
-func (r *routes) list(ctx context.Context, in *listIn) (*listOut, error) {
-	found, err := r.s.List(ctx, thing.ListRequest{Limit: in.Limit})
-	out := &listOut{}
-	out.Body.Items = make([]document, len(found.Items))
-	for i, t := range found.Items {
-		out.Body.Items[i] = documentOf(t)
-	}
-	return out, err
-}
+func respond[T any](reply T, err error) (*body[T], error) { return &body[T]{reply}, err }

@@ -3,11 +3,8 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"holon/cmd/internal/fresh/thing"
 	"holon/transport/contract"
@@ -23,10 +20,10 @@ type Store interface {
 
 // Rows are the operations inside those.
 type Rows interface {
-	Insert(ctx context.Context, t thing.Thing) error
+	Insert(ctx context.Context, name string) (thing.Thing, error)
 	Newest(ctx context.Context, limit int) ([]thing.Thing, error)
-	Notice(ctx context.Context, id string) error
-	Remind(ctx context.Context, id string) error
+	Notice(ctx context.Context, id int64) error
+	Remind(ctx context.Context, id int64) error
 }
 
 // Announcer adds an event to the transaction that ctx belongs to, for now or for a time.
@@ -45,18 +42,13 @@ type Core struct {
 func New(store Store, facts Announcer) *Core { return &Core{store: store, facts: facts} }
 
 // Add keeps a new thing and announces it, both or neither.
-func (c *Core) Add(ctx context.Context, r thing.AddRequest) (thing.Thing, error) {
+func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err error) {
 	name := strings.TrimSpace(r.Name)
 	if name == "" {
-		return thing.Thing{}, status.New(status.Invalid, "", "name must not be empty")
+		return t, status.New(status.Invalid, "", "name must not be empty")
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return thing.Thing{}, fmt.Errorf("make an id: %w", err)
-	}
-	t := thing.Thing{ID: id.String(), Name: name, CreatedAt: time.Now().UTC().Truncate(time.Microsecond), Version: 1}
 	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		if err := rows.Insert(ctx, t); err != nil {
+		if t, err = rows.Insert(ctx, name); err != nil {
 			return err
 		}
 		return c.facts.Announce(ctx, thing.WasAdded.Fact(t))

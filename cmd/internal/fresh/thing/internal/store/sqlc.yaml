@@ -1,5 +1,4 @@
-# After a change of the queries: go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate
-# They keep to what SQLite and PostgreSQL have in common: $1 parameters, times as bigint microseconds.
+# go generate runs sqlc with this file. Write queries that both SQLite and PostgreSQL accept, with $1 parameters.
 version: "2"
 sql:
   - engine: postgresql

@@ -5,13 +5,14 @@ import (
 	"context"
 	"embed"
 	"io/fs"
-	"time"
 
 	"holon/cmd/internal/fresh/thing"
 	"holon/cmd/internal/fresh/thing/internal/core"
 	"holon/cmd/internal/fresh/thing/internal/store/db"
 	"holon/modules/storage"
 )
+
+//go:generate go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate
 
 //go:embed migrations
 var embedded embed.FS
@@ -25,25 +26,22 @@ func New(d *storage.DB) core.Store {
 	return storage.As(storage.Bind(d, prepare), func(q *db.Queries) core.Rows { return rows{q} })
 }
 
-// rows are core.Rows over the generated queries. Times are stored as microseconds since 1970.
+// rows are core.Rows over the generated queries. A row converts to a Thing as long as both have the same fields.
 type rows struct{ q *db.Queries }
 
-func (r rows) Insert(ctx context.Context, t thing.Thing) error {
-	return r.q.InsertThing(ctx, db.InsertThingParams{
-		ID: t.ID, Name: t.Name, Noticed: t.Noticed, Reminded: t.Reminded, CreatedAt: t.CreatedAt.UnixMicro(), Version: t.Version,
-	})
+func (r rows) Insert(ctx context.Context, name string) (thing.Thing, error) {
+	row, err := r.q.InsertThing(ctx, name)
+	return thing.Thing(row), err
 }
 
 func (r rows) Newest(ctx context.Context, limit int) ([]thing.Thing, error) {
 	found, err := r.q.NewestThings(ctx, int32(limit)) //nolint:gosec // the core bounds it
 	out := make([]thing.Thing, len(found))
-	for i, t := range found {
-		out[i] = thing.Thing{
-			ID: t.ID, Name: t.Name, Noticed: t.Noticed, Reminded: t.Reminded, CreatedAt: time.UnixMicro(t.CreatedAt).UTC(), Version: t.Version,
-		}
+	for i, row := range found {
+		out[i] = thing.Thing(row)
 	}
 	return out, err
 }
 
-func (r rows) Notice(ctx context.Context, id string) error { return r.q.NoticeThing(ctx, id) }
-func (r rows) Remind(ctx context.Context, id string) error { return r.q.RemindThing(ctx, id) }
+func (r rows) Notice(ctx context.Context, id int64) error { return r.q.NoticeThing(ctx, id) }
+func (r rows) Remind(ctx context.Context, id int64) error { return r.q.RemindThing(ctx, id) }

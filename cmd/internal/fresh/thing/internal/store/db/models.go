@@ -4,11 +4,15 @@
 
 package db
 
+import (
+	"time"
+)
+
 type Thing struct {
-	ID        string
+	ID        int64
 	Name      string
 	Noticed   bool
 	Reminded  bool
-	CreatedAt int64
+	CreatedAt time.Time
 	Version   int64
 }

@@ -9,29 +9,22 @@ import (
 	"context"
 )
 
-const insertThing = `-- name: InsertThing :exec
-INSERT INTO things (id, name, noticed, reminded, created_at, version) VALUES ($1, $2, $3, $4, $5, $6)
+const insertThing = `-- name: InsertThing :one
+INSERT INTO things (name) VALUES ($1) RETURNING id, name, noticed, reminded, created_at, version
 `
 
-type InsertThingParams struct {
-	ID        string
-	Name      string
-	Noticed   bool
-	Reminded  bool
-	CreatedAt int64
-	Version   int64
-}
-
-func (q *Queries) InsertThing(ctx context.Context, arg InsertThingParams) error {
-	_, err := q.exec(ctx, q.insertThingStmt, insertThing,
-		arg.ID,
-		arg.Name,
-		arg.Noticed,
-		arg.Reminded,
-		arg.CreatedAt,
-		arg.Version,
+func (q *Queries) InsertThing(ctx context.Context, name string) (Thing, error) {
+	row := q.queryRow(ctx, q.insertThingStmt, insertThing, name)
+	var i Thing
+	err := row.Scan(
+		&i.ID,
+		&i.Name,
+		&i.Noticed,
+		&i.Reminded,
+		&i.CreatedAt,
+		&i.Version,
 	)
-	return err
+	return i, err
 }
 
 const newestThings = `-- name: NewestThings :many
@@ -72,7 +65,7 @@ const noticeThing = `-- name: NoticeThing :exec
 UPDATE things SET noticed = true WHERE id = $1
 `
 
-func (q *Queries) NoticeThing(ctx context.Context, id string) error {
+func (q *Queries) NoticeThing(ctx context.Context, id int64) error {
 	_, err := q.exec(ctx, q.noticeThingStmt, noticeThing, id)
 	return err
 }
@@ -81,7 +74,7 @@ const remindThing = `-- name: RemindThing :exec
 UPDATE things SET reminded = true WHERE id = $1
 `
 
-func (q *Queries) RemindThing(ctx context.Context, id string) error {
+func (q *Queries) RemindThing(ctx context.Context, id int64) error {
 	_, err := q.exec(ctx, q.remindThingStmt, remindThing, id)
 	return err
 }

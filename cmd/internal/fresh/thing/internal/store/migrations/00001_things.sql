@@ -1,13 +1,14 @@
 -- To change a table later, add a file 00002_….sql: one that has run does not run again.
--- text, bigint, boolean and bytea are the same in a file and on a PostgreSQL server. Keep a time as a bigint of microseconds.
+-- Write PostgreSQL's types. The next line makes them work in a file too.
+-- +holon portable
 -- +goose Up
 CREATE TABLE things (
-  id         text PRIMARY KEY,
+  id         bigserial PRIMARY KEY,
   name       text NOT NULL,
-  noticed    boolean NOT NULL,
-  reminded   boolean NOT NULL,
-  created_at bigint NOT NULL,
-  version    bigint NOT NULL
+  noticed    boolean NOT NULL DEFAULT false,
+  reminded   boolean NOT NULL DEFAULT false,
+  created_at timestamptz NOT NULL DEFAULT now(),
+  version    bigint NOT NULL DEFAULT 1
 );
 
 -- +goose Down

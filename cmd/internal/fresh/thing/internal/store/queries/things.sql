@@ -1,5 +1,5 @@
--- name: InsertThing :exec
-INSERT INTO things (id, name, noticed, reminded, created_at, version) VALUES ($1, $2, $3, $4, $5, $6);
+-- name: InsertThing :one
+INSERT INTO things (name) VALUES ($1) RETURNING *;
 
 -- name: NewestThings :many
 SELECT * FROM things ORDER BY id DESC LIMIT $1;
