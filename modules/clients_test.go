@@ -1,0 +1,168 @@
+package modules_test
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// The contract of the module bell: it began with ringer, and gained muter.
+type (
+	ringer interface {
+		Ring(context.Context, ping) (pong, error)
+	}
+	muter interface {
+		Mute(context.Context, ping) (pong, error)
+	}
+)
+
+var (
+	ringMethod = contract.Method[ping, pong]{Name: "bell.ring", Callers: []contract.Caller{"a"}}
+	muteMethod = contract.Method[ping, pong]{Name: "bell.mute", Callers: []contract.Caller{"a", contract.Gateway}}
+)
+
+// bellClient is written by hand, with a part of it embedded.
+type bellClient struct {
+	ring func(context.Context, ping) (pong, error)
+	*muteClient
+}
+
+type muteClient struct {
+	mute func(context.Context, ping) (pong, error)
+}
+
+func (c bellClient) Ring(ctx context.Context, r ping) (pong, error)  { return c.ring(ctx, r) }
+func (c *muteClient) Mute(ctx context.Context, r ping) (pong, error) { return c.mute(ctx, r) }
+
+func newBellClient(l rpc.Link) ringer {
+	return bellClient{rpc.Bind(l, ringMethod), &muteClient{rpc.Bind(l, muteMethod)}}
+}
+
+// ownRinger is a program's replacement from before muter. It binds late, so its function is nil at first.
+type ownRinger struct {
+	link rpc.Link
+	once sync.Once
+	ring func(context.Context, ping) (pong, error)
+}
+
+func (c *ownRinger) Ring(ctx context.Context, r ping) (pong, error) {
+	c.once.Do(func() { c.ring = rpc.Bind(c.link, ringMethod) })
+	reply, err := c.ring(ctx, r)
+	return pong{From: "own " + reply.From}, err
+}
+
+func newOwnRinger(l rpc.Link) ringer { return &ownRinger{link: l} }
+
+func bell(client, base any) modules.Module {
+	answer := func(context.Context, ping) (pong, error) { return pong{From: "bell"}, nil }
+	return modules.Module{
+		Name: "bell", Contract: contract.Contract{Module: "bell", Major: 1, Methods: []contract.Described{ringMethod, muteMethod}}, Client: client, BaseClient: base,
+		Offer: modules.Methods(func() []rpc.Handler {
+			return []rpc.Handler{rpc.Handle(ringMethod, answer), rpc.Handle(muteMethod, answer)}
+		}),
+	}
+}
+
+// needing is a module that needs bell, and runs a function with what it takes.
+func needing(take any) modules.Module {
+	return modules.Module{Name: "a", Needs: []string{"bell"}, Offer: fx.Invoke(take)}
+}
+
+func requireAnswer(t *testing.T, want string, call func(context.Context, ping) (pong, error)) {
+	t.Helper()
+	reply, err := call(t.Context(), ping{})
+	require.NoError(t, err)
+	require.Equal(t, want, reply.From)
+}
+
+func TestConstructorsTakeAnyInterfaceOfAContract(t *testing.T) {
+	t.Parallel()
+	annotated := fx.Annotate(func(l rpc.Link, _ *slog.Logger) *ownRinger { return &ownRinger{link: l} }, fx.As(new(ringer)))
+	for name, row := range map[string]struct {
+		bell  modules.Module
+		rings string
+	}{
+		"the module's client": {bell(newBellClient, nil), "bell"},
+		"a replacement":       {bell(newOwnRinger, newBellClient), "own bell"},
+		"an annotated one":    {bell(annotated, newBellClient), "own bell"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var r ringer
+			var m muter
+			started(t, row.bell, needing(func(first ringer, second muter) { r, m = first, second }))
+			requireAnswer(t, row.rings, r.Ring)
+			requireAnswer(t, "bell", m.Mute)
+		})
+	}
+}
+
+func TestInterfaceThatTheClientLacks(t *testing.T) {
+	t.Parallel()
+	type optional struct {
+		fx.In
+		Muter muter `optional:"true"`
+	}
+	started(t, bell(newOwnRinger, nil), needing(func(o optional) { require.Nil(t, o.Muter) }))
+
+	own := &muteClient{}
+	provides := needing(func(m muter) { require.Same(t, own, m) })
+	provides.Offer = fx.Options(provides.Offer, fx.Provide(func() muter { return own }))
+	started(t, bell(newBellClient, nil), provides)
+}
+
+func TestForgottenStepsFailTheStart(t *testing.T) {
+	t.Parallel()
+	unbound := func(l rpc.Link) ringer { return bellClient{rpc.Bind(l, ringMethod), &muteClient{}} }
+	unhandled := bell(newBellClient, nil)
+	unhandled.Offer = fx.Options()
+	for want, all := range map[string][]modules.Module{
+		"the Client of module bell does not bind Mute: add rpc.Bind": {bell(unbound, nil)},
+		`"bell.mute" and handles it nowhere: add its handler`:        {unhandled},
+		`module a takes modules_test.muter: add "bell" to its Needs`: {bell(newBellClient, nil), {Name: "a", Offer: fx.Invoke(func(muter) {})}},
+		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
+			bell(newOwnRinger, nil), needing(func(muter) {}),
+		},
+		"Handler takes the client of module bell: say so in Needs": {
+			bell(newBellClient, nil),
+			modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/a/", Handler: func(muter) http.Handler { return nil }}),
+		},
+	} {
+		_, _, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestSurfaceTakesSettingsAndNeededClients(t *testing.T) {
+	t.Parallel()
+	type settings struct{ Volume int }
+	var r ringer
+	var m muter
+	a := needing(func() {})
+	a.Settings = func() any { return &settings{Volume: 11} }
+	a.Surface = func(s *settings, first ringer, second muter) web.Surface {
+		require.Equal(t, 11, s.Volume)
+		r, m = first, second
+		return web.Surface{Module: "a"}
+	}
+	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
+	for _, a := range []modules.Module{a, modulestest.Fake(a)} {
+		n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gateway, a, bell(newBellClient, nil)})
+		requireAnswer(t, "bell", m.Mute)
+		_, err := r.Ring(t.Context(), ping{})
+		require.Equal(t, "caller_not_allowed", status.From(err).Reason, "a route calls as the gateway")
+		requireAnswer(t, "bell", modulestest.Client[muter](n, "bell", "a").Mute)
+	}
+}
