@@ -36,14 +36,15 @@ func Golden(t *testing.T, c contract.Contract) {
 		require.NoError(t, err, "make the file with: go test -update")
 	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	require.Empty(t, lost(before, now), "the contract of %s lost this; raise its Major or keep it", c.Module)
+	require.Empty(t, lost(before, now), "the contract of %s lost this: keep it, or raise its Major. If it was never released, "+
+		"delete %s and run go generate ./...", c.Module, path)
 	text := strings.Join(now, "\n") + "\n"
 	if *update {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return
 	}
-	require.Equal(t, string(raw), text, "the contract of %s has grown; look at it and write it down with: go test -update", c.Module)
+	require.Equal(t, string(raw), text, "the contract of %s has grown; look at it and write it down with go generate ./... or go test -update", c.Module)
 }
 
 // lost returns the lines that are no longer true, none where the major is another.

@@ -120,7 +120,7 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(promised)) {
 		if !handled[name] {
-			errs = append(errs, fmt.Errorf("module %q promises %q and handles it nowhere", c.Module, name))
+			errs = append(errs, fmt.Errorf("module %q promises %q and handles it nowhere: add its handler to what modules.Methods gets", c.Module, name))
 		}
 	}
 	return errors.Join(errs...)

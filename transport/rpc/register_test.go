@@ -59,8 +59,8 @@ func TestRegisterReportsEveryFaultInOrder(t *testing.T) {
 		contract.Method[greetRequest, greetReply]{Name: "hello.wave"}, contract.Method[greetRequest, greetReply]{Name: "hello.bow"}}
 	err := newNode(t, false).Register(c, answers(greet))
 	require.EqualError(t, err, `module "hello" handles "hello.greet", which is not in its contract`+"\n"+
-		`module "hello" promises "hello.bow" and handles it nowhere`+"\n"+
-		`module "hello" promises "hello.wave" and handles it nowhere`)
+		`module "hello" promises "hello.bow" and handles it nowhere: add its handler to what modules.Methods gets`+"\n"+
+		`module "hello" promises "hello.wave" and handles it nowhere: add its handler to what modules.Methods gets`)
 }
 
 func TestModuleRegistersOnce(t *testing.T) {
