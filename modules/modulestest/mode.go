@@ -13,11 +13,25 @@ type Mode struct {
 	Name string
 	// strict encodes calls inside the process; apart gives each module a node of its own, with sockets between.
 	strict, apart bool
+	// postgres keeps the data on a server.
+	postgres bool
 }
 
-// Modes returns every way there is: whatever holds in one must hold in all.
+// Modes returns every way for calls to travel: in one process, in one process but encoded, and between nodes. They keep data in files.
 func Modes() []Mode {
 	return []Mode{{Name: "in-process"}, {Name: "strict", strict: true}, {Name: "wire", apart: true}}
+}
+
+// OnPostgres returns the same mode with the modules' data in a new PostgreSQL database, which is dropped when the test ends.
+//
+// The server is the one that the variable HOLON_TEST_DATABASE names, whose role needs CREATEDB. Without the variable, the tests of a
+// package start a server from the installed programs, and share it while they overlap. If there is none, the test is skipped; with the
+// variable CI set, it fails. HOLON_TEST_ENGINE=postgres puts every mode on PostgreSQL.
+func (m Mode) OnPostgres() Mode {
+	if !m.postgres {
+		m.Name, m.postgres = m.Name+"-postgres", true
+	}
+	return m
 }
 
 // Each runs a test once in every mode, as parallel subtests, on a fresh node that runs the given modules. With -short it is
@@ -33,9 +47,13 @@ func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), o
 	if c.together {
 		modes = slices.DeleteFunc(modes, func(m Mode) bool { return m.apart })
 	}
-	for i, mode := range modes {
+	quick := modes[len(modes)-1]
+	if c.alsoOnPostgres {
+		modes = append(modes, quick.OnPostgres())
+	}
+	for _, mode := range modes {
 		t.Run(mode.Name, func(t *testing.T) {
-			if i < len(modes)-1 {
+			if mode != quick {
 				testenv.SkipIfShort(t)
 			}
 			t.Parallel()

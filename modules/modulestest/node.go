@@ -28,6 +28,8 @@ type Node struct {
 	// Metrics is where the metrics of a node that has all its modules together are read.
 	Metrics *prometheus.Registry
 	Dir     string
+	// Database is the address of the node's PostgreSQL database, "" in a mode with files.
+	Database string
 
 	t      *testing.T
 	placed []modules.Module
@@ -41,15 +43,19 @@ type Node struct {
 type Option func(*config)
 
 type config struct {
-	dir       string
-	log       *slog.Logger
-	settings  map[string]func(any)
-	elsewhere []modules.Module
-	delivery  []func(*events.Settings)
-	together  bool
+	dir            string
+	log            *slog.Logger
+	settings       map[string]func(any)
+	elsewhere      []modules.Module
+	delivery       []func(*events.Settings)
+	together       bool
+	alsoOnPostgres bool
+	// database is Node.Database.
+	database string
 }
 
-// Dir keeps the node's data in a folder of the test's, to start another node on it.
+// Dir keeps the node's data in a folder of the test's, to start another node on it. On PostgreSQL, nodes with the same folder get the
+// same database, until the test that started the first one ends.
 func Dir(dir string) Option { return func(c *config) { c.dir = dir } }
 
 // Log shows the node's log, which is otherwise discarded.
@@ -68,6 +74,9 @@ func Delivery(change func(*events.Settings)) Option {
 // Together leaves out the modes that give each module a node of its own, for what a node says of itself.
 func Together() Option { return func(c *config) { c.together = true } }
 
+// AlsoOnPostgres has Each run the test once more, on PostgreSQL: see [Mode.OnPostgres]. -short leaves that run out.
+func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
+
 // Elsewhere adds modules that the binary has and this node does not run: their clients and surfaces are there, and
 // nobody behind them.
 func Elsewhere(m ...modules.Module) Option {
@@ -81,7 +90,10 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	for _, o := range options {
 		o(&c)
 	}
-	n := &Node{t: t, placed: placed, Dir: c.dir}
+	if mode.postgres || allOnPostgres(t) {
+		c.database = databaseOf(t, c.dir)
+	}
+	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database}
 	t.Cleanup(n.Stop)
 	if mode.apart {
 		n.apart(&c)

@@ -58,7 +58,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		API *web.API `optional:"true"`
 	}
 	require.NoError(t, p.Wire(c.log, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host),
-		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir},
+		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)},
 			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer))))))
 	u.api = out.API
 	n.attach(t, u)

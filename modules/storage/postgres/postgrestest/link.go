@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"holon/modules/internal/pgserver"
 )
 
 // Link is the network between clients and a server: a TCP proxy on loopback that can be slow, go silent and lose connections.
@@ -33,7 +35,7 @@ type Link struct {
 func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 	t.Helper()
 	u := parse(t, address)
-	listener, err := listen()
+	listener, err := pgserver.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}

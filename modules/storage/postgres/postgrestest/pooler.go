@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"holon/modules/internal/pgserver"
 )
 
 // Pooler starts PgBouncer in front of the one server that the URL address names, and returns the address that leads through it until
@@ -22,11 +24,11 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if bin, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
-			missing(t, "PgBouncer", "pgbouncer")
+			pgserver.Missing(t, "PgBouncer", "apt-get install pgbouncer")
 		}
 	}
 	u := parse(t, address)
-	dir, err := tempDir()
+	dir, err := pgserver.TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,7 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 			t.Error(err)
 		}
 	})
-	port, err := freePort()
+	port, err := pgserver.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +61,7 @@ pool_mode = %s
 			t.Fatal(err)
 		}
 	}
-	if err := runPooler(t, command(dir, bin, "pgbouncer.ini")); err != nil {
+	if err := runPooler(t, pgserver.Command(dir, bin, "pgbouncer.ini")); err != nil {
 		t.Fatal(err)
 	}
 	u.Host = fmt.Sprintf("127.0.0.1:%d", port)

@@ -2,12 +2,13 @@ package postgrestest
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"holon/modules/internal/pgserver"
 )
 
 // Pair is a primary whose commits wait for a synchronous standby.
@@ -21,14 +22,11 @@ type Pair struct {
 func StartPair(t testing.TB, settings ...string) *Pair {
 	t.Helper()
 	primary := Start(t, append(settings, "synchronous_standby_names=*")...)
-	standby, err := start(primary.bin, []string{"pg_basebackup", "-d", primary.url("postgres"), "--write-recovery-conf", "--checkpoint=fast"},
-		"wal_retrieve_retry_interval=100ms")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Pair{Primary: primary, Standby: standby.closedAfter(t)}
-	host := fmt.Sprintf("127.0.0.1:%d", primary.port)
-	p.Database = strings.Replace(primary.Database(t), host, fmt.Sprintf("%s,127.0.0.1:%d", host, standby.port), 1)
+	standby := pgserver.Start(t, primary.process.Bin,
+		[]string{"pg_basebackup", "-d", primary.process.URL("postgres"), "--write-recovery-conf", "--checkpoint=fast"}, "wal_retrieve_retry_interval=100ms")
+	p := &Pair{Primary: primary, Standby: &Server{standby}}
+	host := fmt.Sprintf("127.0.0.1:%d", primary.process.Port)
+	p.Database = strings.Replace(primary.Database(t), host, fmt.Sprintf("%s,127.0.0.1:%d", host, standby.Port), 1)
 	return p
 }
 
@@ -39,7 +37,7 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 	running.Go(func() {
 		for ctx.Err() == nil {
 			// It fails while the primary is down, and then nothing waits.
-			_ = p.Primary.exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
+			_ = p.Primary.process.Exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
 			select {
 			case <-ctx.Done():
 			case <-time.After(50 * time.Millisecond):
@@ -55,24 +53,13 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 func (p *Pair) FailOver(t testing.TB) {
 	t.Helper()
 	err := p.Primary.Kill()
-	if err == nil && p.Standby.run.ProcessState != nil {
+	if err == nil && !p.Standby.process.Running() {
 		err = p.Standby.Run()
 	}
 	if err == nil {
-		err = p.Standby.exec(`SELECT pg_promote()`)
+		err = p.Standby.process.Exec(`SELECT pg_promote()`)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// exec runs one statement on a connection of its own.
-func (s *Server) exec(statement string) error {
-	db, err := sql.Open("pgx", s.url("postgres"))
-	if err != nil {
-		return err
-	}
-	defer func() { _ = db.Close() }() // the statement has told
-	_, err = db.ExecContext(context.Background(), statement)
-	return err
 }

@@ -1,4 +1,4 @@
-package postgrestest
+package pgserver
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 // nobody is whom the programs run as when the test is root: they refuse to run as root.
 const nobody = 65534
 
-// tempDir makes a folder that the programs may write to.
-func tempDir() (string, error) {
+// TempDir makes a folder that the programs may write to.
+func TempDir() (string, error) {
 	dir, err := os.MkdirTemp("", "holon-postgres-")
 	if err != nil || os.Geteuid() != 0 {
 		return dir, err
@@ -24,7 +24,8 @@ func tempDir() (string, error) {
 	return dir, nil
 }
 
-func command(dir, path string, args ...string) *exec.Cmd {
+// Command returns a command that runs in dir, and not as root.
+func Command(dir, path string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(context.Background(), path, args...)
 	c.Dir, c.Env = dir, append(os.Environ(), "LC_ALL=C", "HOME="+dir)
 	if os.Geteuid() == 0 {
@@ -33,12 +34,14 @@ func command(dir, path string, args ...string) *exec.Cmd {
 	return c
 }
 
-func listen() (net.Listener, error) {
+// Listen listens on a free port of the loopback address.
+func Listen() (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 }
 
-func freePort() (int, error) {
-	free, err := listen()
+// FreePort returns a port that was free a moment ago.
+func FreePort() (int, error) {
+	free, err := Listen()
 	if err != nil {
 		return 0, err
 	}

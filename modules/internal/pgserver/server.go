@@ -1,0 +1,219 @@
+// Package pgserver runs PostgreSQL servers for tests, from the programs that are installed. It serves postgrestest and modulestest. It must
+// not import pgx's stdlib, which needs a module that the go.sum of existing programs lacks.
+package pgserver
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Server is a running server on a port of its own, with a temporary folder.
+type Server struct {
+	Port int
+	dir  string
+	Bin  string
+	// settings are beside those that all have.
+	settings []string
+	run      *exec.Cmd
+	out      bytes.Buffer
+}
+
+// shared is the server of this process's tests, running as long as one of them uses it.
+var shared struct {
+	mu    sync.Mutex
+	users int
+	*Server
+}
+
+// Shared returns the server that the tests of this process share. It runs at least until the test ends.
+func Shared(t testing.TB, bin string) *Server {
+	t.Helper()
+	shared.mu.Lock()
+	defer shared.mu.Unlock()
+	if shared.users == 0 {
+		s, err := start(bin, initdb)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shared.Server = s
+	}
+	shared.users++
+	s := shared.Server
+	t.Cleanup(func() {
+		shared.mu.Lock()
+		defer shared.mu.Unlock()
+		if shared.users--; shared.users == 0 {
+			if err := s.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	return s
+}
+
+// Start returns a server that is the test's alone. The command fill makes its data folder; nil is for initdb.
+func Start(t testing.TB, bin string, fill []string, settings ...string) *Server {
+	t.Helper()
+	if fill == nil {
+		fill = initdb
+	}
+	s, err := start(bin, fill, settings...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// Database returns the address of a new, empty database on the server.
+func (s *Server) Database(t testing.TB) string {
+	t.Helper()
+	name := DatabaseName()
+	if err := s.Exec("CREATE DATABASE " + name); err != nil {
+		t.Fatal(err)
+	}
+	return s.URL(name)
+}
+
+// Find returns the folder of the server's programs, "" if none is installed.
+func Find() string {
+	if path, err := exec.LookPath("initdb"); err == nil {
+		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may have no link
+			path = target
+		}
+		return filepath.Dir(path)
+	}
+	for _, pattern := range []string{"/usr/lib/postgresql/*/bin/initdb", "/usr/pgsql-*/bin/initdb", "/opt/homebrew/opt/postgresql*/bin/initdb"} {
+		if found, _ := filepath.Glob(pattern); len(found) > 0 {
+			return filepath.Dir(found[len(found)-1])
+		}
+	}
+	return ""
+}
+
+// Missing skips a test that needs a program, and fails it in CI.
+func Missing(t testing.TB, program, advice string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("no %s is installed: %s", program, advice)
+	}
+	t.Skipf("skipped: no %s is installed: %s", program, advice)
+}
+
+// initdb is the command that makes the data folder of a new server.
+var initdb = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
+
+// start runs a server on the data folder that the command fill makes.
+func start(bin string, fill []string, settings ...string) (_ *Server, err error) {
+	s := &Server{Bin: bin, settings: settings}
+	if s.dir, err = TempDir(); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.RemoveAll(s.dir))
+		}
+	}()
+	data := filepath.Join(s.dir, "data")
+	if out, err := s.command(fill[0], slices.Concat(fill[1:], []string{"-D", data, "--no-sync"})...).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%s: %w: %s", fill[0], err, out)
+	}
+	if s.Port, err = FreePort(); err != nil {
+		return nil, err
+	}
+	return s, s.Run()
+}
+
+func (s *Server) command(name string, args ...string) *exec.Cmd {
+	return Command(s.dir, filepath.Join(s.Bin, name), args...)
+}
+
+// Run starts the server, after Kill once more, and returns when it takes connections.
+func (s *Server) Run() error {
+	args := []string{"-D", filepath.Join(s.dir, "data"), "-p", strconv.Itoa(s.Port)}
+	for _, setting := range append([]string{"listen_addresses=127.0.0.1", "unix_socket_directories=", "max_connections=300", "fsync=off",
+		"shared_buffers=64MB", "logging_collector=off"}, s.settings...) {
+		args = append(args, "-c", setting)
+	}
+	s.run = s.command("postgres", args...)
+	s.out.Reset()
+	s.run.Stdout, s.run.Stderr = &s.out, &s.out
+	if err := s.run.Start(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	for {
+		err := s.exec(ctx, "SELECT")
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("the server does not come up: %w: %s", err, s.out.String())
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// Kill ends the server at once, as a crash would.
+func (s *Server) Kill() error {
+	// Its children notice within moments that it is gone; SIGQUIT has it end them, and leaves recovery to the next start all the same.
+	if err := s.run.Process.Signal(syscall.SIGQUIT); err != nil {
+		return err
+	}
+	_ = s.run.Wait() // it did not end well
+	return nil
+}
+
+// Close ends the server and removes its folder.
+func (s *Server) Close() error {
+	if s.Running() {
+		if err := s.Kill(); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(s.dir)
+}
+
+// Running reports whether the server has not been killed since its last start.
+func (s *Server) Running() bool { return s.run.ProcessState == nil }
+
+// URL returns the address of a database, for the superuser holon.
+func (s *Server) URL(database string) string {
+	return fmt.Sprintf("postgres://holon@127.0.0.1:%d/%s", s.Port, database)
+}
+
+// Exec runs one statement on a connection of its own.
+func (s *Server) Exec(statement string) error { return s.exec(context.Background(), statement) }
+
+func (s *Server) exec(ctx context.Context, statement string) error {
+	conn, err := pgconn.Connect(ctx, s.URL("postgres"))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(ctx) }() // the statement has told
+	return conn.Exec(ctx, statement).Close()
+}
+
+// DatabaseName returns a name that no database has.
+func DatabaseName() string { return "test_" + strings.ToLower(rand.Text()) }

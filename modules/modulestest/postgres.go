@@ -1,0 +1,95 @@
+package modulestest
+
+import (
+	"context"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/internal/pgserver"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+const (
+	engineVariable = "HOLON_TEST_ENGINE"
+	serverVariable = "HOLON_TEST_DATABASE"
+)
+
+// allOnPostgres reports whether the environment puts every mode on PostgreSQL.
+func allOnPostgres(t *testing.T) bool {
+	t.Helper()
+	engine := os.Getenv(engineVariable)
+	if engine != "" && engine != "sqlite" && engine != "postgres" {
+		t.Fatalf("%s is %q: use postgres or sqlite", engineVariable, engine)
+	}
+	return engine == "postgres"
+}
+
+// databases has the address of the database that belongs to a data dir.
+var databases sync.Map
+
+// databaseOf returns the address of a data dir's database. It makes a new one as holon db init does.
+func databaseOf(t *testing.T, dir string) string {
+	t.Helper()
+	if address, made := databases.Load(dir); made {
+		return address.(string)
+	}
+	server, name := os.Getenv(serverVariable), pgserver.DatabaseName()
+	borrowed := server != ""
+	if !borrowed {
+		bin := pgserver.Find()
+		if bin == "" {
+			pgserver.Missing(t, "PostgreSQL server", "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
+		}
+		server = pgserver.Shared(t, bin).URL("postgres")
+	}
+	admin, address := parse(t, server), withDatabase(server, name)
+	if borrowed { // an own server goes with all that it has
+		t.Cleanup(func() { drop(t, admin, name) })
+	}
+	_, err := postgres.Prepare(t.Context(), admin, parse(t, address), nil)
+	require.NoError(t, err, "make a database on %s: %s must name a running server, and a role with CREATEDB", admin.Where(), serverVariable)
+	databases.Store(dir, address)
+	t.Cleanup(func() { databases.Delete(dir) })
+	return address
+}
+
+func parse(t *testing.T, address string) postgres.Config {
+	t.Helper()
+	c, err := postgres.Parse(address)
+	require.NoError(t, err, serverVariable)
+	return c
+}
+
+// withDatabase returns an address of either form with another database. The last mention of a parameter counts.
+func withDatabase(address, name string) string {
+	switch {
+	case !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://"):
+		return address + " dbname=" + name
+	case strings.Contains(address, "?"):
+		return address + "&dbname=" + name
+	}
+	return address + "?dbname=" + name
+}
+
+func drop(t *testing.T, admin postgres.Config, name string) {
+	db := admin.Open(postgres.Role{Name: "holon test", Loose: true, Patient: true}, 1)
+	defer func() { _ = db.Close() }() // the statement has told
+	if _, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)"); err != nil && !t.Failed() {
+		t.Errorf("drop the database %s: %v", name, err)
+	}
+}
+
+// serverAt returns modules.Node.Server for the address of a database, with a pool of its own. It returns nil for "".
+func serverAt(t *testing.T, address string) func(module string) *storage.Server {
+	t.Helper()
+	if address == "" {
+		return nil
+	}
+	database := parse(t, address)
+	return func(string) *storage.Server { return &storage.Server{Database: database} }
+}

@@ -1,0 +1,131 @@
+package modulestest_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+var (
+	wasSaid = contract.Topic[string]{Name: "echo.said", Schema: 1, Key: func(s string) string { return s }, Version: func(string) int64 { return 1 }}
+	hears   = contract.Subscriber{Name: "echo.hears", Topics: []contract.AnyTopic{wasSaid}}
+)
+
+// echo is a module that stores the words that it has announced. It has the handle and the outbox of the module's last run.
+type echo struct {
+	db     atomic.Pointer[sql.DB]
+	outbox atomic.Pointer[events.Outbox]
+}
+
+func (e *echo) modules() []modules.Module {
+	migrations := fstest.MapFS{"00001_words.sql": {Data: []byte("-- +goose Up\nCREATE TABLE words (word text PRIMARY KEY);")}}
+	return []modules.Module{{
+		Name: "echo", Contract: contract.Contract{Module: "echo", Topics: []contract.AnyTopic{wasSaid}}, Subscribers: []contract.Subscriber{hears},
+		Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) { return migrations, nil }),
+			fx.Provide(storage.SQL, fx.Private),
+			modules.Subscriptions(func(db *sql.DB, outbox *events.Outbox) []events.Subscription {
+				e.db.Store(db)
+				e.outbox.Store(outbox)
+				return []events.Subscription{events.Subscribe(hears, events.On(wasSaid, func(ctx context.Context, word string) error {
+					_, err := db.ExecContext(ctx, `INSERT INTO words VALUES ($1)`, word)
+					return err
+				}))}
+			})),
+	}}
+}
+
+func (e *echo) say(ctx context.Context, word string, verdict error) error {
+	return storage.Transact(ctx, e.db.Load(), func(ctx context.Context) error {
+		return errors.Join(e.outbox.Load().Announce(ctx, wasSaid.Fact(word)), verdict)
+	})
+}
+
+func (e *echo) ask(t *testing.T, query string) (n int) {
+	t.Helper()
+	require.NoError(t, e.db.Load().QueryRowContext(t.Context(), query).Scan(&n))
+	return n
+}
+
+const countWords = `SELECT count(*) FROM words`
+
+func TestOnPostgres(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for _, mode := range []modulestest.Mode{modulestest.Modes()[0].OnPostgres(), modulestest.Modes()[2].OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			var e echo
+			n := modulestest.Start(t, mode, e.modules())
+			require.NoFileExists(t, filepath.Join(n.Dir, "echo.db"))
+			require.Equal(t, 1, e.ask(t, `SELECT count(*) WHERE 'Émile' ILIKE 'émile'`), "as in a database of holon db init")
+			for i, word := range []string{"a", "b"} {
+				require.NoError(t, e.say(t.Context(), word, nil))
+				require.ErrorIs(t, e.say(t.Context(), "never", fs.ErrInvalid), fs.ErrInvalid)
+				n.Settled(t)
+				require.Equal(t, i+1, e.ask(t, countWords))
+				n.Restart(t, "echo")
+			}
+			n.Stop()
+			next := modulestest.Start(t, mode, e.modules(), modulestest.Dir(n.Dir))
+			require.Equal(t, n.Database, next.Database)
+			require.Equal(t, 2, e.ask(t, countWords))
+		})
+	}
+}
+
+// TestChild is what TestServerFromTheEnvironment runs.
+func TestChild(t *testing.T) {
+	if os.Getenv("HOLON_TEST_CHILD") == "" {
+		t.Skip("another test runs it")
+	}
+	modulestest.Each(t, new(echo).modules(), func(t *testing.T, n *modulestest.Node) {
+		t.Logf("database: %q", n.Database)
+	}, modulestest.Together(), modulestest.AlsoOnPostgres())
+}
+
+func TestServerFromTheEnvironment(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	child := func(only string, env ...string) string {
+		run := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestChild$/^"+only+"$")
+		run.Env = append(env, "HOLON_TEST_CHILD=1")
+		out, _ := run.CombinedOutput() // it tells
+		return string(out)
+	}
+	address := postgrestest.Database(t)
+	out := child("strict", "HOLON_TEST_DATABASE="+address, "HOLON_TEST_ENGINE=postgres")
+	require.Contains(t, out, "--- PASS: TestChild/strict ")
+	_, name, found := strings.Cut(out, address+"?dbname=")
+	require.True(t, found, out)
+	name, _, _ = strings.Cut(name, `"`)
+	db, err := sql.Open("pgx", address)
+	require.NoError(t, err)
+	defer db.Close()
+	require.ErrorIs(t, db.QueryRowContext(t.Context(), `SELECT datname FROM pg_database WHERE datname = $1`, name).Scan(&name), sql.ErrNoRows)
+
+	wrong := "HOLON_TEST_DATABASE=" + strings.Replace(address, "holon@", "nobody@", 1)
+	require.Contains(t, child("strict", wrong), `database: ""`, "other modes need no server")
+	require.Contains(t, child("strict-postgres", wrong), "a role with CREATEDB")
+	require.Contains(t, child("strict", "HOLON_TEST_ENGINE=pg"), "use postgres or sqlite")
+}
