@@ -28,23 +28,32 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 		return d.notOpen()
 	}
 	defer d.gate.leave()
+	_, err := d.behind(ctx, d.engine.querier())
+	return err
+}
+
+// Behind reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.
+func (d *DB) Behind(ctx context.Context, db DBTX) (bool, error) { return d.behind(ctx, db) }
+
+func (d *DB) behind(ctx context.Context, db querier) (behind bool, err error) {
 	for _, h := range d.partsAndModule() {
 		knows, err := d.knows(h.name)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if knows == 0 {
 			continue // a module that only listens has no tables of its own
 		}
 		var has int64
-		if err := d.engine.querier().QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(h.table)).Scan(&has); err != nil {
-			return fmt.Errorf("read schema version of %s: %w", h.name, err)
+		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(h.table)).Scan(&has); err != nil {
+			return false, fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			return &LaterSchemaError{Module: d.module, Part: h.name, Path: d.engine.location(), Has: has, Knows: knows}
+			return false, &LaterSchemaError{Module: d.module, Part: h.name, Path: d.engine.location(), Has: has, Knows: knows}
 		}
+		behind = behind || has < knows
 	}
-	return nil
+	return behind, nil
 }
 
 // lastOf returns the number of the last migration, 0 where there is none.

@@ -5,27 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+
+	"holon/modules/storage/internal/portable"
 )
 
-// fitsServer returns why the server would refuse or change a value of a column, and what to do. v is as kind.value returns it.
-func fitsServer(c column, v any) error {
+// forServer returns a value as the server takes it, or why the server would refuse or change it, and what to do.
+// v is as column.value returns it.
+func forServer(c column, v any) (any, error) {
 	switch v := v.(type) {
+	case nil:
+		if c.required {
+			return nil, errors.New("holds NULL, which the server refuses there; correct the row")
+		}
 	case int64:
 		if c.typ == "int2" && v != int64(int16(v)) || c.typ == "int4" && v != int64(int32(v)) { //nolint:gosec // it looks for the overflow
-			return fmt.Errorf("holds %d, which is too large for its type on the server; change the column to bigint in a migration", v)
+			return nil, fmt.Errorf("holds %d, which is too large for its type on the server; change the column to bigint in a migration", v)
 		}
 	case float64:
 		if c.typ == "float4" && v != float64(float32(v)) {
-			return fmt.Errorf("holds %v, which the type real would round on the server; change the column to double precision in a migration", v)
+			return nil, fmt.Errorf("holds %v, which the type real would round on the server; change the column to double precision in a migration", v)
 		}
 	case string:
-		return textFitsServer(c, v)
+		return v, textFitsServer(c, v)
+	case time.Time:
+		if c.kind == isTime && c.length >= 0 && v.Nanosecond()%int(math.Pow10(9-c.length)) != 0 {
+			return nil, errors.New("holds a time that the server would round; change the column to timestamptz without a precision in a migration")
+		}
+	case portable.Decimal:
+		if whole, fraction, _ := v.Digits(); c.length >= 0 && (fraction > max(c.scale, 0) || whole > max(c.length-c.scale, 0)) {
+			return nil, fmt.Errorf("holds %v, which does not fit numeric(%d,%d) on the server; correct the row, or widen the column in a migration", v, c.length, c.scale)
+		}
+		return v.String(), nil
+	case document:
+		return v.text, v.fitsServer()
 	}
-	return nil
+	return v, nil
 }
 
 func textFitsServer(c column, v string) error {
@@ -45,12 +65,48 @@ func textFitsServer(c column, v string) error {
 	return nil
 }
 
-// fitsFile is fitsServer for a file.
-func fitsFile(_ column, v any) error {
-	if f, is := v.(float64); is && math.IsNaN(f) {
-		return errors.New("holds NaN, which SQLite would turn into NULL; correct the row")
+// forFile is forServer for a file.
+func forFile(c column, v any) (any, error) {
+	const adapt = `; declare the column anew in a migration with the line "` + portable.Directive + `"`
+	switch v := v.(type) {
+	case float64:
+		if math.IsNaN(v) {
+			return nil, errors.New("holds NaN, which SQLite would turn into NULL; correct the row")
+		}
+	case string:
+		if c.typ == "json" && !c.inFile.KeepsText() {
+			if _, isNumber := portable.ParseDecimal(strings.TrimSpace(v)); isNumber {
+				return nil, errors.New("holds text that SQLite would turn into a number" + adapt)
+			}
+		}
+	case time.Time:
+		text, err := portable.FormatTime(v)
+		if err != nil {
+			return nil, fmt.Errorf("holds a time out of range: %w; correct the row", err)
+		}
+		if c.inFile.Adapted() { // in other columns the module writes times as the driver does
+			return text, nil
+		}
+	case portable.Decimal:
+		if !c.inFile.KeepsText() && !fitsNumber(v) {
+			return nil, fmt.Errorf("holds %v, which SQLite would round"+adapt, v)
+		}
+		return v.String(), nil
+	case document:
+		if !c.inFile.KeepsText() { // bytes stay as they are, and scan into a json.RawMessage as the server's did
+			return []byte(v.text), nil
+		}
+		return v.text, nil
 	}
-	return nil
+	return v, nil
+}
+
+// fitsNumber reports whether SQLite keeps a decimal as an integer or a floating-point number without a loss.
+func fitsNumber(d portable.Decimal) bool {
+	const exact, smallest = 15, 300
+	_, err := strconv.ParseInt(d.String(), 10, 64)
+	whole, fraction, significant := d.Digits()
+	return err == nil || max(whole, significant) <= exact && fraction <= smallest
 }
 
 // isErrorText reports whether a column is one where holon keeps the last error of a delivery or a schedule. Earlier releases stored any

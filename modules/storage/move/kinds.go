@@ -1,16 +1,29 @@
 package move
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"holon/modules/storage/internal/portable"
+)
 
 // kind is what a column holds. The database server names the type of each column and keeps to it; a file takes any value.
 type kind int
 
 const (
-	isText kind = iota
+	// isRefused is a type that a file cannot keep.
+	isRefused kind = iota
+	isText
 	isInteger
 	isFloat
 	isBool
 	isBytes
+	isTime
+	isDate
+	isDecimal
+	isDocument
 )
 
 // kinds are the server's types that both sides keep alike.
@@ -18,12 +31,13 @@ var kinds = map[string]kind{
 	"text": isText, "varchar": isText, "json": isText, "uuid": isText,
 	"int2": isInteger, "int4": isInteger, "int8": isInteger,
 	"float4": isFloat, "float8": isFloat, "bool": isBool, "bytea": isBytes,
+	"timestamptz": isTime, "timestamp": isTime, "date": isDate, "numeric": isDecimal, "jsonb": isDocument,
 }
 
 // onServer is how a statement asks the server for a column.
 func (k kind) onServer(column string) string {
 	switch k {
-	case isText:
+	case isText, isDecimal, isDocument:
 		return column + "::text"
 	case isInteger:
 		return column + "::int8"
@@ -38,10 +52,57 @@ func (k kind) onServer(column string) string {
 func inFile(column string) string { return "+" + column }
 
 // value returns what a column holds in one form for both sides. It refuses what has no equal in that form.
-func (k kind) value(v any) (any, error) {
-	switch v := v.(type) {
-	case nil:
+func (c column) value(v any) (any, error) {
+	if v == nil {
 		return nil, nil
+	}
+	switch c.kind {
+	case isTime, isDate:
+		return c.kind.time(v)
+	case isDecimal:
+		if d, ok := portable.ParseDecimal(textOf(v)); ok {
+			return c.inFile.Show(d), nil
+		}
+		return nil, errors.New("holds a value that is not a finite number; correct the row")
+	case isDocument:
+		return parseDocument(textOf(v))
+	default:
+		return c.kind.plain(v)
+	}
+}
+
+// textOf returns a value as it was written. SQLite may have made a number of it.
+func textOf(v any) string {
+	switch v := v.(type) {
+	case []byte:
+		return string(v)
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	}
+	return fmt.Sprint(v)
+}
+
+// time returns the microsecond, or the day, in UTC. The server's driver drops nanoseconds too.
+func (k kind) time(v any) (any, error) {
+	t, ok := v.(time.Time)
+	if !ok {
+		t, ok = portable.ParseTime(textOf(v))
+	}
+	year, month, day := t.Date()
+	switch {
+	case !ok:
+		return nil, errors.New("holds a value that is not a time such as 2026-01-31 12:00:00Z; correct the row")
+	case k == isTime:
+		return t.UTC().Truncate(time.Microsecond), nil
+	case !t.Equal(time.Date(year, month, day, 0, 0, 0, 0, t.Location())):
+		return nil, errors.New("holds a time of day, which the server would drop; correct the row, or change the column to timestamptz in a migration")
+	}
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC), nil
+}
+
+// plain is value for the types that both drivers have.
+func (k kind) plain(v any) (any, error) {
+	switch v := v.(type) {
 	case string:
 		if k == isText {
 			return v, nil

@@ -207,15 +207,15 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 	}
 	differ := &DifferError{Module: module, File: filepath.Join(m.DataDir, storage.FileOf(module)), Where: m.Server.Where()}
 	err = storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-		if err := checkFile(ctx, file, module, tables); err != nil {
+		if _, err := matchFile(ctx, file, module, tables, false); err != nil {
 			return err
 		}
 		for _, t := range tables {
-			here, err := sumOf(ctx, file, t, fromFile)
+			here, err := sumOf(ctx, file, t, fromFile, nil)
 			if err != nil {
 				return err
 			}
-			there, err := sumOf(ctx, server, t, fromServer)
+			there, err := sumOf(ctx, server, t, fromServer, nil)
 			if err != nil {
 				return err
 			}
@@ -235,7 +235,7 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 // verify compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
 func verify(ctx context.Context, db storage.DBTX, as func(column) string, tables []*table, sent []*sum) (done []Table, err error) {
 	for i, t := range tables {
-		arrived, err := sumOf(ctx, db, t, as)
+		arrived, err := sumOf(ctx, db, t, as, nil)
 		if err != nil {
 			return nil, err
 		}

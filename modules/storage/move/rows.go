@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -17,21 +18,35 @@ import (
 type source struct {
 	table *table
 	rows  *sql.Rows
-	// row is the present one, and into are pointers to its values. With a shard there is one value more than columns.
+	// row is the present one, and into are pointers to its values.
 	row   []any
 	into  []any
 	key   int
 	shard bool
-	// fits refuses values that the other side would not keep as they are; nil takes all.
-	fits func(column, any) error
-	sum  sum
-	err  error
+	// convert is forServer or forFile, or nil when the rows are only summed up.
+	convert converter
+	// values are those of the present row for the other side.
+	values []any
+	// seen counts the rows, also those that were refused.
+	seen    int64
+	refused []refusal
+	sum     sum
+	err     error
+}
+
+type converter func(column, any) (any, error)
+
+// refusal is the first value of a column that cannot be copied, and how many there are.
+type refusal struct {
+	reason string
+	rows   int64
 }
 
 // read begins to read a table. as is how a statement asks for a column.
-func read(ctx context.Context, db storage.DBTX, t *table, as func(column) string) (*source, error) {
+func read(ctx context.Context, db storage.DBTX, t *table, as func(column) string, convert converter) (*source, error) {
 	columns := make([]string, len(t.columns))
-	s := &source{table: t, row: make([]any, len(t.columns)), into: make([]any, len(t.columns))}
+	n := len(t.columns)
+	s := &source{table: t, row: make([]any, n), into: make([]any, n), values: make([]any, n), refused: make([]refusal, n), convert: convert}
 	for i, c := range t.columns {
 		columns[i], s.into[i] = as(c), &s.row[i]
 	}
@@ -46,42 +61,58 @@ func read(ctx context.Context, db storage.DBTX, t *table, as func(column) string
 func fromFile(c column) string   { return inFile(quoted(c.name)) }
 func fromServer(c column) string { return c.kind.onServer(quoted(c.name)) }
 
-// Next goes to the next row.
+// Next goes to the next row that can be copied. It reads on after one that cannot, so that Err names every column.
 func (s *source) Next() bool {
-	if s.err != nil || !s.rows.Next() {
-		return false
+	for s.err == nil && s.rows.Next() {
+		s.seen++
+		if s.err = s.rows.Scan(s.into...); s.err == nil && s.take() {
+			s.sum.add(s.row)
+			return true
+		}
 	}
-	if s.err = s.rows.Scan(s.into...); s.err != nil {
-		return false
-	}
+	return false
+}
+
+// take converts the present row, and reports whether it can be copied.
+func (s *source) take() (ok bool) {
+	ok = true
 	for i, c := range s.table.columns {
-		v, err := c.kind.value(s.row[i])
+		v, err := c.value(s.row[i])
 		if text, is := v.(string); is && isErrorText(s.table.name, c.name) {
 			v = asText(text)
 		}
-		if err == nil && s.fits != nil {
-			err = s.fits(c, v)
+		if err == nil {
+			s.row[i] = v
 		}
-		if err != nil {
-			s.err = &UnlikeError{Module: s.table.module, Table: s.table.name, Reason: fmt.Sprintf("column %s of %s %v", c.name, s.rowName(), err)}
-			return false
+		if err == nil && s.convert != nil {
+			s.values[i], err = s.convert(c, v)
 		}
-		s.row[i] = v
+		if err == nil {
+			continue
+		}
+		ok = false
+		if s.refused[i].rows++; s.refused[i].rows == 1 {
+			s.refused[i].reason = fmt.Sprintf("column %s of %s %v", c.name, s.rowName(), err)
+		}
 	}
-	s.sum.add(s.row)
-	return true
+	return ok
 }
 
 // rowName names the present row by its primary key, or by its place.
 func (s *source) rowName() string {
 	var keys []string
 	for i, c := range s.table.columns {
-		if c.key {
+		if !c.key || s.row[i] == nil {
+			continue
+		}
+		if text, is := s.row[i].(fmt.Stringer); is {
+			keys = append(keys, c.name+" = "+text.String())
+		} else {
 			keys = append(keys, fmt.Sprintf("%s = %#v", c.name, s.row[i]))
 		}
 	}
 	if len(keys) == 0 {
-		return fmt.Sprint("row number ", s.sum.rows+1)
+		return fmt.Sprint("row number ", s.seen)
 	}
 	return "the row with " + strings.Join(keys, " and ")
 }
@@ -89,26 +120,35 @@ func (s *source) rowName() string {
 // Values returns the present row.
 func (s *source) Values() ([]any, error) {
 	if !s.shard {
-		return s.row, nil
+		return s.values, nil
 	}
 	key, _ := s.row[s.key].(string)
-	return append(s.row[:len(s.row):len(s.row)], events.ShardOf(key)), nil
+	return append(slices.Clip(s.values), events.ShardOf(key)), nil
 }
 
-// Err returns why there are no more rows, nil at the end.
+// Err returns why there are no more rows, or an *UnlikeError for each column with a value that was refused.
 func (s *source) Err() error {
-	if err := s.rows.Err(); err != nil && s.err == nil {
+	if err := cmp.Or(s.err, s.rows.Err()); err != nil {
 		return fmt.Errorf("read table %s: %w", s.table.name, err)
 	}
-	return s.err
+	var errs []error
+	for _, r := range s.refused {
+		if r.rows > 1 {
+			r.reason += fmt.Sprintf(" (%d rows in all)", r.rows)
+		}
+		if r.rows > 0 {
+			errs = append(errs, s.table.unlike(r.reason))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // close ends the reading.
 func (s *source) close() error { return errors.Join(s.Err(), s.rows.Close()) }
 
-// sumOf reads all of a table.
-func sumOf(ctx context.Context, db storage.DBTX, t *table, as func(column) string) (*sum, error) {
-	s, err := read(ctx, db, t, as)
+// sumOf reads all of a table. convert may be nil.
+func sumOf(ctx context.Context, db storage.DBTX, t *table, as func(column) string, convert converter) (*sum, error) {
+	s, err := read(ctx, db, t, as, convert)
 	if err != nil {
 		return nil, err
 	}
@@ -119,11 +159,10 @@ func sumOf(ctx context.Context, db storage.DBTX, t *table, as func(column) strin
 
 // toServer copies a table of a file to the server.
 func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*sum, error) {
-	s, err := read(ctx, file, t, fromFile)
+	s, err := read(ctx, file, t, fromFile, forServer)
 	if err != nil {
 		return nil, err
 	}
-	s.fits = fitsServer
 	columns := make([]string, 0, len(t.columns)+1)
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
@@ -132,7 +171,7 @@ func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table
 		columns = append(columns, shard)
 		s.key = slices.IndexFunc(t.columns, func(c column) bool { return c.name == "key" })
 	}
-	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil && s.err == nil { // else the server only repeats s.err
+	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil && s.Err() == nil { // else the server only repeats that
 		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), s.rows.Close())
 	}
 	return &s.sum, s.close()
@@ -158,16 +197,15 @@ func toFile(ctx context.Context, server, file storage.DBTX, t *table) (_ *sum, e
 		return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 	}
 	defer func() { err = errors.Join(err, many.Close()) }()
-	s, err := read(ctx, server, t, fromServer)
+	s, err := read(ctx, server, t, fromServer, forFile)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	s.fits = fitsFile
 	n := len(t.columns)
 	batch := make([]any, 0, perInsert*n)
 	for s.Next() {
-		if batch = append(batch, s.row...); len(batch) < cap(batch) {
+		if batch = append(batch, s.values...); len(batch) < cap(batch) {
 			continue
 		}
 		if _, err := many.ExecContext(ctx, batch...); err != nil {

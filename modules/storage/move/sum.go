@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"time"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // sum tells the rows of a table from others, in whatever order they are read: it adds up what SHA-256 makes of each.
@@ -14,7 +17,7 @@ type sum struct {
 	row   []byte
 }
 
-// add takes a row of values as kind.value returns them.
+// add takes a row of values as column.value returns them.
 func (s *sum) add(row []any) {
 	b := s.row[:0]
 	for _, v := range row {
@@ -31,9 +34,15 @@ func (s *sum) add(row []any) {
 		case float64:
 			b = binary.BigEndian.AppendUint64(append(b, 3), math.Float64bits(v))
 		case string:
-			b = append(binary.BigEndian.AppendUint64(append(b, 4), uint64(len(v))), v...)
+			b = appendSized(b, 4, v)
 		case []byte:
-			b = append(binary.BigEndian.AppendUint64(append(b, 5), uint64(len(v))), v...)
+			b = appendSized(b, 5, v)
+		case time.Time:
+			b = binary.BigEndian.AppendUint64(append(b, 6), uint64(v.UnixMicro()))
+		case portable.Decimal:
+			b = appendSized(b, 7, v.Key())
+		case document:
+			b = appendSized(b, 8, v.key)
 		}
 	}
 	s.row = b
@@ -42,6 +51,10 @@ func (s *sum) add(row []any) {
 		s.parts[i] += binary.BigEndian.Uint64(hash[8*i:])
 	}
 	s.rows++
+}
+
+func appendSized[T string | []byte](b []byte, tag byte, v T) []byte {
+	return append(binary.BigEndian.AppendUint64(append(b, tag), uint64(len(v))), v...)
 }
 
 // equals reports whether both have seen the same rows.

@@ -2,11 +2,11 @@ package move
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/portable"
 )
 
 // table is one that both sides have.
@@ -20,11 +20,15 @@ type table struct {
 type column struct {
 	name string
 	kind kind
-	// typ is the server's type, and length how many characters that allows, 0 for any number.
-	typ    string
-	length int
-	// key says that it is part of the primary key.
-	key bool
+	// typ is the server's name for its type, and declared the name that a migration has.
+	typ, declared string
+	// length is how many characters or digits the type allows, or how many digits a time has after the second; -1 for any number.
+	// scale is how many digits of a decimal follow the point.
+	length, scale int
+	// key says that it is part of the primary key, and required that the server refuses NULL.
+	key, required bool
+	// inFile is its type in the file; matchFile sets it.
+	inFile portable.Type
 }
 
 // What a server has besides: the nodes that deliver now, how often they were told to read anew, who keeps the schedules, and who migrates.
@@ -38,8 +42,10 @@ const (
 
 // serverTables returns the tables in a module's schema.
 func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, t.typname::text,
-			CASE WHEN t.typname = 'varchar' THEN greatest(a.atttypmod - 4, 0) ELSE 0 END,
+	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
+			CASE WHEN a.atttypmod < 0 THEN -1 WHEN t.typname = 'varchar' THEN a.atttypmod - 4
+				WHEN t.typname = 'numeric' THEN (a.atttypmod - 4) >> 16 ELSE a.atttypmod END,
+			(((a.atttypmod - 4) & 2047) # 1024) - 1024, a.attnotnull,
 			EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND a.attnum = ANY (indkey))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
@@ -50,11 +56,10 @@ func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	var found []*table
-	strange := make(map[string]string)
 	for rows.Next() {
 		var name string
 		var c column
-		if err := rows.Scan(&name, &c.name, &c.typ, &c.length, &c.key); err != nil {
+		if err := rows.Scan(&name, &c.name, &c.typ, &c.declared, &c.length, &c.scale, &c.required, &c.key); err != nil {
 			return nil, err
 		}
 		if len(found) == 0 || found[len(found)-1].name != name {
@@ -65,22 +70,14 @@ func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table
 			t.shard = true
 			continue
 		}
-		var known bool
-		if c.kind, known = kinds[c.typ]; !known {
-			strange[name] = fmt.Sprintf("column %s is of type %s, which SQLite and PostgreSQL keep differently; change it in a migration first, for a time to bigint with microseconds", c.name, c.typ)
-		}
+		c.kind = kinds[c.typ]
 		t.columns = append(t.columns, c)
 	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	found = slices.DeleteFunc(found, func(t *table) bool { return slices.Contains(ofServer, t.name) || t.isBook() })
-	for _, t := range found {
-		if reason := strange[t.name]; reason != "" {
-			return nil, &UnlikeError{Module: module, Table: t.name, Reason: reason}
-		}
-	}
-	return found, nil
+	return slices.DeleteFunc(found, func(t *table) bool { return slices.Contains(ofServer, t.name) || t.isBook() }), rows.Err()
+}
+
+func (t *table) unlike(reason string) error {
+	return &UnlikeError{Module: t.module, Table: t.name, Reason: reason}
 }
 
 // isBook reports whether the table is not the module's nor a part's, but says what the store is and how far it is migrated.
@@ -102,43 +99,3 @@ func (t *table) names() []string {
 }
 
 func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-// checkFile refuses a file whose tables are not those of the server: one of the two is of a release that this one does not know.
-func checkFile(ctx context.Context, db storage.DBTX, module string, tables []*table) error {
-	rows, err := db.QueryContext(ctx, `SELECT t.name, c.name FROM sqlite_schema t, pragma_table_info(t.name) c
-		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	inFile := make(map[string]*table)
-	for rows.Next() {
-		var name, col string
-		if err := rows.Scan(&name, &col); err != nil {
-			return err
-		}
-		if inFile[name] == nil {
-			inFile[name] = &table{name: name}
-		}
-		inFile[name].columns = append(inFile[name].columns, column{name: col})
-	}
-	if err := rows.Err(); err != nil {
-		return err
-	}
-	for _, t := range tables {
-		f := inFile[t.name]
-		if f == nil {
-			return &UnlikeError{Module: module, Table: t.name, Reason: "only the server has it"}
-		}
-		if delete(inFile, t.name); !slices.Equal(f.names(), t.names()) {
-			return &UnlikeError{Module: module, Table: t.name, Reason: fmt.Sprintf("its columns are %s in the file and %s on the server",
-				strings.Join(f.names(), ", "), strings.Join(t.names(), ", "))}
-		}
-	}
-	for _, f := range inFile {
-		if !f.isBook() {
-			return &UnlikeError{Module: module, Table: f.name, Reason: "only the file has it"}
-		}
-	}
-	return nil
-}

@@ -183,15 +183,12 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 
 // fillFile makes a file of the module, fills it, and puts it in its place when it is whole. The caller holds the module's lock.
 func (m *Mover) fillFile(ctx context.Context, server storage.DBTX, module, storeID string, tables []*table) (done []Table, err error) {
-	if err := m.makeStage(); err != nil {
-		return nil, err
-	}
-	if _, err := m.prepare(ctx, module, m.stage(), nil); err != nil {
+	if err := m.makeEmptyFile(ctx, module); err != nil {
 		return nil, err
 	}
 	sent := make([]*sum, len(tables))
 	err = storage.Fill(ctx, m.stage(), module, storeID, func(ctx context.Context, file storage.DBTX) error {
-		if err := checkFile(ctx, file, module, tables); err != nil {
+		if _, err := matchFile(ctx, file, module, tables, true); err != nil {
 			return err
 		}
 		for i, t := range tables {
@@ -219,6 +216,15 @@ func (m *Mover) fillFile(ctx context.Context, server storage.DBTX, module, store
 		err = m.place(path, module, storeID)
 	}
 	return done, err
+}
+
+// makeEmptyFile leaves a migrated file of the module in the stage.
+func (m *Mover) makeEmptyFile(ctx context.Context, module string) error {
+	if err := m.makeStage(); err != nil {
+		return err
+	}
+	_, err := m.prepare(ctx, module, m.stage(), nil)
+	return err
 }
 
 // place puts a file where nodes find it.

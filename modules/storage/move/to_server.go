@@ -78,12 +78,8 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 // fillServer makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
 func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID string, hasSchema bool) (done []Table, err error) {
 	if !hasSchema {
-		_, err := conn.ExecContext(ctx, "CREATE SCHEMA "+quoted(m.schema(module)))
-		if postgres.KindOf(err) == postgres.Refused {
-			return nil, &storage.NoSchemaError{Module: module, Where: m.Server.Where()}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("make schema %s: %w", m.schema(module), err)
+		if err := m.makeSchema(ctx, conn, module); err != nil {
+			return nil, err
 		}
 	}
 	if err := m.prepareServer(ctx, module, true); err != nil {
@@ -95,7 +91,7 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 	}
 	err = within(ctx, conn, func(tx *sql.Tx) error {
 		err := storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-			if err := checkFile(ctx, file, module, tables); err != nil {
+			if _, err := matchFile(ctx, file, module, tables, false); err != nil {
 				return err
 			}
 			done, err = m.fillTables(ctx, file, conn, tx, tables)
@@ -115,6 +111,17 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 		return err
 	})
 	return done, err
+}
+
+func (m *Mover) makeSchema(ctx context.Context, db storage.DBTX, module string) error {
+	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoted(m.schema(module)))
+	if postgres.KindOf(err) == postgres.Refused {
+		return &storage.NoSchemaError{Module: module, Where: m.Server.Where()}
+	}
+	if err != nil {
+		return fmt.Errorf("make schema %s: %w", m.schema(module), err)
+	}
+	return nil
 }
 
 // fillTables copies all tables in a transaction of the connection. Foreign keys are checked at the end, as tables may refer to each other.

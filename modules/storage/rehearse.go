@@ -1,0 +1,55 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pressly/goose/v3"
+)
+
+// Rehearse runs all migrations that a server gets in a transaction on an empty schema, so that the caller can see which tables they make.
+// The caller must roll the transaction back. The database need not be open.
+func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
+	// This breaks a constraint that is checked at the commit, so a COMMIT in a migration keeps nothing.
+	_, err := tx.ExecContext(ctx, `CREATE TABLE holon_rehearsal (n int CONSTRAINT "a check must not commit" UNIQUE DEFERRABLE INITIALLY DEFERRED);
+		INSERT INTO holon_rehearsal VALUES (1), (1)`)
+	if err != nil {
+		return err
+	}
+	for _, p := range d.partsAndModule() {
+		files, err := forServer(p.migrations)
+		if err != nil {
+			return err
+		}
+		for _, name := range inOrder(files) {
+			text, err := fs.ReadFile(files, name)
+			if err != nil {
+				return err
+			}
+			up, _, _ := strings.Cut(string(text), "-- +goose Down")
+			if _, err := tx.ExecContext(ctx, concurrently.ReplaceAllString(up, "$1")+"\n;SELECT"); err != nil {
+				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// concurrently matches a word that a transaction does not allow.
+var concurrently = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
+
+// inOrder returns the names of migrations by their numbers.
+func inOrder(migrations fs.FS) []string {
+	number := func(name string) int64 {
+		n, _ := goose.NumericComponent(name) // goose passes over a file without one
+		return n
+	}
+	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
+	names = slices.DeleteFunc(names, func(name string) bool { return number(name) == 0 })
+	slices.SortFunc(names, func(a, b string) int { return int(number(a) - number(b)) })
+	return names
+}
