@@ -30,6 +30,7 @@ import (
 type copying struct {
 	from, to string
 	only     []string
+	check    bool
 	output   text.Format
 
 	// dir has the files or gets them, and url is that of the server.
@@ -43,12 +44,14 @@ func newDBCopy(e program.Environment) *cobra.Command {
 		Use: "copy --from DIR --to URL", Short: "move the modules' data to a PostgreSQL server, or back to files",
 		Long: "copy brings the data of stopped nodes from a data dir to a database server, or back, one module after the other. Events that are\n" +
 			"still to be delivered come along. Each table is read again on the other side, and its rows and checksum are compared.\n\n" +
+			"Before it writes anything, it names every column that the other side would not keep. --check does only that, also while nodes run.\n\n" +
 			"What was copied is kept where no node finds it: files in a folder replaced-<time> in the data dir, and a schema of the server under\n" +
 			"the name <module>_replaced_<time>. So a node that is started with the old --database setting refuses, and does not go on with old data.\n\n" +
 			"After a crash or a lost connection, type the same again: it passes over the modules that are done, and starts over with the next.",
 		Example: "  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon\n" +
 			"  holon db copy --from postgres://holon@db.example.com/holon --to ./holon-data\n" +
-			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --only order",
+			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --only order\n" +
+			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --check",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := p.read(c); err != nil {
@@ -67,6 +70,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	c.Flags().StringVar(&p.from, "from", "", "where the data is: a data dir, or the address of a database")
 	c.Flags().StringVar(&p.to, "to", "", "where it goes: the other of the two")
 	c.Flags().StringSliceVar(&p.only, "only", nil, "move the data of these modules alone")
+	c.Flags().BoolVar(&p.check, "check", false, "name what a copy would refuse, and change nothing")
 	p.output.AddTo(c)
 	return c
 }
@@ -126,9 +130,16 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 		return p.refused(err, s, "")
 	}
 	defer func() { err = errors.Join(err, mover.Close()) }()
-	one := mover.ToServer
+	check, one := mover.CheckToServer, mover.ToServer
 	if !p.toServer() {
-		one = mover.ToFiles
+		check, one = mover.CheckToFiles, mover.ToFiles
+	}
+	checked, err := p.checkAll(c.Context(), check, modules, s)
+	if err != nil {
+		return err
+	}
+	if p.check {
+		return p.printChecked(c, checked, modules)
 	}
 	var done []move.Result
 	for _, module := range modules {
@@ -139,12 +150,58 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 		done = append(done, r)
 	}
 	if !slices.ContainsFunc(done, func(r move.Result) bool { return r.StoreID != "" }) {
-		return exit.Errorf("holon db copy --help", "%s has no data of %s", postgres.Redact(p.from), strings.Join(modules, ", "))
+		return p.noData(modules)
 	}
 	if err := p.print(c, done); err != nil || p.output == "json" {
 		return err
 	}
 	return p.printNext(c.OutOrStdout(), done, s)
+}
+
+func (p *copying) noData(modules []string) error {
+	return exit.Errorf("holon db copy --help", "%s has no data of %s", postgres.Redact(p.from), strings.Join(modules, ", "))
+}
+
+// checkAll names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it
+// passes over other errors: the copy may not meet them, as it migrates first, and else it reports them itself.
+func (p *copying) checkAll(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
+	checked []move.Result, err error) {
+	var unlike []error
+	for _, module := range modules {
+		switch r, err := check(ctx, module); {
+		case err == nil:
+			checked = append(checked, r)
+		case isA[*move.UnlikeError](err):
+			unlike = append(unlike, err)
+		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Away:
+			return nil, p.refused(err, s, module)
+		}
+	}
+	if len(unlike) > 0 {
+		return nil, exit.Errorf("nothing was copied; correct these, and type the same again", "%v", errors.Join(unlike...))
+	}
+	return checked, nil
+}
+
+// printChecked writes what a check has read.
+func (p *copying) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
+	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
+		return p.noData(modules)
+	}
+	if p.output == "json" {
+		return text.PrintJSON(c, checked)
+	}
+	t := text.NewTable("MODULE", "TABLE", "ROWS")
+	for _, r := range checked {
+		for _, one := range r.Tables {
+			t.Row(r.Module, one.Name, strconv.FormatInt(one.Rows, 10))
+		}
+	}
+	if err := t.Print(c.OutOrStdout()); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed\nnext: stop the nodes, and type the same without --check")
+	return nil
 }
 
 // print writes what was compared.
@@ -233,6 +290,8 @@ func (p *copying) refused(err error, s *settings.Settings, module string) error 
 		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.UnlikeError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
+	case errors.Is(err, move.ErrBehind):
+		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
 	case isA[*storage.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Away:
