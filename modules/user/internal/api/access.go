@@ -24,7 +24,8 @@ func (r accessRoutes) add(a *web.API) {
 	const owners = "For the account itself and admins, but not for API keys. "
 	ending := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
-		About:  "A refresh token works once. A repeat within 30 seconds gets the same new one; a later repeat ends the session.",
+		About: "A refresh token works once. A repeat within 30 seconds gets the same new one; a later repeat ends the session. " +
+			"Without a body, the token comes from the cookie, if the program has one, and the new tokens go only into cookies.",
 		Access: web.Public, NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
@@ -47,14 +48,35 @@ func (r accessRoutes) add(a *web.API) {
 }
 
 type refreshSessionIn struct {
-	Body struct {
+	Body *struct {
 		RefreshToken string `json:"refresh_token" minLength:"1" doc:"From the sign-in or the last refresh."`
 	}
 }
 
 func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
+	if in.Body == nil {
+		return r.refreshCookie(ctx)
+	}
 	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientOf(ctx)})
-	return &loginOut{CacheControl: "no-store", Body: s}, err
+	return signedIn(ctx, s, err)
+}
+
+// refreshCookie keeps the new tokens out of the body. Otherwise any script on the page could exchange the HttpOnly cookie for them.
+func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
+	token := web.RefreshTokenOf(ctx)
+	if token == "" {
+		return nil, status.New(status.Unauthenticated, "", "the request has no refresh token").
+			With(status.DetailHint, `send {"refresh_token": "…"}, or sign in again`).Because(web.ErrNoToken)
+	}
+	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: token, Client: clientOf(ctx)})
+	if status.CodeOf(err) == status.Unauthenticated {
+		web.ClearTokens(ctx)
+	}
+	out, err := signedIn(ctx, s, err)
+	if err == nil {
+		out.Body.AccessToken, out.Body.RefreshToken = "", ""
+	}
+	return out, err
 }
 
 // Whose names the account whose sessions are meant. It is exported for huma, like Target.
@@ -96,10 +118,11 @@ func (r accessRoutes) list(ctx context.Context, in *Whose) (*accountSessionsOut,
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx))})
-	if status.CodeOf(err) == status.NotFound { // it has ended already
-		return nil, nil
+	if err != nil && status.CodeOf(err) != status.NotFound { // else it has ended already
+		return nil, err
 	}
-	return nil, err
+	web.ClearTokens(ctx)
+	return nil, nil
 }
 
 type endSessionIn struct {
@@ -114,6 +137,9 @@ func (r accessRoutes) end(ctx context.Context, in *endSessionIn) (*struct{}, err
 
 func (r accessRoutes) endAll(ctx context.Context, in *Whose) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx)})
+	if err == nil && in.account(ctx) == contract.PrincipalOf(ctx).Subject {
+		web.ClearTokens(ctx)
+	}
 	return nil, err
 }
 
@@ -128,7 +154,7 @@ type changeAccountPasswordIn struct {
 func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
 	s, err := r.passwords.ChangePassword(ctx,
 		user.ChangePasswordRequest{ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientOf(ctx)})
-	return &loginOut{CacheControl: "no-store", Body: s}, err
+	return signedIn(ctx, s, err)
 }
 
 type setAccountRolesIn struct {

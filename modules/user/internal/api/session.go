@@ -3,8 +3,10 @@ package api
 import (
 	"context"
 	"encoding/base64"
+	"time"
 
 	"holon/modules/user"
+	"holon/transport/web"
 )
 
 type loginIn struct {
@@ -21,7 +23,21 @@ type loginOut struct {
 
 func (r *routes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
 	s, err := r.s.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientOf(ctx)})
-	return &loginOut{CacheControl: "no-store", Body: s}, err
+	return signedIn(ctx, s, err)
+}
+
+// refreshCookieTTL is the longest that a session can last. The module decides when it ends, not the browser.
+const refreshCookieTTL = 365 * 24 * time.Hour
+
+// signedIn is the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
+func signedIn(ctx context.Context, s user.Session, err error) (*loginOut, error) {
+	if err != nil {
+		return nil, err
+	}
+	web.SetTokens(ctx, web.Tokens{
+		Access: s.AccessToken, AccessTTL: time.Duration(s.ExpiresIn) * time.Second, Refresh: s.RefreshToken, RefreshTTL: refreshCookieTTL,
+	})
+	return &loginOut{CacheControl: "no-store", Body: s}, nil
 }
 
 // jwk is a public key in the form of RFC 8037.
