@@ -47,7 +47,7 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return text.PrintJSON(c, l)
 			}
-			return l.writeTo(c.OutOrStdout())
+			return l.writeTo(c.OutOrStdout(), e.Program.Name)
 		},
 	}
 	c.Flags().StringVar(&owner, "owner", "", "only the keys of the account with this address")
@@ -56,9 +56,9 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (l ApiKeyList) writeTo(w io.Writer) error {
+func (l ApiKeyList) writeTo(w io.Writer, program string) error {
 	if len(l.Items) == 0 {
-		_, err := fmt.Fprintln(w, "no such keys\n  → create one with: holon apikey create --owner EMAIL --name NAME --scope module:order")
+		_, err := fmt.Fprintf(w, "no such keys\n  → create one with: %s apikey create --owner EMAIL --name NAME --scope module:order\n", program)
 		return err
 	}
 	t := text.NewTable("ID", "OWNER", "NAME", "SCOPES", "CREATED", "EXPIRES")

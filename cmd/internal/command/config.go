@@ -18,7 +18,7 @@ import (
 
 func newConfig(e program.Environment) *cobra.Command {
 	return group(&cobra.Command{Use: "config", Short: "show and check the configuration"},
-		newConfigShow(e), newConfigValidate(e), newConfigReference(e.Program))
+		verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
 }
 
 // shown is a setting as `config show -o json` promises it.
@@ -68,9 +68,9 @@ func newConfigShow(e program.Environment) *cobra.Command {
 func tellAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.FindAddress(c.Context()); {
 	case err != nil:
-		fmt.Fprintln(c.ErrOrStderr(), "holon: warning:", err)
+		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
 	case s.Found.Addr.IsValid():
-		fmt.Fprintf(c.ErrOrStderr(), "holon: the node's address here is %s (%s)\n", s.Found.Addr, s.Found.Why)
+		fmt.Fprintf(c.ErrOrStderr(), "%s: the node's address here is %s (%s)\n", c.Root().Name(), s.Found.Addr, s.Found.Why)
 	}
 }
 
@@ -103,7 +103,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 				return err
 			}
 			for _, w := range s.Warnings {
-				fmt.Fprintln(c.ErrOrStderr(), "holon: warning:", w)
+				fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", w)
 			}
 			what := "no configuration file found; the defaults are valid"
 			if s.File != "" {

@@ -61,7 +61,7 @@ func writeStatuses(l admin.StatusList, w io.Writer, p program.Program) error {
 
 // writeBrief writes a line for the node and each of its modules, and what is wrong with them.
 func writeBrief(s *admin.NodeStatus, w io.Writer, p program.Program) error {
-	fmt.Fprintf(w, "node %s (holon %s) is %s, up %s, on %s\n", s.Node, s.Version, stateInWords(s), s.Uptime, orDash(s.Addresses["node"]))
+	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s, on %s\n", s.Node, p.Name, s.Version, stateInWords(s), s.Uptime, orDash(s.Addresses["node"]))
 	t := text.NewTable()
 	for i := range s.Modules {
 		t.Row("  "+s.Modules[i].Name, strings.TrimSpace(moduleInWords(&s.Modules[i])))

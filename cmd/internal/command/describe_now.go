@@ -93,7 +93,7 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 		_, err := fmt.Fprintf(w, "no node runs in %s; this is what would run\n\n", dataDir)
 		return err
 	}
-	fmt.Fprintf(w, "node %s (holon %s) is %s, up %s\n", s.Node, s.Version, stateInWords(s), s.Uptime)
+	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s\n", s.Node, p.Name, s.Version, stateInWords(s), s.Uptime)
 	t := text.NewTable()
 	for _, what := range slices.Sorted(maps.Keys(s.Addresses)) {
 		t.Row("  "+what, s.Addresses[what])

@@ -67,7 +67,7 @@ func follow(t admin.Target, c *cobra.Command, q url.Values, asJSON bool) error {
 			return err
 		}
 		if first && asJSON && tail.DataWithheld != "" {
-			fmt.Fprintf(c.ErrOrStderr(), "holon: no payloads: %s\n  → %s\n", tail.DataWithheld, giveDataDir)
+			fmt.Fprintf(c.ErrOrStderr(), "%s: no payloads: %s\n  → %s\n", c.Root().Name(), tail.DataWithheld, giveDataDir)
 		}
 		for _, a := range tail.Items {
 			if err := writeAnnouncement(a, c.OutOrStdout(), asJSON); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
 )
@@ -150,8 +149,8 @@ func (t tool) run(ctx context.Context, e program.Environment, line []string) *mc
 	err := execute(ctx, e, line)
 	found := out.Len() > 0
 	if err != nil {
-		why, _ := exit.Explain(err)
-		fmt.Fprintln(&text.Visible{To: &out, Program: e.Program.Name}, why)
+		why, _ := explain(e.Program, err)
+		fmt.Fprintln(&text.Visible{To: &out}, why)
 	}
 	return answer(bounded(out.String()+errs.String()), err != nil && !found)
 }

@@ -30,11 +30,11 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	if err == nil {
 		return exit.OK
 	}
-	line, code := exit.Explain(err)
+	line, code := explain(e.Program, err)
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
 		line += " (this is release " + e.Program.Version + ")"
 	}
-	fmt.Fprintln(&text.Visible{To: e.Err, Program: e.Program.Name}, configs.HideSecrets(line))
+	fmt.Fprintln(&text.Visible{To: e.Err}, configs.HideSecrets(line))
 	return code
 }
 
@@ -42,7 +42,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
 		Short: "run modules in one process, or split them over several nodes",
-		Long: "holon runs the modules " + strings.Join(e.Program.Names(), ", ") + " in one process on embedded storage.\n" +
+		Long: e.Program.Name + " runs the modules " + strings.Join(e.Program.Names(), ", ") + " in one process on embedded storage.\n" +
 			"Start everything here with: holon run",
 		SilenceErrors: true, SilenceUsage: true,
 		Version: e.Program.Version,
@@ -54,7 +54,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetErr(&text.Visible{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		newRun(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newConfig(e), of(e, "gateway", newOpenAPI(e)), newEvents(e), newSchedules(e), of(e, "user", newUser(e)), of(e, "user", newAPIKey(e)), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(), newVersion(e.Program),
+		newRun(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(), newVersion(e.Program),
 	)
 	// Cobra adds these two when it runs; added now, their arguments are checked like everybody's.
 	root.InitDefaultCompletionCmd()
@@ -65,6 +65,7 @@ func newRoot(e program.Environment) *cobra.Command {
 		}
 	}
 	markUsage(root)
+	renameHelp(root, e.Program.Name)
 	return root
 }
 

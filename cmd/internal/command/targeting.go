@@ -55,7 +55,7 @@ func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool)
 	s, err := settings.LoadSettings(c, e)
 	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
 		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
-		fmt.Fprintln(e.Err, "holon: the configuration has an error; see: holon config validate")
+		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
 		err = nil
 	}
 	if err != nil {

@@ -40,7 +40,7 @@ func newTop(e program.Environment) *cobra.Command {
 				return err
 			}
 			c.SetContext(ctx)
-			screen := newScreen(e.Out, c.OutOrStdout())
+			screen := newScreen(e.Out, c.OutOrStdout(), e.Program.Name)
 			tick := time.NewTicker(every)
 			defer tick.Stop()
 			for {
@@ -237,11 +237,11 @@ type screen struct {
 	drawn    bool
 }
 
-func newScreen(to, out io.Writer) *screen {
+func newScreen(to, out io.Writer, program string) *screen {
 	if !text.Terminal(to) {
 		return &screen{out: out}
 	}
-	return &screen{terminal: to.(*os.File), out: &text.Visible{To: to, Colours: true}}
+	return &screen{terminal: to.(*os.File), out: &text.Visible{To: to, Colours: true, Program: program}}
 }
 
 // show draws the lines, cut to the window.

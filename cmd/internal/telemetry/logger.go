@@ -25,13 +25,44 @@ func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, e
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return nil, nil, err
 	}
-	shown := &text.Visible{To: w, Colours: Colour(w, e.Env), Program: e.Program.Name}
-	var h slog.Handler = slog.NewJSONHandler(shown, &slog.HandlerOptions{Level: level, ReplaceAttr: readable})
+	shown := &text.Visible{To: w, Colours: Colour(w, e.Env)}
+	renamed := func(replace replacer) replacer {
+		return func(groups []string, a slog.Attr) slog.Attr { return replace(groups, advising(a, e.Program.Name)) }
+	}
+	var h slog.Handler = slog.NewJSONHandler(shown, &slog.HandlerOptions{Level: level, ReplaceAttr: renamed(readable)})
 	if TextLog(w, l) {
-		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours, ReplaceAttr: discreet})
+		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours, ReplaceAttr: renamed(discreet)})
 	}
 	log = slog.New(traced{h})
 	return log, level, nil
+}
+
+type replacer = func(groups []string, a slog.Attr) slog.Attr
+
+// advising puts the program's name into the attributes that say what to type. All others are data.
+func advising(a slog.Attr, program string) slog.Attr {
+	switch a.Key {
+	case slog.MessageKey, "hint", "err", "warning", "what", "why":
+		said := textOf(a)
+		if renamed := text.Rename(said, program); renamed != said {
+			a.Value = slog.StringValue(renamed)
+		}
+	}
+	return a
+}
+
+// textOf returns the value of a string or an error, and "" for any other.
+func textOf(a slog.Attr) string {
+	switch a.Value.Kind() {
+	case slog.KindString:
+		return a.Value.String()
+	case slog.KindAny:
+		if err, ok := a.Value.Any().(error); ok {
+			return fmt.Sprint(err) // which survives a nil pointer
+		}
+	default:
+	}
+	return ""
 }
 
 // readable writes durations as people and the configuration do: 1.5s, not nanoseconds.
@@ -44,14 +75,7 @@ func readable(groups []string, a slog.Attr) slog.Attr {
 
 // discreet hides the secrets in texts and errors, such as the key in a URL that could not be fetched.
 func discreet(_ []string, a slog.Attr) slog.Attr {
-	var text string
-	if a.Value.Kind() == slog.KindString {
-		text = a.Value.String()
-	} else if a.Value.Kind() == slog.KindAny {
-		if err, ok := a.Value.Any().(error); ok {
-			text = fmt.Sprint(err) // which survives a nil pointer
-		}
-	}
+	text := textOf(a)
 	if hidden := configs.HideSecrets(text); hidden != text {
 		a.Value = slog.StringValue(hidden)
 	}

@@ -3,7 +3,6 @@ package text
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"unicode/utf8"
 
@@ -16,14 +15,11 @@ type Visible struct {
 	To io.Writer
 	// Colours lets ESC through, for a writer whose text has been made safe from it.
 	Colours bool
-	// Program is what the program is called, where that is not holon: it stands in texts that say what to type.
+	// Program is the name for Rename. It is empty for a writer that gets what users have written.
 	Program string
 	// part is the beginning of a character whose rest comes with the next Write.
 	part []byte
 }
-
-// itself is holon where it is the name of the program, and no part of a path, a setting or a metric.
-var itself = regexp.MustCompile(`(^|[\s"'(\x60]|\\n)holon([\s:,)"'\x60]|\\n|$)`)
 
 // Write reports what it was given as written, however much longer that has become.
 func (v *Visible) Write(b []byte) (int, error) {
@@ -45,8 +41,8 @@ func (v *Visible) Write(b []byte) (int, error) {
 		}
 		text = text[n:]
 	}
-	if v.Program != "" && v.Program != "holon" {
-		out = itself.ReplaceAll(out, []byte("${1}"+v.Program+"${2}"))
+	if v.Program != "" {
+		out = []byte(Rename(string(out), v.Program))
 	}
 	if _, err := v.To.Write(out); err != nil {
 		return 0, err

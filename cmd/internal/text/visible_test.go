@@ -26,10 +26,16 @@ func TestVisible(t *testing.T) {
 func TestNameOfTheProgram(t *testing.T) {
 	t.Parallel()
 	for said, shown := range map[string]string{
-		"holon: no node runs\n  → holon run\n":           "shop: no node runs\n  → shop run\n",
-		`{"hint":"holon run, or (holon backup)\nholon"}`: `{"hint":"shop run, or (shop backup)\nshop"}`,
-		"holon.yaml ./holon-data HOLON_TOKEN holon_http": "holon.yaml ./holon-data HOLON_TOKEN holon_http",
-		"/etc/holon/holon.yaml holon/modules X-Holon":    "/etc/holon/holon.yaml holon/modules X-Holon",
+		"no node runs\n  → holon run\n":                             "no node runs\n  → shop run\n",
+		`{"hint":"holon run, or (holon backup)\nholon top"}`:        `{"hint":"shop run, or (shop backup)\nshop top"}`,
+		"made role holon\nnext: holon run --name holon\n":           "made role holon\nnext: shop run --name holon\n",
+		`holon  user  node holon is up: "holon run" {"a": "holon"}`: `holon  user  node holon is up: "holon run" {"a": "holon"}`,
+		"holon running, holon user@example.com, holon user-2":       "holon running, holon user@example.com, holon user-2",
+		`not "the holon demo"; see holon help`:                      `not "the holon demo"; see shop help`,
+		`["not \"the holon demo\" (holon top)"]`:                    `["not \"the holon demo\" (shop top)"]`,
+		"  3 | cluster: the holon demo\n  see: holon config":        "  3 | cluster: the holon demo\n  see: shop config",
+		"holon.yaml ./holon-data HOLON_TOKEN holon_http":            "holon.yaml ./holon-data HOLON_TOKEN holon_http",
+		"/etc/holon/holon.yaml holon/modules X-Holon":               "/etc/holon/holon.yaml holon/modules X-Holon",
 	} {
 		for name, want := range map[string]string{"shop": shown, "holon": said, "": said} {
 			var out bytes.Buffer
