@@ -72,7 +72,7 @@ func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbo
 	}
 	return events.NewIntake(events.IntakeParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local, Middleware: middleware,
-		Settings: d.Place.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: d.Tracer, Release: d.Node.Version,
+		Settings: d.Place.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: recording(d.Tracer), Release: d.Node.Version,
 	})
 }
 

@@ -43,9 +43,10 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 		return err
 	}
 	own := fx.Options(p.kernel(l), fx.Supply(log), fx.Options(node...))
-	l.isolate(wiring.Read(own))
+	use := wiring.Read(own)
+	l.isolate(use)
 	var values wiring.Values
-	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, fx.Populate(&values)).Err(); err != nil {
+	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
 		return l.explain(l.inNode(), wiring.Cause(err))
 	}
@@ -114,11 +115,11 @@ type outside struct {
 
 func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o outside) (*rpc.Dispatcher, error) {
 	grants, allows := addedCallers(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: o.Tracer, Grants: grants, Allows: allows})
+	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: recording(o.Tracer), Grants: grants, Allows: allows})
 }
 
 func newAdapter(log *slog.Logger, o outside) *adapter.Adapter {
-	return adapter.New(adapter.Params{Log: log, Tracer: o.Tracer})
+	return adapter.New(adapter.Params{Log: log, Tracer: recording(o.Tracer)})
 }
 
 // Contracts are those of every module of the binary.

@@ -1,0 +1,65 @@
+package telemetry
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"golang.org/x/time/rate"
+)
+
+// WithDefaultMetrics returns the node's metrics together with those of prometheus.DefaultRegisterer.
+func WithDefaultMetrics(node prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
+	others, ok := prometheus.DefaultRegisterer.(prometheus.Gatherer)
+	if !ok { // the program has wrapped it, to add a prefix or labels
+		others = prometheus.DefaultGatherer
+	}
+	return merge(node, others, log)
+}
+
+// merge lets the node's metric win when two have one name. Nothing in others fails a scrape.
+func merge(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
+	say := rate.Sometimes{First: 1, Interval: time.Hour}
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		own, err := node.Gather()
+		if err != nil {
+			return own, err
+		}
+		taken := make(map[string]bool)
+		for _, f := range own {
+			for _, name := range seriesOf(f) {
+				taken[name] = true
+			}
+		}
+		var clashes []string
+		more, err := others.Gather() // with an error it still returns all that it could gather
+		for _, f := range more {
+			switch name := f.GetName(); {
+			case !slices.ContainsFunc(seriesOf(f), func(name string) bool { return taken[name] }):
+				own = append(own, f)
+			case !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_"): // both registries have these collectors
+				clashes = append(clashes, name)
+			}
+		}
+		if clashes != nil || err != nil {
+			say.Do(func() {
+				log.Warn("metrics of the default Prometheus registry are left out of /metrics", "names_taken", clashes, "err", err,
+					"hint", "give each metric a name of its own, and register it in one registry only")
+			})
+		}
+		slices.SortFunc(own, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
+		return own, nil
+	})
+}
+
+// seriesOf returns the names that a family has in a scrape.
+func seriesOf(f *dto.MetricFamily) []string {
+	name := f.GetName()
+	if t := f.GetType(); t == dto.MetricType_HISTOGRAM || t == dto.MetricType_SUMMARY {
+		return []string{name, name + "_count", name + "_sum", name + "_bucket"}
+	}
+	return []string{name}
+}
