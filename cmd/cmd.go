@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/transport/defaultmetrics"
 )
 
 // Program is a binary: its modules, and what it calls itself.
@@ -25,18 +26,27 @@ type Program struct {
 	Modules []modules.Module
 	// Middleware wraps the calls, events and routes of all modules but the gateway and the registry.
 	Middleware modules.Middleware
+	// Commands are added to the built-in ones.
+	Commands []Command
 }
 
 // Main runs a program of these modules, with the arguments of the process. It returns the exit code.
 func Main(all ...modules.Module) int { return Program{Modules: all}.Main() }
 
 // Main runs the program with the arguments of the process. It returns the exit code.
+//
+// A node connects Go's usual globals, unless the program has set them before: slog and log write to the node's log, otel.Tracer records
+// in its traces, and the metrics of prometheus.DefaultRegisterer appear in its /metrics.
 func (p Program) Main() int {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
+	defaultmetrics.AllowRepeats()
+	own := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...)}
+	for _, c := range p.Commands {
+		own.Commands = append(own.Commands, c.internal())
+	}
 	return command.Run(context.Background(), os.Args[1:], program.Environment{
-		Program: program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...)},
-		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(),
+		Program: own, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
 	})
 }

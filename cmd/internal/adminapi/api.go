@@ -25,6 +25,7 @@ type API struct {
 
 	Probes    *ProbeHandler
 	Console   *ConsoleHandler
+	Calls     *CallHandler
 	Cluster   *ClusterHandler
 	Drain     *DrainHandler
 	Events    *EventHandler
@@ -58,6 +59,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /schedules/run", a.Auth.verb("schedules run", ordered(a.Schedules.runSchedule)))
 	mux.HandleFunc("POST /drain", a.Auth.verb("drain", ordered(a.Drain.drainVerb)))
 	mux.HandleFunc("POST /undrain", a.Auth.verb("undrain", ordered(a.Drain.undrainVerb)))
+	mux.HandleFunc("POST /call", a.Calls.serve)
 	mux.HandleFunc("POST /backup", a.Auth.verb("backup", ordered(a.Backup)))
 	mux.HandleFunc("POST /user/promote", a.Auth.verb("user promote", ordered(a.Users.promote)))
 	mux.HandleFunc("POST /user/demote", a.Auth.verb("user demote", ordered(a.Users.demote)))

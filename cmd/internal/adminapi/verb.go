@@ -75,13 +75,20 @@ func (a *Auth) verb(name string, do func(context.Context, []byte) (any, error)) 
 	return a.verbSaying(brief, name, do)
 }
 
+// admit returns who sent a verb. If the request lacks the token, it refuses it and writes that to the audit log.
+func (a *Auth) admit(w http.ResponseWriter, r *http.Request, name string) (by string, ok bool) {
+	if by, ok = a.trusted(r); !ok {
+		a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
+		web.WriteProblem(w, r, a.untrusted(r))
+	}
+	return by, ok
+}
+
 // verbSaying is verb for an order that must not stand in the log as it is; say tells what may.
 func (a *Auth) verbSaying(say func(order []byte) string, name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		by, ok := a.trusted(r)
+		by, ok := a.admit(w, r, name)
 		if !ok {
-			a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
-			web.WriteProblem(w, r, a.untrusted(r))
 			return
 		}
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))

@@ -76,7 +76,7 @@ func instructions(p program.Program, act bool) string {
 	return out + " Nothing here changes anything."
 }
 
-// execute runs a command line as if it was typed.
+// execute runs a built-in command as if it was typed, even if the program has replaced it.
 func execute(ctx context.Context, e program.Environment, line []string) error {
 	root := newRoot(e)
 	root.SetArgs(line)

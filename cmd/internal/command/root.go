@@ -26,7 +26,10 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	e.Program.Modules = modules.Fitted(e.Program.Modules)
 	root := newRoot(e)
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := addOwn(root, e)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
 	if err == nil {
 		return exit.OK
 	}

@@ -29,6 +29,9 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 		return err
 	}
 	defer level.Settle()
+	if e.OwnsProcess {
+		telemetry.SetDefaultLogger(log)
+	}
 	if err := credentials.CheckTrust(s); err != nil {
 		return err
 	}

@@ -28,6 +28,9 @@ func (n *node) wire(ctx context.Context) error {
 		return err
 	}
 	n.traces = telemetry.TracesOf(ctx, n.identity, n.outside.Env, n.log)
+	if n.outside.OwnsProcess {
+		n.traces.SetGlobals()
+	}
 	if err := assemble(s, n.identity, n.log, fx.Supply(n.credentials), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
 		return err
 	}
@@ -57,6 +60,9 @@ func (n *node) wire(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("register backup metrics: %w", err)
 	}
+	if n.outside.OwnsProcess {
+		g.Gatherer = telemetry.WithDefaultMetrics(g.Gatherer, n.log)
+	}
 	probes, err := adminapi.NewProbeHandler(n.identity.Name, n.state.Faults, g.Gatherer, g.Metrics)
 	if err = errors.Join(err, renewer.Register(g.Metrics), registerMetrics(g.Metrics, s.Program, n.identity, g.Host.Stores)); err != nil {
 		return fmt.Errorf("register metrics of the node: %w", err)
@@ -83,6 +89,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		},
 		Probes:  probes,
 		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
+		Calls:   &adminapi.CallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
 		Cluster: nodes,
 		Drain: &adminapi.DrainHandler{
 			Node: n.identity, Placed: s.Placed, State: n.state, View: w.cluster.View, Fellows: fellows, Modules: n.modules, Registry: services,

@@ -38,7 +38,7 @@ func (o *Opener) listenFor(ctx context.Context, what, addr string) ([]net.Listen
 		}
 		return []net.Listener{ln}, nil
 	}
-	if origin := o.Settings.Origin(what + ".addr"); origin.Layer != configs.FromDefault {
+	if origin := o.Settings.Origin(what + ".addr"); origin.Layer != configs.FromDefault && addr != all[0].Addr().String() {
 		o.Log.Warn("a setting is not used, because the service manager passed a socket (LISTEN_FDS)", "setting", what+".addr", "from", origin.String(),
 			"socket", all[0].Addr().String())
 	}

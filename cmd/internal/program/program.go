@@ -17,6 +17,8 @@ type Program struct {
 	// Version is that of the release; the command line fills in what the build knows where there is none.
 	Version string
 	Modules []modules.Module
+	// Commands are those that the program adds.
+	Commands []Command
 }
 
 // Names are those of the modules, sorted.
@@ -59,6 +61,9 @@ type Environment struct {
 	Env      []string
 	// Withhold has commands look as somebody who may not read the token of a node: they are shown no payloads.
 	Withhold bool
+	// OwnsProcess says that the program is alone in its process, so that a node may set the globals of slog, log and otel, and export the
+	// default metrics. Tests run several nodes in one process.
+	OwnsProcess bool
 }
 
 // Lookup returns the value of an environment variable, empty where there is none.
