@@ -34,6 +34,8 @@ const (
 var audiences = map[string]audience{
 	"register": forAll, "sign-in": forAll, "get-keys": forAll, "get-health": forAll, "list-services": forAll, "get-service": forAll, "list-nodes": forAll,
 	"get-graph": forAll, "list-targets": forAll, "watch-services": forAll,
+	"request-reset": forAll, "reset-password": forAll, "get-reset-page": forAll,
+	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll,
 	"place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
 	"get-order": forOwnersAlone, "cancel-order": forOwnersAlone,
@@ -119,7 +121,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 				switch {
 				case strings.HasPrefix(r.path, "/registry/"): // an instance of their own: those of others are another matter
 					r.path = strings.Replace(r.path, "/instances/1", "/instances/"+name, 1)
-				case strings.HasPrefix(r.path, "/users/"):
+				case strings.HasPrefix(op.path, "/users/{id}"):
 					id := adaID
 					if op.id == "delete-user" { // of an account that may go
 						id, _ = c.join("gone-" + name + "@example.com")

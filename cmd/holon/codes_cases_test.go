@@ -55,12 +55,19 @@ var sample = map[string]request{
 	"lease-instance": {method: "PUT", path: "/registry/services/shop/instances/1"},
 	"renew-lease":    {method: "POST", path: "/registry/services/shop/instances/1/heartbeat"},
 	"end-lease":      {method: "DELETE", path: "/registry/services/shop/instances/1"},
+
+	"request-reset":         {method: "POST", path: "/users/reset-link"},
+	"get-reset-page":        {method: "GET", path: "/users/reset-password"},
+	"reset-password":        {method: "POST", path: "/users/reset-password"},
+	"request-verification":  {method: "POST", path: "/users/verification-link"},
+	"get-verification-page": {method: "GET", path: "/users/verify-email"},
+	"verify-email":          {method: "POST", path: "/users/verify-email"},
 }
 
 // elsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
 // that are for something else are those of TestWhoMayDoWhat. Who is wrong too often is in the tests of the user module, a node that is not
 // ready in TestDrain.
-var elsewhere = map[string][]int{"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {429}, "watch-services": {200, 429}, "place-order": {403}, "get-order": {403}, "cancel-order": {403}}
+var elsewhere = map[string][]int{"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429}, "place-order": {403}, "get-order": {403}, "cancel-order": {403}}
 
 var sampleBody = map[string]string{
 	"register":    `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`,
@@ -69,6 +76,11 @@ var sampleBody = map[string]string{
 	"place-order": oneBook,
 
 	"lease-instance": oneLease,
+
+	"request-reset":        `{"email":"ada@example.com"}`,
+	"reset-password":       `{"token":"none","password":"correct horse"}`,
+	"request-verification": `{"email":"ada@example.com"}`,
+	"verify-email":         `{"token":"none"}`,
 }
 
 const oneLease = `{"address":"10.0.0.1:80"}`
@@ -93,6 +105,7 @@ func TestEveryDocumentedCode(t *testing.T) {
 		_, err := modulestest.Client[user.Service](node, "user", contract.Node).Promote(t.Context(), user.PromoteRequest{Email: email})
 		require.NoError(t, err)
 	})
+	c.links(node.Dir)
 	c.badRequests(people)
 	c.away(node, people)
 	c.lateAndFull()
@@ -245,7 +258,7 @@ func (c *census) away(node *modulestest.Node, p people) {
 		}
 	}
 	for _, op := range c.ops {
-		if op.id != "get-health" {
+		if op.id != "get-health" && slices.Contains(op.codes, 503) {
 			r := sampleOf(c.t, op)
 			r.token = p.admin
 			w := c.expect(503, r)
@@ -279,6 +292,7 @@ func (c *census) lateAndFull() {
 				return user.KeySet{Keys: []user.Key{{ID: "k", Public: public}}}, nil
 			}),
 			failing(user.Register, fail), failing(user.Login, fail), failing(user.Get, fail), failing(user.Update, fail),
+			failing(user.RequestReset, fail), failing(user.ResetPassword, fail), failing(user.RequestVerification, fail), failing(user.VerifyEmail, fail),
 			failing(user.Delete, fail), failing(user.List, fail)),
 		modulestest.Fake(orderfx.Module(), failing(order.Place, fail), failing(order.Get, fail), failing(order.List, fail),
 			failing(order.Confirm, fail), failing(order.Cancel, fail)),

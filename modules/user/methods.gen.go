@@ -26,6 +26,34 @@ var CheckAPIKey = contract.Method[CheckAPIKeyRequest, CheckAPIKeyReply]{Name: "u
 var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent: true,
 	Callers: []contract.Caller{"registry"}}
 
+// RequestReset describes the method user.request_reset. See [Links.RequestReset] for what it does.
+var RequestReset = contract.Method[LinkRequest, LinkReply]{Name: "user.request_reset",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ResetPassword describes the method user.reset_password. See [Links.ResetPassword] for what it does.
+var ResetPassword = contract.Method[ResetPasswordRequest, User]{Name: "user.reset_password",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// RequestVerification describes the method user.request_verification. See [Links.RequestVerification] for what it does.
+var RequestVerification = contract.Method[LinkRequest, LinkReply]{Name: "user.request_verification",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// VerifyEmail describes the method user.verify_email. See [Links.VerifyEmail] for what it does.
+var VerifyEmail = contract.Method[VerifyEmailRequest, User]{Name: "user.verify_email",
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SendReset describes the method user.send_reset. See [MailAdmin.SendReset] for what it does.
+var SendReset = contract.Method[AddressRequest, User]{Name: "user.send_reset",
+	Callers: []contract.Caller{contract.Node}}
+
+// MarkVerified describes the method user.mark_verified. See [MailAdmin.MarkVerified] for what it does.
+var MarkVerified = contract.Method[AddressRequest, User]{Name: "user.mark_verified", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// ListMail describes the method user.list_mail. See [MailAdmin.ListMail] for what it does.
+var ListMail = contract.Method[ListMailRequest, MailQueue]{Name: "user.list_mail", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // Find describes the method user.find. See [Operators.Find] for what it does.
 var Find = contract.Method[FindRequest, User]{Name: "user.find", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
@@ -125,6 +153,13 @@ var methods = []contract.Described{
 	RevokeAPIKey,
 	CheckAPIKey,
 	Gone,
+	RequestReset,
+	ResetPassword,
+	RequestVerification,
+	VerifyEmail,
+	SendReset,
+	MarkVerified,
+	ListMail,
 	Find,
 	FindSessions,
 	SignOut,

@@ -22,6 +22,8 @@ type User struct {
 	// such orders is not in it; a total over math.MaxInt64 is given as that.
 	OrderCount  int64            `json:"order_count"`
 	OrderTotals map[string]int64 `json:"order_totals"`
+	// EmailVerified says that a link sent to Email was used, or that an operator has marked it. See Links.
+	EmailVerified bool `json:"email_verified,omitempty"`
 }
 
 // Limits of the profile and the password, in characters; that of an address is in bytes, as mail counts.
@@ -40,7 +42,7 @@ type Service interface {
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
 	// Login opens a session. Unauthenticated "wrong_credentials" for an unknown address and a wrong password
-	// alike, in equal time.
+	// alike, in equal time. PermissionDenied "email_not_verified" after a right password, if user.mail.verify is "require".
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
@@ -54,6 +56,7 @@ type Service interface {
 
 	// Update changes the profile's given fields, for the account itself or an admin. PermissionDenied, NotFound,
 	// Invalid, Conflict "email_taken"; PreconditionFailed when IfVersion is given and is not the profile's version.
+	// PermissionDenied "wrong_password" and Exhausted for a CurrentPassword, as in ChangePassword. A new address is not verified.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account, its sessions, its API keys and what is known of its orders, for itself or an admin. PermissionDenied,
@@ -144,6 +147,10 @@ type UpdateRequest struct {
 	Name      *string `json:"name,omitempty"`
 	Email     *string `json:"email,omitempty"`
 	IfVersion int64   `json:"if_version,omitempty"`
+	// CurrentPassword is optional. An address that is set without it gets no reset link until the owner has signed in with it.
+	CurrentPassword string `json:"current_password,omitempty"`
+	// Client is the IP address of who asks, or "" if it is not known. It counts wrong passwords.
+	Client string `json:"client,omitempty"`
 }
 
 // DeleteRequest removes an account. IfVersion 0 asks for no particular version.

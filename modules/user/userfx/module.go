@@ -13,6 +13,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/api"
 	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links"
 	"holon/modules/user/internal/store"
 	"holon/transport/capacity"
 	"holon/transport/contract"
@@ -34,11 +35,13 @@ func declare(o Options) modules.Module {
 		Surface:     api.NewSurface,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods[*core.Core]),
+			modules.Methods(api.Methods[methods]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.Presents(api.Present),
 			modules.Run(newRunner),
+			mailOffer(o),
 			fx.Provide(fx.Private,
+				func(c *core.Core, l *links.Service) methods { return methods{c, l} },
 				func() Options { return o },
 				store.New,
 				newCore),
@@ -46,9 +49,15 @@ func declare(o Options) modules.Module {
 	}
 }
 
-func newCore(s core.Store, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
+// methods implements the whole contract.
+type methods struct {
+	*core.Core
+	*links.Service
+}
+
+func newCore(s core.Store, mails *links.Queue, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
 	set := settings.core()
-	set.Replicas, set.Roles, set.Log = db.Shared(), options.Roles, log
+	set.Replicas, set.Roles, set.Log, set.Mails = db.Shared(), options.Roles, log, mails
 	c, err := core.New(s, o, set, time.Now)
 	if err != nil {
 		return nil, err

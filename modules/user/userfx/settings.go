@@ -20,10 +20,13 @@ type Settings struct {
 	KeyLead     time.Duration `yaml:"key_lead" help:"how long a signing key is published before it may sign; always longer than gateways take to ask"`
 	Hashes      int           `yaml:"hashes" help:"passwords hashed at once, each in 19 MiB; 0 means one for every core"`
 	Guesses     int           `yaml:"guesses" help:"wrong passwords that an account takes before each further one has to wait a minute; 0 sets no bound"`
+
+	Mail MailSettings `yaml:"mail"`
 }
 
 func defaults() *Settings {
-	return &Settings{TokenTTL: time.Hour, SessionTTL: core.DefaultSessionTTL, SessionIdle: core.DefaultSessionIdle, KeyLead: time.Minute, Guesses: 10}
+	return &Settings{TokenTTL: time.Hour, SessionTTL: core.DefaultSessionTTL, SessionIdle: core.DefaultSessionIdle, KeyLead: time.Minute, Guesses: 10,
+		Mail: MailSettings{}.filled()}
 }
 
 // Validate refuses what would not work.
@@ -36,6 +39,7 @@ func (s *Settings) Validate() error {
 		configs.Between("key_lead", s.KeyLead, 45*time.Second, 24*time.Hour),
 		configs.Between("hashes", s.Hashes, 0, 1024),
 		configs.Between("guesses", s.Guesses, 0, 1000),
+		s.Mail.filled().validate(),
 	)
 }
 
@@ -46,6 +50,7 @@ func (s *Settings) core() core.Settings {
 	}
 	return core.Settings{
 		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, Hashes: hashes, Guesses: s.Guesses,
+		RequireVerified: s.Mail.Verify == verifyRequire,
 	}
 }
 

@@ -14,6 +14,8 @@ type everyMethodOfTheContract interface {
 	user.Service
 	user.APIKeys
 	user.Census
+	user.Links
+	user.MailAdmin
 	user.Operators
 	user.Passwords
 	user.Revocations
@@ -35,6 +37,13 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
 		rpc.Handle(user.RevokeAPIKey, impl.RevokeAPIKey),
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
+		rpc.Handle(user.RequestReset, impl.RequestReset),
+		rpc.Handle(user.ResetPassword, impl.ResetPassword),
+		rpc.Handle(user.RequestVerification, impl.RequestVerification),
+		rpc.Handle(user.VerifyEmail, impl.VerifyEmail),
+		rpc.Handle(user.SendReset, impl.SendReset),
+		rpc.Handle(user.MarkVerified, impl.MarkVerified),
+		rpc.Handle(user.ListMail, impl.ListMail),
 		rpc.Handle(user.Find, impl.Find),
 		rpc.Handle(user.FindSessions, impl.FindSessions),
 		rpc.Handle(user.SignOut, impl.SignOut),
@@ -64,66 +73,80 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
 // NewClient is the Client of module user. Its result implements every interface of the contract.
 func NewClient(link rpc.Link) user.Service {
 	return &generatedClient{
-		callCreateAPIKey:    rpc.Bind(link, user.CreateAPIKey),
-		callListAPIKeys:     rpc.Bind(link, user.ListAPIKeys),
-		callRevokeAPIKey:    rpc.Bind(link, user.RevokeAPIKey),
-		callCheckAPIKey:     rpc.Bind(link, user.CheckAPIKey),
-		callGone:            rpc.Bind(link, user.Gone),
-		callFind:            rpc.Bind(link, user.Find),
-		callFindSessions:    rpc.Bind(link, user.FindSessions),
-		callSignOut:         rpc.Bind(link, user.SignOut),
-		callAssignRoles:     rpc.Bind(link, user.AssignRoles),
-		callChangePassword:  rpc.Bind(link, user.ChangePassword),
-		callSetPassword:     rpc.Bind(link, user.SetPassword),
-		callListRevocations: rpc.Bind(link, user.ListRevocations),
-		callSetRoles:        rpc.Bind(link, user.SetRoles),
-		callRefresh:         rpc.Bind(link, user.Refresh),
-		callListSessions:    rpc.Bind(link, user.ListSessions),
-		callEndSessions:     rpc.Bind(link, user.EndSessions),
-		callIssueSession:    rpc.Bind(link, user.IssueSession),
-		callRegister:        rpc.Bind(link, user.Register),
-		callLogin:           rpc.Bind(link, user.Login),
-		callKeys:            rpc.Bind(link, user.Keys),
-		callGet:             rpc.Bind(link, user.Get),
-		callUpdate:          rpc.Bind(link, user.Update),
-		callDelete:          rpc.Bind(link, user.Delete),
-		callList:            rpc.Bind(link, user.List),
-		callExists:          rpc.Bind(link, user.Exists),
-		callPromote:         rpc.Bind(link, user.Promote),
-		callRotateKeys:      rpc.Bind(link, user.RotateKeys),
-		callDemote:          rpc.Bind(link, user.Demote),
+		callCreateAPIKey:        rpc.Bind(link, user.CreateAPIKey),
+		callListAPIKeys:         rpc.Bind(link, user.ListAPIKeys),
+		callRevokeAPIKey:        rpc.Bind(link, user.RevokeAPIKey),
+		callCheckAPIKey:         rpc.Bind(link, user.CheckAPIKey),
+		callGone:                rpc.Bind(link, user.Gone),
+		callRequestReset:        rpc.Bind(link, user.RequestReset),
+		callResetPassword:       rpc.Bind(link, user.ResetPassword),
+		callRequestVerification: rpc.Bind(link, user.RequestVerification),
+		callVerifyEmail:         rpc.Bind(link, user.VerifyEmail),
+		callSendReset:           rpc.Bind(link, user.SendReset),
+		callMarkVerified:        rpc.Bind(link, user.MarkVerified),
+		callListMail:            rpc.Bind(link, user.ListMail),
+		callFind:                rpc.Bind(link, user.Find),
+		callFindSessions:        rpc.Bind(link, user.FindSessions),
+		callSignOut:             rpc.Bind(link, user.SignOut),
+		callAssignRoles:         rpc.Bind(link, user.AssignRoles),
+		callChangePassword:      rpc.Bind(link, user.ChangePassword),
+		callSetPassword:         rpc.Bind(link, user.SetPassword),
+		callListRevocations:     rpc.Bind(link, user.ListRevocations),
+		callSetRoles:            rpc.Bind(link, user.SetRoles),
+		callRefresh:             rpc.Bind(link, user.Refresh),
+		callListSessions:        rpc.Bind(link, user.ListSessions),
+		callEndSessions:         rpc.Bind(link, user.EndSessions),
+		callIssueSession:        rpc.Bind(link, user.IssueSession),
+		callRegister:            rpc.Bind(link, user.Register),
+		callLogin:               rpc.Bind(link, user.Login),
+		callKeys:                rpc.Bind(link, user.Keys),
+		callGet:                 rpc.Bind(link, user.Get),
+		callUpdate:              rpc.Bind(link, user.Update),
+		callDelete:              rpc.Bind(link, user.Delete),
+		callList:                rpc.Bind(link, user.List),
+		callExists:              rpc.Bind(link, user.Exists),
+		callPromote:             rpc.Bind(link, user.Promote),
+		callRotateKeys:          rpc.Bind(link, user.RotateKeys),
+		callDemote:              rpc.Bind(link, user.Demote),
 	}
 }
 
 type generatedClient struct {
-	callCreateAPIKey    func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
-	callListAPIKeys     func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
-	callRevokeAPIKey    func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
-	callCheckAPIKey     func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
-	callGone            func(context.Context, user.GoneRequest) (user.GoneReply, error)
-	callFind            func(context.Context, user.FindRequest) (user.User, error)
-	callFindSessions    func(context.Context, user.FindRequest) (user.SessionList, error)
-	callSignOut         func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
-	callAssignRoles     func(context.Context, user.AssignRolesRequest) (user.User, error)
-	callChangePassword  func(context.Context, user.ChangePasswordRequest) (user.Session, error)
-	callSetPassword     func(context.Context, user.SetPasswordRequest) (user.User, error)
-	callListRevocations func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
-	callSetRoles        func(context.Context, user.SetRolesRequest) (user.User, error)
-	callRefresh         func(context.Context, user.RefreshRequest) (user.Session, error)
-	callListSessions    func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
-	callEndSessions     func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
-	callIssueSession    func(context.Context, user.IssueSessionRequest) (user.Session, error)
-	callRegister        func(context.Context, user.RegisterRequest) (user.User, error)
-	callLogin           func(context.Context, user.LoginRequest) (user.Session, error)
-	callKeys            func(context.Context, user.KeysRequest) (user.KeySet, error)
-	callGet             func(context.Context, user.GetRequest) (user.User, error)
-	callUpdate          func(context.Context, user.UpdateRequest) (user.User, error)
-	callDelete          func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
-	callList            func(context.Context, user.ListRequest) (user.Page, error)
-	callExists          func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
-	callPromote         func(context.Context, user.PromoteRequest) (user.User, error)
-	callRotateKeys      func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
-	callDemote          func(context.Context, user.DemoteRequest) (user.User, error)
+	callCreateAPIKey        func(context.Context, user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error)
+	callListAPIKeys         func(context.Context, user.ListAPIKeysRequest) (user.APIKeyPage, error)
+	callRevokeAPIKey        func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
+	callCheckAPIKey         func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
+	callGone                func(context.Context, user.GoneRequest) (user.GoneReply, error)
+	callRequestReset        func(context.Context, user.LinkRequest) (user.LinkReply, error)
+	callResetPassword       func(context.Context, user.ResetPasswordRequest) (user.User, error)
+	callRequestVerification func(context.Context, user.LinkRequest) (user.LinkReply, error)
+	callVerifyEmail         func(context.Context, user.VerifyEmailRequest) (user.User, error)
+	callSendReset           func(context.Context, user.AddressRequest) (user.User, error)
+	callMarkVerified        func(context.Context, user.AddressRequest) (user.User, error)
+	callListMail            func(context.Context, user.ListMailRequest) (user.MailQueue, error)
+	callFind                func(context.Context, user.FindRequest) (user.User, error)
+	callFindSessions        func(context.Context, user.FindRequest) (user.SessionList, error)
+	callSignOut             func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
+	callAssignRoles         func(context.Context, user.AssignRolesRequest) (user.User, error)
+	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
+	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
+	callListRevocations     func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
+	callSetRoles            func(context.Context, user.SetRolesRequest) (user.User, error)
+	callRefresh             func(context.Context, user.RefreshRequest) (user.Session, error)
+	callListSessions        func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
+	callEndSessions         func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
+	callIssueSession        func(context.Context, user.IssueSessionRequest) (user.Session, error)
+	callRegister            func(context.Context, user.RegisterRequest) (user.User, error)
+	callLogin               func(context.Context, user.LoginRequest) (user.Session, error)
+	callKeys                func(context.Context, user.KeysRequest) (user.KeySet, error)
+	callGet                 func(context.Context, user.GetRequest) (user.User, error)
+	callUpdate              func(context.Context, user.UpdateRequest) (user.User, error)
+	callDelete              func(context.Context, user.DeleteRequest) (user.DeleteReply, error)
+	callList                func(context.Context, user.ListRequest) (user.Page, error)
+	callExists              func(context.Context, user.ExistsRequest) (user.ExistsReply, error)
+	callPromote             func(context.Context, user.PromoteRequest) (user.User, error)
+	callRotateKeys          func(context.Context, user.RotateKeysRequest) (user.KeySet, error)
+	callDemote              func(context.Context, user.DemoteRequest) (user.User, error)
 }
 
 func (c *generatedClient) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
@@ -144,6 +167,34 @@ func (c *generatedClient) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyReq
 
 func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.GoneReply, error) {
 	return c.callGone(ctx, r)
+}
+
+func (c *generatedClient) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
+	return c.callRequestReset(ctx, r)
+}
+
+func (c *generatedClient) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
+	return c.callResetPassword(ctx, r)
+}
+
+func (c *generatedClient) RequestVerification(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
+	return c.callRequestVerification(ctx, r)
+}
+
+func (c *generatedClient) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
+	return c.callVerifyEmail(ctx, r)
+}
+
+func (c *generatedClient) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
+	return c.callSendReset(ctx, r)
+}
+
+func (c *generatedClient) MarkVerified(ctx context.Context, r user.AddressRequest) (user.User, error) {
+	return c.callMarkVerified(ctx, r)
+}
+
+func (c *generatedClient) ListMail(ctx context.Context, r user.ListMailRequest) (user.MailQueue, error) {
+	return c.callListMail(ctx, r)
 }
 
 func (c *generatedClient) Find(ctx context.Context, r user.FindRequest) (user.User, error) {

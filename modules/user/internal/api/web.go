@@ -13,7 +13,7 @@ import (
 )
 
 // NewSurface returns the module's routes over its client.
-func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles) web.Surface {
+func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links) web.Surface {
 	r := &routes{s}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Make an account",
@@ -28,18 +28,19 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 		web.Add(a, web.Route{Method: http.MethodPatch, Path: "/users/{id}", ID: "update-user", Summary: "Change a profile",
 			About: "For the account itself and admins. With If-Match it is changed only if its ETag is still that.",
 			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Conflict, status.PreconditionFailed,
-				status.StorageFull}}, r.update)
+				status.Exhausted, status.StorageFull}, NeedsClient: true}, r.update)
 		web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}", ID: "delete-user", Summary: "Delete an account",
 			About: "For the account itself and admins.", Status: http.StatusNoContent,
 			Codes: []status.Code{status.PermissionDenied, status.NotFound, status.PreconditionFailed, status.StorageFull}}, r.delete)
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions", ID: "sign-in", Summary: "Sign in",
 			About:  "Returns an access token for the Authorization header of other requests, and a refresh token that gets the next one.",
 			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
-			Codes: []status.Code{status.Unauthenticated, status.Exhausted}}, r.login)
+			Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
 			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
 			Access: web.Public}, r.keys)
 		accessRoutes{sessions, passwords, roles}.add(a)
+		addLinks(a, links)
 	}}
 }
 
@@ -50,6 +51,7 @@ type profile struct {
 	ID          string           `json:"id"`
 	Name        string           `json:"name"`
 	Email       string           `json:"email"`
+	Verified    bool             `json:"email_verified,omitempty" doc:"Absent until the address is verified."`
 	Roles       []string         `json:"roles,omitempty" doc:"Absent for an account without roles."`
 	CreatedAt   time.Time        `json:"created_at"`
 	UpdatedAt   time.Time        `json:"updated_at"`
@@ -58,7 +60,7 @@ type profile struct {
 }
 
 func profileOf(u user.User) profile {
-	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
+	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Verified: u.EmailVerified, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
 		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals}
 }
 
@@ -103,8 +105,9 @@ type updateIn struct {
 	Target
 	Condition
 	Body struct {
-		Name  *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
-		Email *string `json:"email,omitempty" format:"email" maxLength:"254"`
+		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
+		Email   *string `json:"email,omitempty" format:"email" maxLength:"254"`
+		Current string  `json:"current_password,omitempty" maxLength:"128" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
 	}
 }
 
@@ -113,7 +116,8 @@ func (r *routes) update(ctx context.Context, in *updateIn) (*profileOut, error) 
 	if err != nil {
 		return nil, err
 	}
-	u, err := r.s.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version})
+	u, err := r.s.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
+		CurrentPassword: in.Body.Current, Client: clientOf(ctx)})
 	return &profileOut{ETag: etag(u.Version), Body: profileOf(u)}, err
 }
 

@@ -24,6 +24,8 @@ type Account struct {
 	UpdatedAt time.Time
 	// Orders are what the account has ordered. Only OrderChanged writes them.
 	Orders Sums
+	// EmailVerified and EmailUnconfirmed are explained at Addresses.
+	EmailVerified, EmailUnconfirmed bool
 }
 
 // What a Store answers beside its own faults.
@@ -92,6 +94,10 @@ type Settings struct {
 	SessionTTL, SessionIdle time.Duration
 	// Roles are the program's own.
 	Roles []string
+	// RequireVerified refuses a sign-in while the account's address is not verified.
+	RequireVerified bool
+	// Mails may be nil.
+	Mails Mails
 	// Log may be nil.
 	Log *slog.Logger
 	// Replicas says that other instances may work on the same store.
@@ -115,6 +121,7 @@ func New(store Store, facts Announcer, s Settings, now func() time.Time) (*Core,
 	}
 	s.SessionTTL, s.SessionIdle = cmp.Or(s.SessionTTL, DefaultSessionTTL), cmp.Or(s.SessionIdle, DefaultSessionIdle)
 	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
+	s.Mails = cmp.Or[Mails](s.Mails, noMails{})
 	h, err := newHasher(s.Hashes, now)
 	if err != nil {
 		return nil, err
@@ -165,7 +172,7 @@ func allowAdmin(ctx context.Context) error {
 func (a Account) public() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
-		Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
+		EmailVerified: a.EmailVerified, Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
 	}
 	for _, s := range a.Orders {
 		u.OrderCount += s.Orders

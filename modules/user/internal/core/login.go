@@ -18,6 +18,9 @@ var errWrongPassword = errors.New("wrong password")
 func (c *Core) Login(ctx context.Context, r user.LoginRequest) (s user.Session, err error) {
 	a, err := c.verify(ctx, r)
 	if err == nil {
+		err = NewAddresses(c).admit(ctx, a, r.Email)
+	}
+	if err == nil {
 		s, err = c.signIn(ctx, a.ID, r.Client, a.samePassword)
 	}
 	if errors.Is(err, errWrongPassword) || errors.Is(err, ErrNotFound) {

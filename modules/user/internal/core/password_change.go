@@ -19,13 +19,17 @@ func (c *Core) ChangePassword(ctx context.Context, r user.ChangePasswordRequest)
 	}
 	g, err := c.changePassword(ctx, r)
 	if errors.Is(err, errWrongPassword) {
-		// Not Unauthenticated: the token is good, and clients would throw it away.
-		err = status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
+		err = wrongCurrentPassword()
 	}
 	if err != nil {
 		return user.Session{}, failure(err)
 	}
 	return g.sign()
+}
+
+// wrongCurrentPassword is not Unauthenticated: the token is good, and clients would throw it away.
+func wrongCurrentPassword() error {
+	return status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
 }
 
 func (c *Core) changePassword(ctx context.Context, r user.ChangePasswordRequest) (g grant, err error) {
@@ -96,6 +100,9 @@ func (c *Core) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user
 func (c *Core) replacePassword(ctx context.Context, rows Rows, a Account, hash, keep string) error {
 	a.PasswordHash = hash
 	if err := rows.Save(ctx, a); err != nil {
+		return err
+	}
+	if err := c.settings.Mails.PasswordChanged(ctx, a); err != nil {
 		return err
 	}
 	return c.endSessions(ctx, rows, a.ID, keep)

@@ -39,8 +39,12 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 			return user.User{}, err
 		}
 	}
+	proven, err := NewAddresses(c).prove(ctx, r)
+	if err != nil {
+		return user.User{}, failure(err)
+	}
 	var after Account
-	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		before, err := account(ctx, rows, r.ID, r.IfVersion)
 		if err != nil {
 			return err
@@ -50,15 +54,23 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 			after.Name = *r.Name
 		}
 		if r.Email != nil {
-			after.Email = *r.Email
+			after.setEmail(*r.Email, proven)
 		}
 		if after.Name == before.Name && after.Email == before.Email {
-			return nil
+			if after.EmailUnconfirmed == before.EmailUnconfirmed {
+				return nil
+			}
+			return rows.Save(ctx, after)
 		}
 		after.Version++
 		after.UpdatedAt = c.stamp()
 		if err := rows.Save(ctx, after); err != nil {
 			return err
+		}
+		if after.Email != before.Email {
+			if err := c.settings.Mails.EmailChanged(ctx, after, before.Email); err != nil {
+				return err
+			}
 		}
 		return c.announce(ctx, user.WasUpdated, after.ID, after.Version, after.UpdatedAt)
 	})
@@ -82,6 +94,9 @@ func (c *Core) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteRep
 			return err
 		}
 		if err := c.endSessions(ctx, rows, r.ID, ""); err != nil {
+			return err
+		}
+		if err := c.settings.Mails.Removed(ctx, r.ID); err != nil {
 			return err
 		}
 		return c.announce(ctx, user.WasDeleted, r.ID, last.Version+1, c.stamp())

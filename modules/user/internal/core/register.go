@@ -44,6 +44,9 @@ func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User,
 		if err := rows.Insert(ctx, a); err != nil {
 			return err
 		}
+		if err := c.settings.Mails.Registered(ctx, a, r.Client); err != nil {
+			return err
+		}
 		return c.announce(ctx, user.WasCreated, a.ID, a.Version, a.CreatedAt)
 	})
 	if errors.Is(err, ErrEmailTaken) {

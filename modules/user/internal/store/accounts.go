@@ -53,9 +53,14 @@ func (r *rows) Insert(ctx context.Context, a core.Account) error {
 
 func (r *rows) Save(ctx context.Context, a core.Account) error {
 	r.accounts.Changed(a.ID)
+	var verified string
+	if a.EmailVerified {
+		verified = a.Email
+	}
 	return taken(r.q.SaveAccount(ctx, db.SaveAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, UpdatedAt: micros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
+		VerifiedEmail: verified, EmailUnconfirmed: a.EmailUnconfirmed,
 	}))
 }
 
@@ -83,6 +88,7 @@ func account(row db.Account) (core.Account, error) {
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,
+		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed,
 	}, err
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 const account = `-- name: Account :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE id = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE id = $1
 `
 
 func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
@@ -28,12 +28,14 @@ func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
 		&i.UpdatedAt,
 		&i.OrderSums,
 		&i.Roles,
+		&i.VerifiedEmail,
+		&i.EmailUnconfirmed,
 	)
 	return i, err
 }
 
 const accountByEmail = `-- name: AccountByEmail :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE email_key = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE email_key = $1
 `
 
 func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account, error) {
@@ -51,12 +53,14 @@ func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account,
 		&i.UpdatedAt,
 		&i.OrderSums,
 		&i.Roles,
+		&i.VerifiedEmail,
+		&i.EmailUnconfirmed,
 	)
 	return i, err
 }
 
 const accountsAfter = `-- name: AccountsAfter :many
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
 `
 
 type AccountsAfterParams struct {
@@ -85,6 +89,8 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 			&i.UpdatedAt,
 			&i.OrderSums,
 			&i.Roles,
+			&i.VerifiedEmail,
+			&i.EmailUnconfirmed,
 		); err != nil {
 			return nil, err
 		}
@@ -142,20 +148,23 @@ func (q *Queries) RemoveAccount(ctx context.Context, id string) error {
 
 const saveAccount = `-- name: SaveAccount :exec
 UPDATE accounts
-SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9
+SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
+  verified_email = $10, email_unconfirmed = $11
 WHERE id = $1
 `
 
 type SaveAccountParams struct {
-	ID           string
-	Name         string
-	Email        string
-	EmailKey     string
-	PasswordHash string
-	Admin        bool
-	Version      int64
-	UpdatedAt    int64
-	Roles        string
+	ID               string
+	Name             string
+	Email            string
+	EmailKey         string
+	PasswordHash     string
+	Admin            bool
+	Version          int64
+	UpdatedAt        int64
+	Roles            string
+	VerifiedEmail    string
+	EmailUnconfirmed bool
 }
 
 func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error {
@@ -169,6 +178,8 @@ func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error 
 		arg.Version,
 		arg.UpdatedAt,
 		arg.Roles,
+		arg.VerifiedEmail,
+		arg.EmailUnconfirmed,
 	)
 	return err
 }

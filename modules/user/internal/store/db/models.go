@@ -5,17 +5,19 @@
 package db
 
 type Account struct {
-	ID           string
-	Name         string
-	Email        string
-	EmailKey     string
-	PasswordHash string
-	Admin        bool
-	Version      int64
-	CreatedAt    int64
-	UpdatedAt    int64
-	OrderSums    string
-	Roles        string
+	ID               string
+	Name             string
+	Email            string
+	EmailKey         string
+	PasswordHash     string
+	Admin            bool
+	Version          int64
+	CreatedAt        int64
+	UpdatedAt        int64
+	OrderSums        string
+	Roles            string
+	VerifiedEmail    string
+	EmailUnconfirmed bool
 }
 
 type ApiKey struct {
@@ -31,6 +33,31 @@ type ApiKey struct {
 type GuessMark struct {
 	Name   string
 	EndsAt int64
+}
+
+type MailLimit struct {
+	Digest []byte
+	FullAt int64
+}
+
+type MailLink struct {
+	AccountID string
+	Kind      string
+	Digest    []byte
+	Address   string
+	ExpiresAt int64
+}
+
+type MailQueue struct {
+	ID        string
+	Kind      string
+	AccountID string
+	Address   string
+	QueuedAt  int64
+	DueAt     int64
+	Attempts  int64
+	Failure   string
+	GivenUp   bool
 }
 
 type Revocation struct {

@@ -13,7 +13,8 @@ VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9);
 
 -- name: SaveAccount :exec
 UPDATE accounts
-SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9
+SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
+  verified_email = $10, email_unconfirmed = $11
 WHERE id = $1;
 
 -- name: RemoveAccount :exec

@@ -1,0 +1,77 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"holon/modules/user"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// The paths that links lead to. GET serves a page, which sends the token to the same path with POST.
+const (
+	ResetPath  = "/users/reset-password"
+	VerifyPath = "/users/verify-email"
+)
+
+// addLinks adds the routes that ask for links and use them.
+func addLinks(a *web.API, links user.Links) {
+	const same = "The answer is the same whether or not the address has an account."
+	request := []status.Code{status.Exhausted, status.StorageFull}
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/reset-link", ID: "request-reset", Summary: "Ask for a reset link by mail",
+		About: same, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: request},
+		requestLink(links.RequestReset))
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/verification-link", ID: "request-verification", Summary: "Ask for a verification link by mail",
+		About: same, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: request},
+		requestLink(links.RequestVerification))
+
+	web.Add(a, web.Route{Method: http.MethodPost, Path: ResetPath, ID: "reset-password", Summary: "Set a password with a reset link",
+		About:  "Uses up the link, and ends all sessions of the account.",
+		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.StorageFull}},
+		func(ctx context.Context, in *resetIn) (*struct{}, error) {
+			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password})
+			return nil, err
+		})
+	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",
+		About:  "Uses up the link.",
+		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.StorageFull}},
+		func(ctx context.Context, in *verifyIn) (*struct{}, error) {
+			_, err := links.VerifyEmail(ctx, user.VerifyEmailRequest{Token: in.Body.Token})
+			return nil, err
+		})
+
+	const unused = "An HTML page for a browser. Opening it does not use up the link."
+	web.Add(a, web.Route{Method: http.MethodGet, Path: ResetPath, ID: "get-reset-page", Summary: "Open a reset link",
+		About: unused, Access: web.Public, Alone: true, Yields: true},
+		page{Title: "Reset your password", Button: "Set password", Password: true, Done: "Your password is set. You can sign in with it now."}.serve)
+	web.Add(a, web.Route{Method: http.MethodGet, Path: VerifyPath, ID: "get-verification-page", Summary: "Open a verification link",
+		About: unused, Access: web.Public, Alone: true, Yields: true},
+		page{Title: "Verify your address", Button: "Verify", Done: "Your address is verified."}.serve)
+}
+
+type linkIn struct {
+	Body struct {
+		Email string `json:"email" format:"email" maxLength:"254" example:"ada@example.com"`
+	}
+}
+
+func requestLink(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkIn) (*struct{}, error) {
+	return func(ctx context.Context, in *linkIn) (*struct{}, error) {
+		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientOf(ctx)})
+		return nil, err
+	}
+}
+
+type resetIn struct {
+	Body struct {
+		Token    string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
+		Password string `json:"password" minLength:"8" maxLength:"128" example:"correct horse"`
+	}
+}
+
+type verifyIn struct {
+	Body struct {
+		Token string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
+	}
+}

@@ -1,0 +1,173 @@
+package links_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/modules/user"
+	"holon/modules/user/internal/links"
+	"holon/transport/status"
+)
+
+func TestRetriesAndGivingUp(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	r.send = func(_ context.Context, m user.Mail) error { return fmt.Errorf("451 %s\x00\xff\n%s", m.To, m.Link) }
+	first := r.link(r.RequestVerification, "ada@example.com")
+	require.Equal(t, "451 RECIPIENT \ufffd https://shop.test/#/v?token=***", r.queue().Items[0].Error)
+	for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 600, 600} {
+		r.pass(seconds*time.Second - time.Millisecond)
+		require.Empty(t, r.deliver())
+		r.pass(time.Millisecond)
+		require.Len(t, r.deliver(), 1)
+	}
+	refused(t, "invalid_link", r.verify(first))
+
+	r.pass(24 * time.Hour)
+	r.send = func(context.Context, user.Mail) error { panic("a fault of the program") }
+	require.Len(t, r.deliver(), 1)
+	require.Equal(t, user.MailQueue{GivenUp: 1, Items: []user.QueuedMail{{
+		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&world{}).now(), Attempts: 11, Error: "panic: a fault of the program",
+	}}}, r.queue())
+
+	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.link(r.RequestReset, "ada@example.com")
+	require.EqualValues(t, 2, r.queue().GivenUp)
+	families, err := r.metrics.Gather()
+	require.NoError(t, err)
+	values := make(map[string]float64)
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			name := f.GetName()
+			for _, l := range m.GetLabel() {
+				name += " " + l.GetValue()
+			}
+			values[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
+		}
+	}
+	require.Equal(t, map[string]float64{
+		"holon_user_mails_total verification failed": 10, "holon_user_mails_total verification given_up": 1, "holon_user_mails_total reset given_up": 1,
+		"holon_user_mails_given_up": 2, "holon_capacity_used  mail_queue": 0, "holon_capacity_limit  mail_queue": 10_000,
+	}, values)
+
+	r.pass(7 * 24 * time.Hour)
+	require.Empty(t, r.deliver())
+	require.Zero(t, r.rows("mail_queue")+r.rows("mail_links")+r.rows("mail_limits"))
+}
+
+func TestOutageEndsInOneMail(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	r.send = func(context.Context, user.Mail) error { return errors.New("down") }
+	for range 3 {
+		r.link(r.RequestVerification, "ada@example.com")
+	}
+	r.send = nil
+	r.pass(time.Hour)
+	mails := r.deliver()
+	require.Len(t, mails, 1)
+	require.NoError(t, r.verify(tokenOf(mails[0])))
+	r.ask(r.RequestVerification, "ada@example.com")
+	require.Empty(t, r.deliver(), "the address is verified")
+}
+
+func TestStopFreesTheMail(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	sending := make(chan struct{})
+	r.send = func(ctx context.Context, _ user.Mail) error {
+		close(sending)
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	stop := r.courier.Start()
+	r.ask(r.RequestReset, "ada@example.com")
+	<-sending
+	stop()
+	r.send = nil
+	require.Len(t, r.deliver(), 2, "the next run does not wait for the claim")
+}
+
+func TestReplicas(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	database, err := postgres.Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	_, err = postgres.Prepare(t.Context(), database, database, []string{"user"})
+	require.NoError(t, err)
+	w := &world{t: t}
+	var all []*replica
+	for range 3 {
+		all = append(all, w.replica(links.Settings{}, &storage.Server{Database: database}))
+	}
+	// together runs n calls at once, spread over the replicas, and counts their outcomes.
+	together := func(n int, call func(*replica) error) map[string]int {
+		var calls sync.WaitGroup
+		errs := make([]error, n)
+		for i := range n {
+			calls.Go(func() { errs[i] = call(all[i%len(all)]) })
+		}
+		calls.Wait()
+		count := make(map[string]int)
+		for _, err := range errs {
+			if err == nil {
+				count["ok"]++
+			} else {
+				count[status.From(err).Reason]++
+			}
+		}
+		return count
+	}
+	r := all[0]
+	r.account("ada@example.com")
+
+	require.Equal(t, map[string]int{"ok": 3, "too_many_mails": 9}, together(12, func(r *replica) error {
+		_, err := r.RequestReset(t.Context(), user.LinkRequest{Email: "nobody@example.com"})
+		return err
+	}))
+
+	for i := range 12 {
+		email := fmt.Sprint(i, "@example.com")
+		r.account(email)
+		r.ask(r.RequestReset, email)
+	}
+	require.Equal(t, map[string]int{"ok": 3}, together(3, func(r *replica) error {
+		for {
+			if wait, err := r.courier.Step(t.Context()); err != nil || wait > 0 {
+				return err
+			}
+		}
+	}))
+	mails := r.deliver()
+	require.Len(t, mails, 12, "each mail is sent by one replica")
+
+	require.Equal(t, map[string]int{"ok": 1, "invalid_link": 5}, together(6, func(r *replica) error { return r.reset(tokenOf(mails[0])) }))
+
+	// A replica hangs in an attempt, as if it had crashed. Another takes over when the claim ends.
+	w.send = func(context.Context, user.Mail) error {
+		w.send = nil
+		w.pass(time.Minute - time.Second)
+		require.Len(t, all[1].deliver(), 1, "only the attempt that hangs")
+		w.pass(time.Second)
+		mails = all[1].deliver()
+		return errors.New("too late")
+	}
+	r.ask(r.RequestVerification, "ada@example.com")
+	r.deliver()
+	require.Len(t, mails, 1)
+	require.NoError(t, all[2].verify(tokenOf(mails[0])))
+	require.Empty(t, r.queue().Items)
+}

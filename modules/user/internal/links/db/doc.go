@@ -1,0 +1,2 @@
+// Package db is the code that sqlc makes of the queries of package links; `make generate` writes it anew.
+package db

@@ -1,0 +1,68 @@
+package links
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"time"
+
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links/db"
+)
+
+// limit allows a burst of mails, and then one in each interval. Its state is in the database, so it holds over all replicas.
+type limit struct {
+	name     string
+	burst    int64
+	interval time.Duration
+}
+
+// requestsFor limits the links that anyone can ask for. Only requests count here: if other mails did, the limit would show that
+// the address has an account.
+func requestsFor(kind user.MailKind, address string) limit {
+	return limit{"request " + string(kind) + " " + core.EmailKey(address), 3, 20 * time.Minute}
+}
+
+// changesFor limits the mails that changes of accounts cause. subject is an address, or the id of an account.
+func changesFor(kind user.MailKind, subject string) limit {
+	return limit{"change " + string(kind) + " " + core.EmailKey(subject), 5, 20 * time.Minute}
+}
+
+// fromClient limits one client over all addresses. A client that may be a proxy has no limit.
+func fromClient(client string) []limit {
+	if client = core.ClientKey(client); client == "" {
+		return nil
+	}
+	return []limit{{"client " + client, 30, 2 * time.Minute}}
+}
+
+// take counts one mail against all limits. If one is used up, it counts nothing and returns how long to wait.
+func take(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wait time.Duration, err error) {
+	rows := make([]db.PutFullAtParams, len(limits))
+	for i, l := range limits {
+		key := digest(l.name)
+		fullAt, err := q.FullAt(ctx, key)
+		if err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return 0, err
+		}
+		used := max(time.UnixMicro(fullAt).Sub(now), 0) + l.interval
+		wait = max(wait, used-time.Duration(l.burst)*l.interval)
+		rows[i] = db.PutFullAtParams{Digest: key, FullAt: now.Add(used).UnixMicro()}
+	}
+	if wait > 0 {
+		return wait, nil
+	}
+	for _, row := range rows {
+		if err := q.PutFullAt(ctx, row); err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+func digest(text string) []byte {
+	sum := sha256.Sum256([]byte(text))
+	return sum[:]
+}

@@ -1,0 +1,191 @@
+package links_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules/storage"
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/store"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const password = "correct horse"
+
+// world is a clock that only the test moves, a sender and an announcer, which all replicas share.
+type world struct {
+	t      *testing.T
+	passed atomic.Int64
+	// send answers each attempt; nil accepts it.
+	send func(context.Context, user.Mail) error
+
+	mu    sync.Mutex
+	tried []user.Mail
+}
+
+func (w *world) now() time.Time {
+	return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(time.Duration(w.passed.Load()))
+}
+
+func (w *world) pass(d time.Duration) { w.passed.Add(int64(d)) }
+
+func (w *world) Announce(context.Context, contract.Fact) error { return nil }
+
+func (w *world) Send(ctx context.Context, m user.Mail) error {
+	w.mu.Lock()
+	w.tried = append(w.tried, m)
+	w.mu.Unlock()
+	if w.send == nil {
+		return nil
+	}
+	return w.send(ctx, m)
+}
+
+// replica is the module on a real database, with a courier that moves only when the test says so.
+type replica struct {
+	*world
+	*links.Service
+	core    *core.Core
+	store   core.Store
+	courier *links.Courier
+	sql     *storage.Queries[storage.DBTX]
+	metrics *prometheus.Registry
+}
+
+// start returns a replica on a file.
+func start(t *testing.T, s links.Settings) *replica { return (&world{t: t}).replica(s, nil) }
+
+func (w *world) replica(s links.Settings, server *storage.Server) *replica {
+	t, log := w.t, slog.New(slog.DiscardHandler)
+	migrations, err := store.Migrations()
+	require.NoError(t, err)
+	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log, Server: server, Twice: true})
+	require.NoError(t, err)
+	r := &replica{world: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
+	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
+	s.ResetTTL, s.VerifyTTL = 10*time.Minute, 24*time.Hour
+	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
+	require.NoError(t, err)
+	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, Hashes: 4, Guesses: 10, Mails: queue}, w.now)
+	require.NoError(t, err)
+	r.Service = links.NewService(queue, core.NewAddresses(r.core))
+	r.courier = links.NewCourier(queue, core.NewAddresses(r.core), links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	require.NoError(t, r.core.Start(t.Context()))
+	r.deliver()
+	return r
+}
+
+// account adds an account without the cost of a hash. Its id is the part of the address before the @.
+func (r *replica) account(email string) (id string) {
+	id, _, _ = strings.Cut(email, "@")
+	require.NoError(r.t, r.store.Update(r.t.Context(), func(ctx context.Context, rows core.Rows) error {
+		return rows.Insert(ctx, core.Account{ID: id, Name: "Ada", Email: email, Version: 1})
+	}))
+	return id
+}
+
+// deliver runs the courier until nothing is due, and returns all attempts since the last call.
+func (r *replica) deliver() []user.Mail {
+	r.t.Helper()
+	for wait := time.Duration(0); wait == 0; {
+		var err error
+		wait, err = r.courier.Step(r.t.Context())
+		require.NoError(r.t, err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	tried := r.tried
+	r.tried = nil
+	return tried
+}
+
+// link asks for a link and returns its token.
+func (r *replica) link(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) string {
+	r.t.Helper()
+	r.ask(request, email)
+	mails := r.deliver()
+	require.Len(r.t, mails, 1)
+	return tokenOf(mails[0])
+}
+
+func (r *replica) ask(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) {
+	r.t.Helper()
+	_, err := request(r.t.Context(), user.LinkRequest{Email: email})
+	require.NoError(r.t, err)
+}
+
+func tokenOf(m user.Mail) string {
+	_, token, _ := strings.Cut(m.Link, "token=")
+	return token
+}
+
+func (r *replica) verify(token string) error {
+	_, err := r.VerifyEmail(r.t.Context(), user.VerifyEmailRequest{Token: token})
+	return err
+}
+
+func (r *replica) reset(token string) error {
+	_, err := r.ResetPassword(r.t.Context(), user.ResetPasswordRequest{Token: token, Password: password})
+	return err
+}
+
+func (r *replica) as(id string) context.Context {
+	return contract.WithPrincipal(r.t.Context(), contract.Principal{Subject: id})
+}
+
+func (r *replica) move(id, email, current string) (user.User, error) {
+	return r.core.Update(r.as(id), user.UpdateRequest{ID: id, Email: &email, CurrentPassword: current})
+}
+
+func (r *replica) exec(statement string) {
+	r.t.Helper()
+	require.NoError(r.t, r.sql.Write(r.t.Context(), func(ctx context.Context, c storage.DBTX) error {
+		_, err := c.ExecContext(ctx, statement)
+		return err
+	}))
+}
+
+func (r *replica) rows(table string) (n int) {
+	r.t.Helper()
+	require.NoError(r.t, r.sql.Read(r.t.Context(), func(ctx context.Context, c storage.DBTX) error {
+		return c.QueryRowContext(ctx, "SELECT count(*) FROM "+table).Scan(&n)
+	}))
+	return n
+}
+
+func (r *replica) queue() user.MailQueue {
+	r.t.Helper()
+	q, err := r.ListMail(r.t.Context(), user.ListMailRequest{})
+	require.NoError(r.t, err)
+	return q
+}
+
+func refused(t *testing.T, reason string, err error) {
+	t.Helper()
+	require.Error(t, err)
+	require.Equal(t, reason, status.From(err).Reason, "%v", err)
+}
+
+// summary lists the kind and the recipient of each mail.
+func summary(mails []user.Mail) (list []string) {
+	for _, m := range mails {
+		list = append(list, string(m.Kind)+" "+m.To)
+	}
+	return list
+}

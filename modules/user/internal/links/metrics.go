@@ -1,0 +1,42 @@
+package links
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/modules/user"
+	"holon/transport/capacity"
+)
+
+// The outcomes that holon_user_mails_total counts.
+const (
+	sent    = "sent"
+	failed  = "failed"
+	givenUp = "given_up"
+	limited = "limited"
+)
+
+type metrics struct {
+	mails *prometheus.CounterVec
+	// waiting and givenUp are the queue's rows when this node last looked.
+	waiting, givenUp atomic.Int64
+}
+
+func newMetrics(r prometheus.Registerer) (*metrics, error) {
+	m := &metrics{mails: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "holon_user_mails_total", Help: "Mails that were sent, failed and will be retried, were given up, or were refused by a limit.",
+	}, []string{"kind", "outcome"})}
+	return m, errors.Join(
+		r.Register(m.mails),
+		r.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "holon_user_mails_given_up", Help: "Mails that were given up in the last seven days.",
+		}, func() float64 { return float64(m.givenUp.Load()) })),
+		r.Register(capacity.Of("mail_queue", "", func() (int, int) { return int(m.waiting.Load()), maxWaiting })),
+	)
+}
+
+func (m *metrics) count(kind user.MailKind, outcome string) {
+	m.mails.WithLabelValues(string(kind), outcome).Inc()
+}

@@ -1,0 +1,54 @@
+-- name: AddMail :exec
+INSERT INTO mail_queue (id, kind, account_id, address, queued_at, due_at, attempts, failure, given_up)
+VALUES ($1, $2, $3, $4, $5, $6, 0, '', false);
+
+-- name: QueueState :one
+SELECT count(CASE WHEN NOT given_up THEN 1 END) AS waiting, count(CASE WHEN given_up THEN 1 END) AS given_up,
+  CAST(coalesce(min(due_at), 0) AS bigint) AS due_at
+FROM mail_queue;
+
+-- name: DueMails :many
+SELECT * FROM mail_queue WHERE due_at <= $1 ORDER BY due_at LIMIT $2;
+
+-- name: NewestMails :many
+SELECT * FROM mail_queue ORDER BY queued_at DESC LIMIT $1;
+
+-- name: ClaimMail :exec
+UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 WHERE id = $5;
+
+-- name: FailMail :exec
+UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3 WHERE id = $4 AND attempts = $5;
+
+-- name: RemoveMail :exec
+DELETE FROM mail_queue WHERE id = $1;
+
+-- name: RemoveOtherMails :exec
+DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2 AND id <> $3;
+
+-- name: RemoveMailsOf :exec
+DELETE FROM mail_queue WHERE account_id = $1;
+
+-- name: PutLink :exec
+INSERT INTO mail_links (account_id, kind, digest, address, expires_at) VALUES ($1, $2, $3, $4, $5)
+ON CONFLICT (account_id, kind) DO UPDATE SET digest = excluded.digest, address = excluded.address, expires_at = excluded.expires_at;
+
+-- name: Link :one
+SELECT account_id, address FROM mail_links WHERE digest = $1 AND kind = $2 AND expires_at > $3;
+
+-- name: RemoveLink :exec
+DELETE FROM mail_links WHERE digest = $1;
+
+-- name: RemoveLinksOf :exec
+DELETE FROM mail_links WHERE account_id = $1;
+
+-- name: SweepLinks :exec
+DELETE FROM mail_links WHERE expires_at <= $1;
+
+-- name: FullAt :one
+SELECT full_at FROM mail_limits WHERE digest = $1;
+
+-- name: PutFullAt :exec
+INSERT INTO mail_limits (digest, full_at) VALUES ($1, $2) ON CONFLICT (digest) DO UPDATE SET full_at = excluded.full_at;
+
+-- name: SweepLimits :exec
+DELETE FROM mail_limits WHERE full_at <= $1;

@@ -1,0 +1,214 @@
+package links
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strconv"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links/db"
+	"holon/transport/status"
+)
+
+// maxListed is how many mails ListMail returns.
+const maxListed = 200
+
+// Service answers the methods of user.Links and user.MailAdmin.
+type Service struct {
+	queue    *Queue
+	accounts core.Addresses
+	warning  rate.Sometimes
+}
+
+// NewService returns the methods over a queue and the accounts in its database.
+func NewService(q *Queue, accounts core.Addresses) *Service {
+	return &Service{queue: q, accounts: accounts, warning: rate.Sometimes{Interval: time.Minute}}
+}
+
+// RequestReset queues a reset link.
+func (s *Service) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
+	return user.LinkReply{}, s.request(ctx, user.MailReset, r)
+}
+
+// RequestVerification queues a verification link.
+func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
+	return user.LinkReply{}, s.request(ctx, user.MailVerification, r)
+}
+
+// request must not read an account: its reply and its duration would show whether there is one.
+func (s *Service) request(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
+	if err := s.accounts.Check(r.Email); err != nil {
+		return err
+	}
+	if err := s.setUp(ctx); err != nil {
+		return err
+	}
+	switch state, err := s.queue.state(ctx); {
+	case err != nil:
+		return err
+	case state.Waiting >= maxWaiting:
+		return status.New(status.Unavailable, "mail_queue_full", "%d mails wait to be sent", maxWaiting).With(status.DetailRetryAfter, "60")
+	}
+	var wait time.Duration
+	err := s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) (err error) {
+		wait, err = s.queue.add(ctx, kind, "", r.Email, append(fromClient(r.Client), requestsFor(kind, r.Email))...)
+		return err
+	})
+	if err != nil || wait == 0 {
+		return err
+	}
+	s.queue.metrics.count(kind, limited)
+	return status.New(status.Exhausted, "too_many_mails", "too many mails were requested for this address or by this client").
+		With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second))).
+		With(status.DetailHint, "use the link in the latest mail, or ask again later")
+}
+
+// setUp refuses while this node has no way to send mail.
+func (s *Service) setUp(ctx context.Context) error {
+	if s.queue.served.Load() {
+		return nil
+	}
+	s.warning.Do(func() {
+		s.queue.log.WarnContext(ctx, "a link was requested, but this node cannot send mail", "hint", HowToSetUp)
+	})
+	return status.New(status.Unavailable, "mail_not_set_up", "this service is not set up to send mail").With(status.DetailHint, HowToSetUp)
+}
+
+// HowToSetUp is the advice for the operator of a node that cannot send mail.
+const HowToSetUp = "set user.mail.smtp, user.mail.from and user.mail.url on the nodes that run user"
+
+// ResetPassword uses up a reset link.
+func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
+	// Only a good link is worth a hash, and a hash takes too long for a transaction.
+	var link db.LinkRow
+	err := s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
+		link, err = s.find(ctx, q, user.MailReset, r.Token)
+		return err
+	})
+	if err != nil {
+		return user.User{}, err
+	}
+	hash, err := s.accounts.Hash(ctx, link.AccountID, r.Password)
+	if err != nil {
+		return user.User{}, err
+	}
+	return s.use(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
+		return s.accounts.Reset(ctx, a, hash)
+	})
+}
+
+// VerifyEmail uses up a verification link.
+func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
+	return s.use(ctx, user.MailVerification, r.Token, s.accounts.Verify)
+}
+
+// use removes a link and changes its account in one transaction, so that only one of several requests succeeds.
+func (s *Service) use(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
+	return s.write(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
+		link, err := s.find(ctx, q, kind, token)
+		if err != nil {
+			return user.User{}, err
+		}
+		// A node of an earlier release changes and deletes accounts without removing their links.
+		a, err := s.accounts.ByID(ctx, link.AccountID)
+		if errors.Is(err, core.ErrNotFound) || err == nil && a.Email != link.Address {
+			err = invalidLink()
+		}
+		if err != nil {
+			return user.User{}, err
+		}
+		if err := q.RemoveLink(ctx, digest(token)); err != nil {
+			return user.User{}, err
+		}
+		return change(ctx, a)
+	})
+}
+
+func (s *Service) find(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
+	link, err := q.Link(ctx, db.LinkParams{Digest: digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
+	if errors.Is(err, sql.ErrNoRows) {
+		err = invalidLink()
+	}
+	return link, err
+}
+
+func invalidLink() error {
+	return status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
+		With(status.DetailHint, "ask for a new link")
+}
+
+// SendReset queues a reset link for the operator, who may learn why there is none.
+func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
+	if err := s.setUp(ctx); err != nil {
+		return user.User{}, err
+	}
+	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
+		a, err := s.accounts.ByEmail(ctx, r.Email)
+		if err != nil {
+			return user.User{}, err
+		}
+		if a.EmailUnconfirmed {
+			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "this address was set without the account's password, so it may not be the owner's").
+				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
+		}
+		_, err = s.queue.add(ctx, user.MailReset, a.ID, a.Email)
+		return s.accounts.Public(a), err
+	})
+}
+
+// MarkVerified takes the operator's word that an address is the owner's.
+func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user.User, error) {
+	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
+		a, err := s.accounts.ByEmail(ctx, r.Email)
+		if err != nil {
+			return user.User{}, err
+		}
+		a.EmailUnconfirmed = false
+		return s.accounts.Verify(ctx, a)
+	})
+}
+
+// write runs a transaction that returns an account.
+func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Queries) (user.User, error)) (u user.User, err error) {
+	err = s.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) (err error) {
+		u, err = fn(ctx, q)
+		return err
+	})
+	if err != nil {
+		return user.User{}, s.accounts.Failure(err)
+	}
+	return u, nil
+}
+
+// ListMail returns the queue.
+func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.MailQueue, error) {
+	state, err := s.queue.state(ctx)
+	if err != nil {
+		return user.MailQueue{}, err
+	}
+	var rows []db.MailQueue
+	err = s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
+		rows, err = q.NewestMails(ctx, maxListed)
+		return err
+	})
+	list := user.MailQueue{Waiting: state.Waiting, GivenUp: state.GivenUp, Items: make([]user.QueuedMail, len(rows))}
+	for i, row := range rows {
+		list.Items[i] = user.QueuedMail{
+			Kind: user.MailKind(row.Kind), To: row.Address, QueuedAt: time.UnixMicro(row.QueuedAt).UTC(), Attempts: row.Attempts, Error: row.Failure,
+		}
+		if !row.GivenUp {
+			list.Items[i].NextAt = time.UnixMicro(row.DueAt).UTC()
+		}
+	}
+	return list, err
+}
+
+var (
+	_ user.Links     = (*Service)(nil)
+	_ user.MailAdmin = (*Service)(nil)
+)

@@ -1,0 +1,181 @@
+package links_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/user"
+	"holon/modules/user/internal/links"
+	"holon/transport/status"
+)
+
+func TestWhatEndsALink(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	for name, end := range map[string]func(id, email, token string){
+		"use":   func(_, _, token string) { require.NoError(t, r.verify(token)) },
+		"age":   func(_, _, _ string) { r.pass(24 * time.Hour) },
+		"newer": func(_, email, _ string) { r.link(r.RequestVerification, email) },
+		"password": func(id, _, _ string) {
+			_, err := r.core.SetPassword(t.Context(), user.SetPasswordRequest{ID: id, Password: password})
+			require.NoError(t, err)
+		},
+		"address-and-back": func(id, email, _ string) {
+			for _, to := range []string{"other@example.com", email} {
+				_, err := r.move(id, to, "")
+				require.NoError(t, err)
+			}
+		},
+		"earlier-release": func(id, _, _ string) {
+			r.exec("UPDATE accounts SET email = 'x@example.com', email_key = 'x' WHERE id = '" + id + "'")
+		},
+	} {
+		email := name + "@example.com"
+		id := r.account(email)
+		token := r.link(r.RequestVerification, email)
+		refused(t, "invalid_link", r.reset(token)) // a link does only what it was sent for
+		end(id, email, token)
+		refused(t, "invalid_link", r.verify(token))
+	}
+
+	r.account("ada@example.com")
+	token := r.link(r.RequestReset, "ada@example.com")
+	r.pass(10*time.Minute - time.Second)
+	_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: token, Password: "short"})
+	require.ErrorContains(t, err, "8 to 128", "the link is still good")
+	r.pass(time.Second)
+	refused(t, "invalid_link", r.reset(token))
+	refused(t, "invalid_link", r.reset(""))
+}
+
+func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("kim@example.com")
+	answers := func(email string) (all []string) {
+		for range 5 {
+			_, err := r.RequestReset(t.Context(), user.LinkRequest{Email: email})
+			all = append(all, fmt.Sprintf("%v, %d rows", err, r.rows("mail_queue")))
+			if err != nil {
+				refused(t, "too_many_mails", err)
+				require.Equal(t, "1200", status.From(err).Details[status.DetailRetryAfter])
+			}
+		}
+		return all
+	}
+	unknown := answers("nobody@example.com")
+	require.Empty(t, r.deliver())
+	require.Equal(t, unknown, answers("\u212aIM@example.com"))
+	require.Contains(t, unknown[3], "too many mails")
+	mails := r.deliver()
+	require.Len(t, mails, 3)
+	require.Equal(t, "kim@example.com", mails[0].To, "the mail goes to the account's spelling")
+
+	r.pass(20 * time.Minute)
+	r.link(r.RequestReset, "kim@example.com")
+}
+
+func TestLimitsOfClientAndQueue(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	ask := func(i int, client string) error {
+		_, err := r.RequestReset(t.Context(), user.LinkRequest{Email: fmt.Sprint(i, "@example.com"), Client: client})
+		return err
+	}
+	for i := range 30 {
+		require.NoError(t, ask(i, fmt.Sprint("2001:db8::", i)))
+	}
+	refused(t, "too_many_mails", ask(30, "2001:db8::ff"))
+	require.NoError(t, ask(30, "192.0.2.1"))
+
+	r.pass(time.Hour)
+	require.Empty(t, r.deliver())
+	require.Zero(t, r.rows("mail_limits")+r.rows("mail_queue"), "nothing stays of unknown addresses")
+
+	r.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)
+		INSERT INTO mail_queue SELECT i, 'reset', '', 'a@example.com', 0, 0, 0, '', false FROM n`)
+	refused(t, "mail_queue_full", ask(0, ""))
+}
+
+func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{Notify: true})
+	id := r.account("kim@example.com")
+	require.NoError(t, r.reset(r.link(r.RequestReset, "kim@example.com")))
+	require.Equal(t, []string{"password_changed kim@example.com"}, summary(r.deliver()))
+	getsReset := func(email string) bool {
+		r.deliver()
+		r.pass(time.Hour)
+		r.ask(r.RequestReset, email)
+		return len(r.deliver()) > 0
+	}
+	signIn := func(email string) {
+		_, err := r.core.Login(t.Context(), user.LoginRequest{Email: email, Password: password})
+		require.NoError(t, err)
+	}
+
+	u, err := r.move(id, "eve@example.com", "")
+	require.NoError(t, err)
+	require.False(t, u.EmailVerified)
+	require.Equal(t, []string{"email_changed kim@example.com"}, summary(r.deliver()))
+	require.NoError(t, r.verify(r.link(r.RequestVerification, "eve@example.com")))
+	require.False(t, getsReset("eve@example.com"), "to read the mailbox is not to know the password")
+	_, err = r.SendReset(t.Context(), user.AddressRequest{Email: "eve@example.com"})
+	refused(t, "email_not_confirmed", err)
+	_, err = r.move(id, "eve@example.com", "a wrong guess")
+	refused(t, "wrong_password", err)
+
+	_, err = r.move(id, "\u212aim@example.com", "")
+	require.NoError(t, err)
+	signIn("kim@example.com")
+	require.False(t, getsReset("kim@example.com"), "the owner has not named this spelling")
+
+	_, err = r.move(id, "one@example.com", "")
+	require.NoError(t, err)
+	signIn("One@example.com")
+	require.True(t, getsReset("one@example.com"))
+
+	_, err = r.move(id, "two@example.com", password)
+	require.NoError(t, err)
+	require.True(t, getsReset("two@example.com"))
+
+	_, err = r.move(id, "three@example.com", "")
+	require.NoError(t, err)
+	u, err = r.MarkVerified(t.Context(), user.AddressRequest{Email: "three@example.com"})
+	require.NoError(t, err)
+	require.True(t, u.EmailVerified)
+	require.True(t, getsReset("three@example.com"))
+}
+
+func TestChangesCannotFloodAMailbox(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{Notify: true, Verify: true})
+	id := r.account("ada@example.com")
+	count := make(map[string]int)
+	for i := range 20 {
+		_, err := r.move(id, []string{"bob@example.com", "ada@example.com"}[i%2], "")
+		require.NoError(t, err)
+		for _, m := range summary(r.deliver()) {
+			count[m]++
+		}
+	}
+	require.Equal(t, map[string]int{
+		"email_changed ada@example.com": 5, "email_changed bob@example.com": 5, "verification bob@example.com": 3, "verification ada@example.com": 2,
+	}, count)
+}
+
+func TestDeletionRemovesLinksAndMails(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	id := r.account("ada@example.com")
+	r.link(r.RequestVerification, "ada@example.com")
+	_, err := r.SendReset(t.Context(), user.AddressRequest{Email: "ada@example.com"})
+	require.NoError(t, err)
+	require.Equal(t, 2, r.rows("mail_queue")+r.rows("mail_links"))
+	_, err = r.core.Delete(r.as(id), user.DeleteRequest{ID: id})
+	require.NoError(t, err)
+	require.Zero(t, r.rows("mail_queue")+r.rows("mail_links"))
+}

@@ -1,0 +1,92 @@
+package user
+
+import (
+	"context"
+	"time"
+)
+
+// Links resets passwords and verifies addresses with links that the module sends by mail. A link works once, and ends with
+// its lifetime, a newer link of its kind, or a change of the account's password or address.
+type Links interface {
+	// RequestReset queues a mail with a reset link. The reply does not show whether the address has an account.
+	// Errors: Invalid, Exhausted "too_many_mails", Unavailable "mail_not_set_up" or "mail_queue_full".
+	RequestReset(ctx context.Context, r LinkRequest) (LinkReply, error)
+
+	// ResetPassword uses up a reset link: it sets the password, ends all sessions and marks the address verified.
+	// Errors: Invalid "invalid_link"; Invalid for a password that breaks a rule, which leaves the link usable.
+	ResetPassword(ctx context.Context, r ResetPasswordRequest) (User, error)
+
+	// RequestVerification queues a mail with a verification link, unless the address is verified already. It replies and
+	// fails as RequestReset does.
+	RequestVerification(ctx context.Context, r LinkRequest) (LinkReply, error)
+
+	// VerifyEmail uses up a verification link and marks the address verified. Errors: Invalid "invalid_link".
+	VerifyEmail(ctx context.Context, r VerifyEmailRequest) (User, error)
+}
+
+// MailAdmin is what the operator of a node can do with addresses and mail.
+type MailAdmin interface {
+	// SendReset queues a mail with a reset link, without the limits of RequestReset. Errors: NotFound, Unavailable
+	// "mail_not_set_up", and Conflict "email_not_confirmed" if the address was set without the password.
+	//
+	//holon:callers=node
+	SendReset(ctx context.Context, r AddressRequest) (User, error)
+
+	// MarkVerified marks an address verified without a link, and allows reset links to it. Errors: NotFound.
+	//
+	//holon:idempotent callers=node
+	MarkVerified(ctx context.Context, r AddressRequest) (User, error)
+
+	// ListMail returns the mails that wait and those that were given up.
+	//
+	//holon:idempotent callers=node
+	ListMail(ctx context.Context, r ListMailRequest) (MailQueue, error)
+}
+
+// LinkRequest asks for a link by mail.
+type LinkRequest struct {
+	Email string `json:"email"`
+	// Client is the IP address of who asks, or "" if it is not known. Requests are limited for each client.
+	Client string `json:"client,omitempty"`
+}
+
+// LinkReply says that the request was accepted.
+type LinkReply struct{}
+
+// ResetPasswordRequest sets a new password. Token is the value after "token=" in the link.
+type ResetPasswordRequest struct {
+	Token    string `json:"token"`
+	Password string `json:"password"`
+}
+
+// VerifyEmailRequest verifies an address. Token is the value after "token=" in the link.
+type VerifyEmailRequest struct {
+	Token string `json:"token"`
+}
+
+// AddressRequest names an account by its address.
+type AddressRequest struct {
+	Email string `json:"email"`
+}
+
+// ListMailRequest asks for the queue.
+type ListMailRequest struct{}
+
+// MailQueue counts the mails that were not delivered. Items has the newest 200 of them, newest first.
+type MailQueue struct {
+	Waiting int64        `json:"waiting"`
+	GivenUp int64        `json:"given_up"`
+	Items   []QueuedMail `json:"items"`
+}
+
+// QueuedMail is a mail that was not delivered.
+type QueuedMail struct {
+	Kind     MailKind  `json:"kind"`
+	To       string    `json:"to"`
+	QueuedAt time.Time `json:"queued_at"`
+	Attempts int64     `json:"attempts"`
+	// NextAt is the time of the next attempt, and zero if the mail was given up.
+	NextAt time.Time `json:"next_at,omitzero"`
+	// Error says why the last attempt failed.
+	Error string `json:"error,omitempty"`
+}

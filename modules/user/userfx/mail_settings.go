@@ -1,0 +1,125 @@
+package userfx
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/mail"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+
+	"holon/configs"
+	"holon/modules/user/internal/mailer"
+)
+
+// MailSettings is the section `user.mail` of the configuration.
+type MailSettings struct {
+	SMTP       string        `yaml:"smtp" help:"SMTP server as host:port; if empty, a node on loopback writes mails into its data dir, and any other sends none"`
+	TLS        string        `yaml:"tls" help:"starttls, implicit or none; auto means implicit for port 465, none for a server on loopback, and else starttls"`
+	Username   string        `yaml:"username" help:"user name at the SMTP server; empty means no authentication"`
+	Password   string        `yaml:"password" secret:"true" help:"password at the SMTP server"`
+	From       string        `yaml:"from" help:"sender of mails, such as Shop <shop@example.com>"`
+	URL        string        `yaml:"url" help:"public address of the gateway, such as https://shop.example.com; links in mails begin with it"`
+	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for reset links; empty means the built-in page below url"`
+	VerifyPage string        `yaml:"verify_page" help:"URL of your own page for verification links; empty means the built-in page below url"`
+	Verify     string        `yaml:"verify" help:"optional sends a verification link on request; send also sends one to each new address; require also refuses sign-in until it is used"`
+	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a reset link works; 1m to 24h"`
+	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link works; 1m to 168h"`
+}
+
+// The values of MailSettings.Verify, and the default of TLS.
+const (
+	verifyOptional = "optional"
+	verifySend     = "send"
+	verifyRequire  = "require"
+	autoTLS        = "auto"
+)
+
+// filled has the defaults in place of zero values.
+func (s MailSettings) filled() MailSettings {
+	s.TLS, s.Verify = cmp.Or(s.TLS, autoTLS), cmp.Or(s.Verify, verifyOptional)
+	s.ResetTTL, s.VerifyTTL = cmp.Or(s.ResetTTL, 10*time.Minute), cmp.Or(s.VerifyTTL, 24*time.Hour)
+	return s
+}
+
+func (s MailSettings) validate() error {
+	return errors.Join(
+		configs.OneOf("mail.tls", s.TLS, autoTLS, string(mailer.StartTLS), string(mailer.Implicit), string(mailer.None)),
+		configs.OneOf("mail.verify", s.Verify, verifyOptional, verifySend, verifyRequire),
+		configs.Between("mail.reset_ttl", s.ResetTTL, time.Minute, 24*time.Hour),
+		configs.Between("mail.verify_ttl", s.VerifyTTL, time.Minute, 7*24*time.Hour),
+		checkURL("mail.url", s.URL, "?#"), checkURL("mail.reset_page", s.ResetPage, ""), checkURL("mail.verify_page", s.VerifyPage, ""),
+		s.checkFrom(), s.checkServer(),
+	)
+}
+
+// checkURL takes an empty value, or an absolute URL without the forbidden characters.
+func checkURL(key, value, forbidden string) error {
+	u, err := url.Parse(value)
+	switch {
+	case value == "":
+	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil || strings.Contains(value, " "):
+		return configs.Invalid(key, "must be a URL such as https://shop.example.com, without a user name or spaces")
+	case strings.ContainsAny(value, forbidden):
+		return configs.Invalid(key, "must have no query and no fragment: set user.mail.reset_page and user.mail.verify_page for your own pages")
+	}
+	return nil
+}
+
+func (s MailSettings) checkFrom() error {
+	if _, err := s.from(); err != nil {
+		return configs.Invalid("mail.from", "must be an email address such as shop@example.com or Shop <shop@example.com>, not %q", s.From)
+	}
+	return nil
+}
+
+func (s MailSettings) checkServer() error {
+	if s.SMTP == "" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(s.SMTP)
+	switch {
+	case err != nil || host == "" || port == "0" || configs.Address("", s.SMTP) != nil:
+		return configs.Invalid("mail.smtp", "must be host:port, such as smtp.example.com:587")
+	case s.From == "":
+		return configs.Invalid("mail.smtp", "needs a sender: set user.mail.from, such as shop@example.com")
+	case !s.hasPages():
+		return configs.Invalid("mail.smtp", "needs an address for links: set user.mail.url, such as https://shop.example.com")
+	case (s.Username == "") != (s.Password == ""):
+		return configs.Invalid("mail.smtp", "needs both user.mail.username and user.mail.password, or neither")
+	case s.Password != "" && s.security() == mailer.None && !isLoopback(host):
+		return configs.Invalid("mail.tls", "must not be none with a password, which would cross the network unencrypted: use starttls or implicit")
+	}
+	return nil
+}
+
+// from has a default for mails that only become files.
+func (s MailSettings) from() (*mail.Address, error) {
+	if s.From == "" {
+		return &mail.Address{Address: "no-reply@localhost"}, nil
+	}
+	return mail.ParseAddress(s.From)
+}
+
+// hasPages reports whether the settings say where both kinds of link lead.
+func (s MailSettings) hasPages() bool { return s.URL != "" || s.ResetPage != "" && s.VerifyPage != "" }
+
+func (s MailSettings) security() mailer.Security {
+	switch host, port, _ := net.SplitHostPort(s.SMTP); {
+	case s.TLS != autoTLS:
+		return mailer.Security(s.TLS)
+	case port == "465":
+		return mailer.Implicit
+	case isLoopback(host):
+		return mailer.None
+	default:
+		return mailer.StartTLS
+	}
+}
+
+func isLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}

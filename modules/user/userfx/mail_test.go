@@ -1,0 +1,86 @@
+package userfx
+
+import (
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links"
+	"holon/modules/user/internal/mailer"
+	"holon/modules/user/internal/store"
+)
+
+func TestMailSettings(t *testing.T) {
+	t.Parallel()
+	good := MailSettings{SMTP: "smtp.example.com:587", From: "Shop <shop@example.com>", URL: "https://shop.example.com/api"}.filled()
+	require.NoError(t, good.validate())
+	for want, change := range map[string]func(*MailSettings){
+		"mail.smtp must be host:port":   func(s *MailSettings) { s.SMTP = "smtp://shop:sesame@smtp.example.com" },
+		"set user.mail.from":            func(s *MailSettings) { s.From = "" },
+		"mail.from must be":             func(s *MailSettings) { s.From = "a@example.com\r\nBcc: b@example.com" },
+		"set user.mail.url":             func(s *MailSettings) { s.URL, s.ResetPage = "", "https://app.example.com" },
+		"mail.url must be a URL":        func(s *MailSettings) { s.URL = "shop.example.com" },
+		"mail.url must have no query":   func(s *MailSettings) { s.URL += "?a=b" },
+		"mail.reset_page must be a URL": func(s *MailSettings) { s.ResetPage = "/reset" },
+		"or neither":                    func(s *MailSettings) { s.Password = "sesame" },
+		"mail.tls must not be none":     func(s *MailSettings) { s.Username, s.Password, s.TLS = "shop", "sesame", "none" },
+		"mail.verify must be one of":    func(s *MailSettings) { s.Verify = "true" },
+	} {
+		s := good
+		change(&s)
+		require.ErrorContains(t, s.validate(), want)
+		require.NotContains(t, s.validate().Error(), "sesame")
+	}
+	for server, want := range map[string]mailer.Security{
+		"smtp.example.com:25": mailer.StartTLS, "10.0.0.1:587": mailer.StartTLS, "smtp.example.com:465": mailer.Implicit,
+		"localhost:1025": mailer.None, "[::1]:25": mailer.None,
+	} {
+		require.Equal(t, want, MailSettings{SMTP: server}.filled().security(), server)
+	}
+}
+
+// TestWhoSendsMail only notes addresses as the node's ports. It opens none.
+func TestWhoSendsMail(t *testing.T) {
+	t.Parallel()
+	on := func(http string, s MailSettings, sender user.Sender) (*links.Courier, error) {
+		ports := new(modules.Ports)
+		ports.Set("admin", &net.UnixAddr{Name: "/run/holon/admin"})
+		ports.Set("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(http)))
+		d := delivery{Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
+		if sender != nil {
+			d.Options.Sender = func() user.Sender { return sender }
+		}
+		return d.courier()
+	}
+	c, err := on("127.0.0.1:8080", MailSettings{}, nil)
+	require.NoError(t, err)
+	require.NotNil(t, c)
+	c, err = on("[::]:8080", MailSettings{}, nil)
+	require.NoError(t, err)
+	require.Nil(t, c, "only a node on loopback writes files")
+	_, err = on("0.0.0.0:8080", MailSettings{Verify: verifyRequire}, nil)
+	require.ErrorContains(t, err, "set user.mail.smtp")
+	_, err = on("0.0.0.0:8080", MailSettings{}, new(mailer.Folder))
+	require.ErrorContains(t, err, "set user.mail.url")
+	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, new(mailer.Folder))
+	require.ErrorContains(t, err, "its own sender")
+
+	// Without a courier, a request says what to set.
+	migrations, err := store.Migrations()
+	require.NoError(t, err)
+	log := slog.New(slog.DiscardHandler)
+	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log})
+	require.NoError(t, err)
+	queue, err := newQueue(db, defaults(), nil, log, prometheus.NewRegistry())
+	require.NoError(t, err)
+	_, err = links.NewService(queue, core.Addresses{}).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
+	require.ErrorContains(t, err, "not set up to send mail")
+}
