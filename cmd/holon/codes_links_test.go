@@ -24,15 +24,14 @@ func mailedToken(t *testing.T, dir, kind string) string {
 	return string(regexp.MustCompile(`#token=(\w+)`).FindSubmatch(text)[1])
 }
 
-// links asks for a link of each kind, opens it and uses it, and then asks too often.
+// links asks for a link of each kind, opens it and uses it, and then asks too often. It ends the sessions of bob.
 func (c *census) links(dir string) {
 	c.t.Helper()
-	c.join("links@example.com")
 	for _, l := range []struct{ kind, page, more string }{
 		{"verification", "/users/verify-email", ""}, {"reset", "/users/reset-password", `,"password":"another horse"`},
 	} {
 		ask := func(code int) {
-			c.expect(code, request{method: "POST", path: "/users/" + l.kind + "-link", body: strings.NewReader(`{"email":"links@example.com"}`)})
+			c.expect(code, request{method: "POST", path: "/users/" + l.kind + "-link", body: strings.NewReader(`{"email":"bob@example.com"}`)})
 		}
 		ask(202)
 		c.expect(200, request{method: "GET", path: l.page})

@@ -67,6 +67,8 @@ func (p *processes) announced() map[string]int {
 	return f.announced()
 }
 
+func (p *processes) dataDir() string { return p.all[0].dir }
+
 func (p *processes) promote(email string) {
 	p.t.Helper()
 	holon(p.t, "user", "promote", email, "--node", p.all[0].name, "--data-dir", p.all[0].dir)

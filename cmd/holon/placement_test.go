@@ -119,7 +119,10 @@ type town interface {
 	settled()
 	announced() map[string]int
 	promote(email string)
+	dataDir() string
 }
+
+func (f *fleet) dataDir() string { return f.dir }
 
 func (f *fleet) promote(email string) {
 	f.t.Helper()
@@ -147,6 +150,7 @@ func travel(t *testing.T, to town, base string) story {
 	c.repeats(p)
 	c.pages(p)
 	c.badRequests(p)
+	c.links(to.dataDir())
 	c.completeBut(408, 429, 500, 503, 504, 507, 499)
 	s.events = to.announced()
 	return s
