@@ -63,7 +63,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 	c.d.remote.budget.Earn()
 	q := outgoing{
 		module: c.elsewhere, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.keyed(&req)),
-		home: c, waiting: &c.far.waiting,
+		home: c, waiting: &c.far.waiting, background: c.far.background.Load(),
 		take: func(reply []byte) error {
 			var fresh Resp // what an attempt before may have begun is nothing
 			resp = fresh

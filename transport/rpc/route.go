@@ -27,6 +27,8 @@ type outgoing struct {
 	until time.Time
 	// waiting counts the calls that wait for an instance, nil where nobody asks.
 	waiting *atomic.Int64
+	// background calls do not count as load of an instance.
+	background bool
 	// impatient calls do not wait for an instance.
 	impatient bool
 	// affinity sends calls that have the same one to the same instance, as long as that works; "" for any instance.
@@ -109,6 +111,11 @@ func (r *Remote) do(ctx context.Context, q *outgoing) error {
 		q.instance = e.Instance()
 		began := time.Now()
 		_, err := e.Endpoint()(ctx, q)
+		if err == nil && q.background {
+			e.Works()
+			e.Done(balance.Unknown) // which is not counted
+			return nil
+		}
 		if err == nil {
 			e.Done(balance.Worked)
 			return nil

@@ -33,8 +33,10 @@ type timing struct {
 
 	caller        contract.Caller
 	method, place string
+	// background calls are nobody's traffic.
+	background atomic.Bool
 	// The padding makes the size a multiple of 64 bytes, which the allocator aligns to a cache line.
-	_ [16]byte
+	_ [12]byte
 }
 
 func (t *timing) took(d time.Duration) {

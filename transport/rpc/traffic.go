@@ -26,6 +26,9 @@ type Traffic struct {
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
 	for _, t := range d.metrics.duration.bound() {
+		if t.background.Load() {
+			continue
+		}
 		one := Traffic{
 			Caller: t.caller, Module: t.module(), Remote: t.place == placeRemote,
 			Calls: t.calls(), Failed: t.broken.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),

@@ -8,8 +8,8 @@ import (
 	"holon/transport/status"
 )
 
-// confirmEvery is the time between two questions. The gatekeeper remembers its answers for as long, so that most cost nothing.
-const confirmEvery = 5 * time.Second
+// confirmEvery is the time between two checks. A gateway learns of a revoked token within a second, so a stream ends within five.
+const confirmEvery = 3 * time.Second
 
 // Confirm asks now and then, while a request goes on, whether its caller still may. It calls no with the error, once, when that is
 // Unauthenticated or PermissionDenied; while nobody can tell, the request goes on. Stop ends it and returns when nobody asks.
