@@ -43,13 +43,13 @@ func With(o Options) modules.Module {
 		Settings: func() any { return defaults() },
 		Surface:  api.NewSurface,
 		Offer: fx.Options(
-			modules.Run(func(k *core.Keyring, i *core.Issuers, p *core.Programs, r *Routes, c *acme.Keeper) modules.Runner {
-				return edge.Runners{k, i, p, r, c}
+			modules.Run(func(k *core.Keyring, v *core.Revocations, i *core.Issuers, p *core.Programs, r *Routes, c *acme.Keeper) modules.Runner {
+				return edge.Runners{k, v, i, p, r, c}
 			}),
 			modules.Methods(func(c *acme.Keeper) []rpc.Handler {
 				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.Tell)}
 			}),
-			fx.Provide(fx.Private, newAccounts, newKeyring, newIssuers, newPrograms, newGatekeeper, newCertificateFile, newKeeper, newCertificates),
+			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newPrograms, newGatekeeper, newCertificateFile, newKeeper, newCertificates),
 			o.authentication(),
 			fx.Provide(o.style, fx.Private),
 			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Keeper).Config),
@@ -73,6 +73,14 @@ func newKeyring(s edge.Accounts, n modules.Node, settings *Settings, log *slog.L
 	return core.NewKeyring(s, filepath.Join(n.Dir, "keys.json"), settings.KeyRefresh, log, time.Now)
 }
 
+func newRevocations(s edge.Accounts, k *core.Keyring, link rpc.Link, n modules.Node, log *slog.Logger) *core.Revocations {
+	p := core.RevocationsParams{Keys: k, Path: filepath.Join(n.Dir, "revocations.jsonl"), Log: log, Now: time.Now}
+	if _, hasUser := s.(user.Service); hasUser {
+		p.List = rpc.BindBackground(link, user.ListRevocations)
+	}
+	return core.NewRevocations(p)
+}
+
 func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*core.Issuers, error) {
 	return core.NewIssuers(core.IssuersParams{
 		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots).Fetch, Dir: n.Dir, Every: settings.IssuerRefresh, Log: log, Now: time.Now,
@@ -86,8 +94,10 @@ func newPrograms(s edge.Accounts, settings *Settings, log *slog.Logger) *core.Pr
 	return core.NewPrograms(core.ProgramsParams{Users: s, Remembered: settings.TokenCache, Questions: questions, Log: log, Now: time.Now})
 }
 
-func newGatekeeper(k *core.Keyring, i *core.Issuers, p *core.Programs, s edge.Accounts, settings *Settings) *core.Gatekeeper {
-	return core.New(core.Params{Keys: k, Issuers: i, Programs: p, Admins: core.NewAdmins(s, time.Now), Remembered: settings.TokenCache, Now: time.Now})
+func newGatekeeper(k *core.Keyring, v *core.Revocations, i *core.Issuers, p *core.Programs, s edge.Accounts, settings *Settings) *core.Gatekeeper {
+	return core.New(core.Params{
+		Keys: k, Revocations: v, Issuers: i, Programs: p, Admins: core.NewAdmins(s, time.Now), Remembered: settings.TokenCache, Now: time.Now,
+	})
 }
 
 // newCertificateFile returns nil where the settings name none.

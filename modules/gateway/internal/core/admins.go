@@ -23,7 +23,8 @@ type Accounts interface {
 }
 
 // Admins tells whether who was an admin when a token was issued still is one. It asks the user module, and remembers the answer for as
-// long as those about API keys.
+// long as those about API keys. Revocations do not replace it: a user node of an earlier release demotes and deletes without one, also
+// as a replica beside later ones.
 type Admins struct {
 	accounts Accounts
 	now      func() time.Time

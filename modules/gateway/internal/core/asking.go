@@ -141,6 +141,9 @@ func (r *ring) take(s keyset) {
 			r.log.Info("keys taken", "keys", len(next.keys), "skipped", next.skipped)
 		}
 	}
+	if !closed(r.answered) {
+		close(r.answered) // first: whoever finds a key of this answer sees that
+	}
 	r.set.Store(next)
 	if r.kept && (r.keep == 0 || next.asked.Sub(r.keptAt) < stampEvery) {
 		return

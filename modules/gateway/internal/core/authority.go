@@ -34,6 +34,8 @@ type authority struct {
 	unnamed bool
 	// types are what a token's header may name as its type, in lower case; nil means anything.
 	types []string
+	// revocable says that the issuer is the user module.
+	revocable bool
 	// takeOver makes a principal of claims that are good so far, or says what they lack.
 	takeOver func(c *claims, now time.Time) (contract.Principal, error)
 }
@@ -85,6 +87,9 @@ func (a *authority) check(ctx context.Context, token string) (entry, error) {
 	if e.principal, err = a.takeOver(&c, a.now()); err != nil {
 		return entry{}, a.because(err)
 	}
+	if a.revocable {
+		e.origin = originOf(&c)
+	}
 	e.good = c.ExpiresAt.Add(leeway)
 	return e, nil
 }
@@ -107,7 +112,7 @@ func (a *authority) checkHeader(header map[string]any) error {
 func ownAuthority(k *Keyring, now func() time.Time) *authority {
 	return &authority{
 		name: user.Issuer, audience: user.Audience, algorithms: []string{algEdDSA},
-		ring: k.ring, now: now, renew: "get a new one from POST /sessions", takeOver: takeOverOwn,
+		ring: k.ring, now: now, renew: "refresh the session, or sign in again", revocable: true, takeOver: takeOverOwn,
 		parser: newParser(user.Issuer, user.Audience, []string{algEdDSA}, now),
 	}
 }

@@ -99,7 +99,7 @@ func TestExpiredToken(t *testing.T) {
 			t.Parallel()
 			_, err := g.Authenticate(t.Context(), token.signed())
 			e := modulestest.Refused(t, err, status.Unauthenticated, "token_expired")
-			require.Contains(t, e.Details[status.DetailHint], "POST /sessions")
+			require.Contains(t, e.Details[status.DetailHint], "sign in again")
 		})
 	}
 }

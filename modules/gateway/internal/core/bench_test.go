@@ -1,12 +1,14 @@
 package core_test
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/core"
+	"holon/modules/user"
 )
 
 // BenchmarkAuthenticate measures what every request pays whose token or key has been seen before, and what the first
@@ -16,6 +18,12 @@ func BenchmarkAuthenticate(b *testing.B) {
 	is := runs(b, newIssuers(b, saying(published(allKeys()...)), b.TempDir(), time.Now, acme()))
 	own := runs(b, core.NewKeyring(answering(with(key)), b.TempDir()+"/keys.json", every, discard, time.Now))
 	programs := runs(b, core.NewPrograms(core.ProgramsParams{Users: newDesk(1), Remembered: 100, Questions: 8, Log: discard, Now: time.Now}))
+	list := &revocationList{}
+	for i := range 10_000 { // all of them after the token, which is the slow case
+		list.add(user.Revocation{Seq: now.UnixMicro() + 1 + int64(i), User: "other", Session: strconv.Itoa(i)})
+	}
+	revocations := runs(b, core.NewRevocations(core.RevocationsParams{
+		List: list.list, Keys: own, Path: b.TempDir() + "/revocations.jsonl", Log: discard, Now: time.Now}))
 	scopes := []string{"openid", "module:order", "module:user"}
 	tokens := []struct{ what, token string }{
 		{"own", good().lastingFrom(now, time.Hour).signed()},
@@ -27,7 +35,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 	}
 	for _, row := range tokens {
 		b.Run("cached "+row.what, func(b *testing.B) {
-			g := core.New(core.Params{Keys: own, Issuers: is, Programs: programs, Remembered: 100, Now: time.Now})
+			g := core.New(core.Params{Keys: own, Issuers: is, Programs: programs, Revocations: revocations, Remembered: 100, Now: time.Now})
 			_, err := g.Authenticate(b.Context(), row.token)
 			require.NoError(b, err)
 			b.ReportAllocs()

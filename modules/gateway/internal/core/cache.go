@@ -24,6 +24,8 @@ type entry struct {
 	keyID     string
 	key       *key
 	good      time.Time
+	// origin is nil for the tokens of other issuers, which cannot be revoked.
+	origin *origin
 }
 
 // cache remembers what was found out, because that costs more than everything else the gateway does. It is two maps:

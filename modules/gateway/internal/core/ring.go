@@ -50,6 +50,8 @@ type ring struct {
 	now   func() time.Time
 
 	set atomic.Pointer[keyset]
+	// answered is closed when the issuer has sent keys for the first time since the start.
+	answered chan struct{}
 	// wake tells the goroutine that somebody waits.
 	wake chan struct{}
 	// kept says that the shelf has the keys, and keptAt as of when; they belong to the goroutine.
@@ -71,7 +73,7 @@ type ring struct {
 func newRing(h habits, s shelf, log *slog.Logger, now func() time.Time) *ring {
 	return &ring{
 		habits: h, shelf: s, log: log, now: now,
-		wake: make(chan struct{}, 1), next: newAnswer(), done: make(chan struct{}),
+		answered: make(chan struct{}), wake: make(chan struct{}, 1), next: newAnswer(), done: make(chan struct{}),
 	}
 }
 

@@ -20,6 +20,7 @@ type Gatekeeper struct {
 	authorities map[string]*authority // by iss
 	programs    *Programs
 	admins      *Admins
+	revocations *Revocations
 	cache       *cache[entry]
 	now         func() time.Time
 }
@@ -34,6 +35,8 @@ type Params struct {
 	Programs *Programs
 	// Admins confirms who is one; nil believes the tokens.
 	Admins *Admins
+	// Revocations are those of holon's own tokens, nil for none.
+	Revocations *Revocations
 	// Remembered is how many tokens that were checked are remembered, to the nearest doubling.
 	Remembered int
 	Now        func() time.Time
@@ -41,7 +44,7 @@ type Params struct {
 
 // New returns a gatekeeper. It starts and stops nothing of what it is given.
 func New(p Params) *Gatekeeper {
-	g := &Gatekeeper{programs: p.Programs, admins: p.Admins, cache: newCache[entry](p.Remembered), now: p.Now,
+	g := &Gatekeeper{programs: p.Programs, admins: p.Admins, revocations: p.Revocations, cache: newCache[entry](p.Remembered), now: p.Now,
 		authorities: make(map[string]*authority)}
 	if p.Issuers != nil {
 		for _, o := range p.Issuers.all {
@@ -52,7 +55,7 @@ func New(p Params) *Gatekeeper {
 	return g
 }
 
-// Authenticate answers Unauthenticated "invalid_token" or "token_expired" for a token that is not good,
+// Authenticate answers Unauthenticated "invalid_token", "token_expired" or "token_revoked" for a token that is not good,
 // "invalid_api_key" or "api_key_expired" for an API key that is not, and Unavailable while nothing can be checked.
 func (g *Gatekeeper) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
 	if len(token) > maxToken {
@@ -64,15 +67,19 @@ func (g *Gatekeeper) Authenticate(ctx context.Context, token string) (contract.P
 	}
 	digest := digestOf(token)
 	now := g.now()
-	if e, ok := g.cache.get(digest); ok && now.Before(e.good) && e.ring.holds(e.keyID, e.key, now) {
-		return g.admins.confirmed(ctx, e.principal), nil
+	e, ok := g.cache.get(digest)
+	if !ok || !now.Before(e.good) || !e.ring.holds(e.keyID, e.key, now) {
+		var err error
+		if e, err = g.check(ctx, token); err != nil {
+			return contract.Principal{}, err
+		}
+		g.cache.put(digest, e)
 	}
-	e, err := g.check(ctx, token)
+	p, err := g.revocations.apply(ctx, e.principal, e.origin)
 	if err != nil {
 		return contract.Principal{}, err
 	}
-	g.cache.put(digest, e)
-	return g.admins.confirmed(ctx, e.principal), nil
+	return g.admins.confirmed(ctx, p), nil
 }
 
 func (g *Gatekeeper) check(ctx context.Context, token string) (entry, error) {
