@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"regexp"
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,8 +53,8 @@ type DB struct {
 	migrations fs.FS
 	log        *slog.Logger
 	metrics    *metrics
-	// portable says that a migration has portable.Directive, so times are in UTC on both engines.
-	portable bool
+	// portable reports whether a migration has portable.Directive. Then both engines return the same Go values.
+	portable func() bool
 
 	binds []binding
 	parts []part
@@ -110,7 +111,7 @@ func New(p Params) (*DB, error) {
 		version:    p.Release,
 		newStore:   p.NewStore,
 		migrations: p.Migrations,
-		portable:   portable.Asked(p.Migrations),
+		portable:   sync.OnceValue(func() bool { return portable.Asked(p.Migrations) }),
 		log:        p.Log,
 		life:       make(chan struct{}, 1),
 	}

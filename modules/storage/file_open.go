@@ -192,7 +192,7 @@ func dsn(path string, v url.Values) string {
 
 // openForModule opens connections that the module's own statements run on.
 func (f *file) openForModule(dsn string, size int) (*sql.DB, error) {
-	if f.db.portable {
+	if f.db.portable() {
 		return openPool(dsn, size, portable.Wrap)
 	}
 	return openPool(dsn, size)

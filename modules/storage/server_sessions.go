@@ -58,7 +58,7 @@ func (s *sessions) makeSlots(n int) {
 
 func (s *server) open() {
 	open := func(r postgres.Role, size int) *sql.DB {
-		r.Schema, r.Name, r.Shared, r.UTC = s.schema(), s.sessionName(s.db.node), true, s.db.portable
+		r.Schema, r.Name, r.Shared, r.UTC = s.schema(), s.sessionName(s.db.node), true, s.db.portable()
 		return s.where.Open(r, size)
 	}
 	s.writing = open(postgres.Role{}, 2*len(s.slots)) // half of them for findOut
