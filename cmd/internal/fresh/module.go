@@ -93,6 +93,8 @@ func checkName(root, name string) error {
 			"dashes and underscores, such as invoice or gift-card", name)
 	case slices.Contains(taken, pkg) || token.IsKeyword(pkg):
 		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
+	case strings.HasPrefix(tableOf(name), "holon_") || strings.HasPrefix(tableOf(name), "sqlite_"):
+		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
 	}
 	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no such folder
 	for _, other := range others {

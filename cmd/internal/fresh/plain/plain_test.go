@@ -32,3 +32,9 @@ func TestPlains(t *testing.T) {
 	require.NoError(t, n.Events().MoveTimer(t.Context(), plain.IsDue.Name, first.ID, time.Now())) // as if a day had passed
 	require.Eventually(t, func() bool { return strings.Contains(list(), `"reminded":true`) }, 10*time.Second, time.Millisecond)
 }
+
+// TestPortable names the columns that would go wrong in a file, on PostgreSQL or in db copy.
+func TestPortable(t *testing.T) {
+	t.Parallel()
+	modulestest.Portable(t, plain.Module())
+}

@@ -1,5 +1,6 @@
 -- To change a table later, add a file 00002_….sql: one that has run does not run again.
--- text, bigint, boolean and bytea are the same in a file and on a PostgreSQL server. Keep a time as a bigint of microseconds.
+-- Write PostgreSQL's types. The next line makes them work in a file too.
+-- +holon portable
 -- +goose Up
 CREATE TABLE plains (
   id       text PRIMARY KEY,
