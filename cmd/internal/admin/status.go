@@ -91,6 +91,8 @@ type StoreStatus struct {
 	Queued  int    `json:"queued_writes"`
 	// Server is there where a database server keeps the data.
 	Server *ServerStatus `json:"server,omitempty"`
+	// Problems name the columns of a file that are not portable, and what to write instead.
+	Problems []string `json:"problems,omitempty"`
 }
 
 // ServerStatus is how a node stands with a database server: where it is, how many transactions run at once at most and now, and how many

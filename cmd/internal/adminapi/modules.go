@@ -133,6 +133,9 @@ func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
 	}
 	stats := stores[at].Stats()
 	out := &admin.StoreStatus{ID: stores[at].StoreID(), File: stats.File, Journal: stats.Journal, Queued: stats.Queued}
+	for _, p := range stores[at].Problems() {
+		out.Problems = append(out.Problems, p.String())
+	}
 	if s := stats.Server; s != nil {
 		out.Server = &admin.ServerStatus{At: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
 	}

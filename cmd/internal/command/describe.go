@@ -214,6 +214,11 @@ func writeDescriptions(w io.Writer, list []description) error {
 				fmt.Fprintf(w, "  !! %s\n", text.Printable(why))
 			}
 		}
+		if d.Now != nil && d.Now.Store != nil {
+			for _, problem := range d.Now.Store.Problems {
+				fmt.Fprintf(w, "  warning: %s\n", text.Printable(problem))
+			}
+		}
 		if len(d.Needs) > 0 {
 			fmt.Fprintf(w, "  needs %s\n", strings.Join(d.Needs, ", "))
 		}
