@@ -377,6 +377,12 @@ user:
   # how long an access token is good; 1m to 24h
   # HOLON_USER_TOKEN_TTL
   #token_ttl: 1h
+  # how long a session lasts after the sign-in, however often it is refreshed; token_ttl to 8760h
+  # HOLON_USER_SESSION_TTL
+  #session_ttl: 720h
+  # how long a session lasts without a refresh; token_ttl to 8760h
+  # HOLON_USER_SESSION_IDLE
+  #session_idle: 336h
   # how long a signing key is published before it may sign; always longer than gateways take to ask
   # HOLON_USER_KEY_LEAD
   #key_lead: 1m
@@ -386,3 +392,38 @@ user:
   # wrong passwords that an account takes before each further one has to wait a minute; 0 sets no bound
   # HOLON_USER_GUESSES
   #guesses: 10
+
+  mail:
+    # SMTP server as host:port; if empty, a node on loopback writes mails into its data dir, and any other sends none
+    # HOLON_USER_MAIL_SMTP
+    #smtp: ""
+    # starttls, implicit or none; auto means implicit for port 465, none for a server on loopback, and else starttls
+    # HOLON_USER_MAIL_TLS
+    #tls: auto
+    # user name at the SMTP server; empty means no authentication
+    # HOLON_USER_MAIL_USERNAME
+    #username: ""
+    # password at the SMTP server
+    # HOLON_USER_MAIL_PASSWORD, HOLON_USER_MAIL_PASSWORD_FILE
+    #password: ""
+    # sender of mails, such as Shop <shop@example.com>
+    # HOLON_USER_MAIL_FROM
+    #from: ""
+    # public address of the gateway, such as https://shop.example.com; links in mails begin with it
+    # HOLON_USER_MAIL_URL
+    #url: ""
+    # URL of your own page for reset links; empty means the built-in page below url
+    # HOLON_USER_MAIL_RESET_PAGE
+    #reset_page: ""
+    # URL of your own page for verification links; empty means the built-in page below url
+    # HOLON_USER_MAIL_VERIFY_PAGE
+    #verify_page: ""
+    # optional sends a verification link on request; send also sends one to each new address; require also refuses sign-in until it is used
+    # HOLON_USER_MAIL_VERIFY
+    #verify: optional
+    # how long a reset link works; 1m to 24h
+    # HOLON_USER_MAIL_RESET_TTL
+    #reset_ttl: 10m
+    # how long a verification link works; 1m to 168h
+    # HOLON_USER_MAIL_VERIFY_TTL
+    #verify_ttl: 24h

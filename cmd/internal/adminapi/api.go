@@ -65,6 +65,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /user/demote", a.Auth.verb("user demote", ordered(a.Users.demote)))
 	mux.HandleFunc("POST /user/rotate-keys", a.Auth.verb("user rotate-keys", a.Users.rotateKeys))
 	a.Users.mountAPIKeys(mux, a.Auth)
+	mountMail(mux, a.Auth, a.Users.Mail)
 	a.Auth.mountConsoleKeys(mux)
 	a.mountDesks(mux)
 	mux.HandleFunc("POST /try", a.Auth.verbSaying(triedOrder, "try", ordered(a.Gateway.try)))

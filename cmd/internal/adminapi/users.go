@@ -12,8 +12,9 @@ import (
 
 // UserHandler manages users and API keys on behalf of the node's owner.
 type UserHandler struct {
-	// Users is nil where the program has no such module.
+	// The clients are nil where the program has no such module.
 	Users user.Service
+	Mail  user.MailAdmin
 }
 
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
@@ -50,9 +51,9 @@ func (h *UserHandler) mountAPIKeys(mux *http.ServeMux, auth *Auth) {
 
 // asVerb takes the request of a method as JSON. A field that it does not know is refused: a lifetime that is misspelt
 // would be for ever.
-func asVerb[Req, Resp any](users user.Service, do func(user.Service, context.Context, Req) (Resp, error)) func(context.Context, []byte) (any, error) {
+func asVerb[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) func(context.Context, []byte) (any, error) {
 	return func(ctx context.Context, body []byte) (any, error) {
-		if users == nil {
+		if any(users) == nil {
 			return nil, absent("user")
 		}
 		var r Req

@@ -11,7 +11,8 @@ import (
 
 func newUser(e program.Environment) *cobra.Command {
 	return group(&cobra.Command{Use: "user", Short: "manage admins and signing keys"},
-		newPromote(e), newDemote(e), newRotateKeys(e))
+		newPromote(e), newDemote(e), newRotateKeys(e),
+		newSendReset(e), newVerifyEmail(e), newMailList(e))
 }
 
 func newPromote(e program.Environment) *cobra.Command {

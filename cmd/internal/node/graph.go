@@ -58,6 +58,7 @@ func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...f
 // operator has the clients that the admin API uses. A client is nil where the program has no such module.
 type operator struct {
 	users    user.Service
+	mail     user.MailAdmin
 	registry registry.Service
 }
 
@@ -68,8 +69,9 @@ func operatorPart(p program.Program) (fx.Option, error) {
 		fx.In
 
 		Users    user.Service     `optional:"true"`
+		Mail     user.MailAdmin   `optional:"true"`
 		Registry registry.Service `optional:"true"`
 	}
 	return modules.Part(p.Modules, "node", contract.Node, needs,
-		fx.Provide(func(c clients) *operator { return &operator{users: c.Users, registry: c.Registry} }))
+		fx.Provide(func(c clients) *operator { return &operator{users: c.Users, mail: c.Mail, registry: c.Registry} }))
 }
