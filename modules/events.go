@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/watching"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
@@ -20,7 +21,7 @@ import (
 
 // delivering makes what all outboxes and intakes of a node share.
 func delivering() fx.Option {
-	return fx.Provide(events.NewLocal, events.NewClock, newDirect, func(r prometheus.Registerer) (*events.Metrics, error) {
+	return fx.Provide(events.NewLocal, events.NewClock, newDirect, newHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
@@ -42,6 +43,7 @@ type delivery struct {
 	Place   Placement
 	Local   *events.Local
 	Direct  *events.Direct
+	Hub     *watching.Hub
 	Clock   *events.Clock
 	Metrics *events.Metrics
 	Log     *slog.Logger
@@ -57,7 +59,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log) (*events.Outbox,
 	return events.NewOutbox(events.OutboxParams{
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: d.Direct,
 		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
-		Release: d.Node.Version, Boot: d.Node.Boot,
+		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.Watched(owner.Contract.Topics),
 	})
 }
 
@@ -88,7 +90,7 @@ func (p Placement) subscribers() []contract.Subscriber {
 
 // checkEvents refuses declarations of topics and subscribers that contradict each other.
 func checkEvents(all []Module) error {
-	var errs []error
+	errs := []error{checkWatches(all)}
 	seen := make(map[string]bool)
 	for _, m := range all {
 		for _, t := range m.Contract.Topics {
@@ -111,14 +113,17 @@ func checkEvents(all []Module) error {
 	return errors.Join(errs...)
 }
 
-// checkPlaced refuses a placed module that declares topics or subscribers and has nothing to announce or handle them
+// checkPlaced refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
 // with.
-func checkPlaced(m Module, outboxes []*events.Outbox, intakes []*events.Intake) error {
-	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
+func checkPlaced(m Module, parts placed) error {
+	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(parts.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(intakes, func(in *events.Intake) bool { return in.Module() == m.Name }) {
+	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Intake) bool { return in.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
+	}
+	if len(m.Watches) > 0 && !slices.ContainsFunc(parts.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
+		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ var results = map[wiring.Key]string{
 	wiring.KeyOf[Runner]():                "modules.Run",
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
 	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
+	wiring.KeyOf[[]events.Watcher]():      "modules.Watches",
 	wiring.KeyOf[events.Present]():        "modules.Presents",
 	wiring.KeyOf[[]schedule.Schedule]():   "modules.Schedules",
 

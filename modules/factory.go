@@ -10,6 +10,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules/internal/runmetrics"
+	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
 	"holon/transport/events"
@@ -24,6 +25,7 @@ type services struct {
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
 	local      *events.Local
+	hub        *watching.Hub
 	board      *Board
 	log        *slog.Logger
 }

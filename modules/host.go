@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/internal/runmetrics"
+	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/schedule"
@@ -43,13 +44,13 @@ type Host struct {
 
 func newHost(
 	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger,
-	registry prometheus.Registerer,
+	registry prometheus.Registerer, hub *watching.Hub,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
 		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
-	s := &services{dispatcher: d, adapter: a, local: local, board: b, log: log}
+	s := &services{dispatcher: d, adapter: a, local: local, hub: hub, board: b, log: log}
 	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, stopped: make(map[string]error)}
 	l.hosted = true
 	all, err := h.factory.first(shared)
@@ -111,7 +112,7 @@ func (h *Host) Stop() {
 func (h *Host) StopTimeout() time.Duration {
 	sum := handlersPatience
 	for _, i := range h.instances() {
-		sum += handlersPatience + i.stopTimeout()
+		sum += handlersPatience + i.stopTimeout() + h.node.hub.CloseTimeout(i.name)
 	}
 	return sum
 }

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,10 @@ func (i *instance) register() error {
 	for _, o := range i.Offers {
 		handlers = append(handlers, o.handlers...)
 	}
-	errs := []error{i.dispatcher.Register(m.Contract, handlers...), i.local.Register(i.dispatcher, m.Subscribers), checkPlaced(m, i.Outboxes, i.Intakes)}
+	errs := []error{i.dispatcher.Register(m.Contract, handlers...), i.local.Register(i.dispatcher, m.Subscribers), checkPlaced(m, i.placed)}
+	for _, r := range i.Receivers {
+		errs = append(errs, r.Register())
+	}
 	for _, own := range i.Handlers {
 		errs = append(errs, i.adapter.Register(own.module, own.handler, m.HTTP.Health))
 	}
@@ -73,6 +77,7 @@ func (i *instance) start(ctx context.Context) error {
 	if err := i.register(); err != nil {
 		return err
 	}
+	i.hub.Open(i.name)
 	if i.hooks != nil {
 		i.hooked = true
 		if err := i.hooks.Start(ctx); err != nil {
@@ -84,6 +89,9 @@ func (i *instance) start(ctx context.Context) error {
 			return fmt.Errorf("start module %s: %w", i.name, err)
 		}
 		i.started = append(i.started, r)
+	}
+	for _, r := range i.Receivers {
+		r.Start()
 	}
 	if i.running = true; i.part != nil {
 		i.dispatcher.Serve(i.name)
@@ -113,11 +121,23 @@ func (i *instance) stopTimeout() time.Duration {
 	return defaultStopTimeout
 }
 
-// stop undoes start, after waiting for running calls. It leaves behind a runner or a hook that outlasts the module's StopTimeout.
+// stop undoes start, after waiting for running calls. It leaves behind a watcher, a runner or a hook that outlasts the module's StopTimeout.
 func (i *instance) stop(ctx context.Context, wait time.Duration) error {
 	i.unregister(ctx, wait)
+	defer i.hub.Close(ctx, i.name) // last, because a runner or a hook may announce
 	ctx, cancel := context.WithTimeout(ctx, i.stopTimeout())
 	defer cancel()
+	var slow error
+	for _, r := range i.Receivers {
+		if r.Stop(ctx) != nil {
+			slow = i.tooSlow("a watcher")
+		}
+	}
+	return cmp.Or(slow, i.stopWork(ctx))
+}
+
+// stopWork stops the runners and runs the OnStop hooks.
+func (i *instance) stopWork(ctx context.Context) error {
 	runners, hooked := i.started, i.hooked
 	i.started, i.hooked, i.running = nil, false, false
 	if runners == nil && !hooked {

@@ -66,7 +66,7 @@ func (p Placement) layout() (*layout, error) {
 		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
 			continue
 		}
-		options, err := Part(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), p.settingsOf(m))
+		options, err := Part(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
 		if err != nil {
 			return nil, err
 		}

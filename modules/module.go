@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/watching"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/schedule"
@@ -38,6 +39,9 @@ type Module struct {
 	Grants, Allows []Grant
 	// Subscribers are the module's interests in topics, of others and its own. Subscriptions in the Offer handles them.
 	Subscribers []contract.Subscriber
+	// Watches are the topics that every instance of the module hears, with the watchers of [Watches] in the Offer. SurfaceWatches are
+	// those that the Surface hears on every gateway: its constructor then returns (web.Surface, []events.Watcher).
+	Watches, SurfaceWatches []contract.AnyTopic
 	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration.
 	// The Offer receives the pointer, filled in. Nil for a module without settings.
 	Settings func() any
@@ -120,6 +124,17 @@ func Subscriptions(constructor any) fx.Option {
 	)
 }
 
+// Watches lets every running instance of the module hear the topics in Module.Watches, such as to feed its streams. The constructor
+// returns []events.Watcher, made with [events.Watch]. The module needs no Storage.
+func Watches(constructor any) fx.Option {
+	return fx.Options(fx.Provide(constructor, fx.Private), receiving(newReceiver))
+}
+
+// receiving installs a constructor of a *watching.Receiver.
+func receiving(constructor any) fx.Option {
+	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"receivers"`)))
+}
+
 // Presents has subscribers corrected that have heard of what the module's data does not have, as may be after one of both was put back
 // from a backup. The constructor returns an events.Present. The module has Storage.
 func Presents(constructor any) fx.Option {
@@ -192,12 +207,13 @@ type Surfaces struct {
 type placed struct {
 	fx.In
 
-	Stores   []*storage.DB    `group:"stores"`
-	Offers   []offered        `group:"offers"`
-	Runners  []running        `group:"runners"`
-	Outboxes []*events.Outbox `group:"outboxes"`
-	Intakes  []*events.Intake `group:"intakes"`
-	Handlers []adapted        `group:"handlers"`
+	Stores    []*storage.DB        `group:"stores"`
+	Offers    []offered            `group:"offers"`
+	Runners   []running            `group:"runners"`
+	Outboxes  []*events.Outbox     `group:"outboxes"`
+	Intakes   []*events.Intake     `group:"intakes"`
+	Handlers  []adapted            `group:"handlers"`
+	Receivers []*watching.Receiver `group:"receivers"`
 }
 
 // byModule sorts the parts of a graph that several modules share.
@@ -226,6 +242,9 @@ func (p placed) byModule() map[string]*placed {
 	}
 	for _, x := range p.Handlers {
 		of(x.module).Handlers = append(of(x.module).Handlers, x)
+	}
+	for _, x := range p.Receivers {
+		of(x.Host()).Receivers = append(of(x.Host()).Receivers, x)
 	}
 	return all
 }

@@ -203,8 +203,13 @@ func TestNeeds(t *testing.T) {
 				declared[publisher] = true
 			}
 		}
+		for _, topic := range slices.Concat(m.Watches, m.SurfaceWatches) {
+			publisher := topic.Info().Module()
+			require.True(t, used[publisher] || publisher == m.Name, "module %s watches %s and imports nothing of it", m.Name, publisher)
+			declared[publisher] = true
+		}
 		for other := range used {
-			require.True(t, declared[other], "module %s imports the contract of %s, which neither its Needs nor its Uses nor its Subscribers name", m.Name, other)
+			require.True(t, declared[other], "module %s imports the contract of %s, which none of its Needs, Uses, Subscribers and Watches name", m.Name, other)
 		}
 	}
 }

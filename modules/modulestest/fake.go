@@ -13,7 +13,7 @@ import (
 // answer as if no node served them.
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake := real
-	fake.Needs, fake.Subscribers = nil, nil
+	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
 	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
 	fake.Contract.Methods, fake.Contract.Topics = nil, nil
 	for _, m := range real.Contract.Methods {

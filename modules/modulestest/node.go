@@ -166,15 +166,23 @@ func (n *Node) Events() *events.Office {
 	return n.units[0].host.Events()
 }
 
-// Settled waits until every event that was announced has had its effect; parked ones are not waited for.
+// Settled waits until every event that was announced has had its effect and has been heard by its watchers; parked ones are not waited for.
 func (n *Node) Settled(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		return !slices.ContainsFunc(n.units, func(u *unit) bool {
+		var left, entered uint64
+		for _, u := range n.units {
+			left += u.hub.Left()
+		}
+		open := slices.ContainsFunc(n.units, func(u *unit) bool {
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
 			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
+		for _, u := range n.units {
+			entered += u.hub.Entered()
+		}
+		return !open && left == entered
 	}, settledWithin, settledLook, "events wait for ever")
 }
 

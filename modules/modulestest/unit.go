@@ -11,6 +11,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/internal/watching"
 	"holon/transport/adapter"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -24,6 +25,7 @@ type unit struct {
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
 	host       *modules.Host
+	hub        *watching.Hub
 	metrics    *prometheus.Registry
 	// net is its way to the other parts, nil for a part by itself.
 	net *net
@@ -57,7 +59,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 
 		API *web.API `optional:"true"`
 	}
-	require.NoError(t, p.Wire(c.log, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host),
+	require.NoError(t, p.Wire(c.log, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
 		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)},
 			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer))))))
 	u.api = out.API

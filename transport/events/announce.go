@@ -29,9 +29,9 @@ func (o *Outbox) Announce(ctx context.Context, f contract.Fact) error {
 		Trace: traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
 	}
 	if o.store.last != nil {
-		return o.store.last.AppendLast(ctx, e, t.subscribers, t.committed)
+		return o.store.last.AppendLast(ctx, e, t.subscribers, t.afterCommit(e))
 	}
-	return o.store.Append(ctx, e, t.subscribers, t.committed)
+	return o.store.Append(ctx, e, t.subscribers, t.afterCommit(e))
 }
 
 // encode returns a fact's event as the log keeps it, or why the fact is not taken.

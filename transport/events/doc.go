@@ -9,6 +9,8 @@
 // runs the handler in one transaction with a receipt in its inbox, so a delivery that comes again does nothing. The relay then records
 // the result: done, to be retried, or parked as a dead letter. docs/design/events.md names the function of each step.
 //
+// A module that only wants to know of events, on every instance and without storage, uses [Watch], and a [Feed] for its streams.
+//
 // # Order
 //
 // A subscriber gets the events of one key one after the other, in the order they were committed, whatever their topics.

@@ -64,6 +64,19 @@ type topic struct {
 	subscribers []string
 	// committed is what follows when an event of the topic is on disk.
 	committed func([]Delivery)
+	// watched takes each event after its commit. It is nil for a topic that nobody watches.
+	watched func(*Event)
+}
+
+// afterCommit returns what follows when this event is on disk.
+func (t *topic) afterCommit(e *Event) func([]Delivery) {
+	if t.watched == nil {
+		return t.committed
+	}
+	return func(ds []Delivery) {
+		t.committed(ds)
+		t.watched(e)
+	}
 }
 
 // OutboxParams are what an Outbox needs.
@@ -90,6 +103,8 @@ type OutboxParams struct {
 	// Boot is the id of this start of the node, without a comma; empty for one of the outbox's own. Shared logs whose nodes give the
 	// same ids choose the same node to deliver to a subscriber.
 	Boot string
+	// Watched has a function for each topic that is watched. It gets the topic's events after their commit, and must not wait.
+	Watched map[string]func(*Event)
 }
 
 // NewOutbox checks the topics against the subscribers and returns an outbox that delivers from Start on. Announcing
@@ -121,7 +136,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 			errs = append(errs, fmt.Errorf("module %q has topic %q twice", p.Module, info.Name))
 		}
 		count := p.Metrics.announced(info.Name)
-		o.topics[info.Name] = &topic{info: info, committed: func(ds []Delivery) {
+		o.topics[info.Name] = &topic{info: info, watched: p.Watched[info.Name], committed: func(ds []Delivery) {
 			count()
 			o.committed(ds)
 		}}

@@ -164,7 +164,7 @@ func (o *Outbox) goOff(ctx context.Context, t Timer) error {
 		Topic: t.Topic, Key: t.Key, Version: t.Version, Schema: t.Schema, Time: time.Now().UTC().Truncate(time.Microsecond),
 		Timer: t.ID, Data: t.Data,
 	}
-	return o.store.Append(ctx, e, topic.subscribers, topic.committed)
+	return o.store.Append(ctx, e, topic.subscribers, topic.afterCommit(e))
 }
 
 // Timers returns up to limit timers of this node's modules, the first due first, of all topics or keys where none is given.

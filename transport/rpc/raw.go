@@ -73,3 +73,16 @@ func (d *Dispatcher) SendRawFor(
 	}
 	return d.remote.do(ctx, &q)
 }
+
+// SendRawAt sends a body to the module's instance on the named node and to no other, once. It fails as a call of [BindAt] does.
+func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error {
+	module, _, _ := strings.Cut(name, ".")
+	if d.remote == nil || d.remote.modules[module] == nil {
+		return noSuchNode(node)
+	}
+	q := outgoing{
+		module: d.remote.modules[module], take: func([]byte) error { return nil },
+		request: wire.Request{Method: name, Caller: string(caller), Body: body},
+	}
+	return d.remote.doAt(ctx, &q, node)
+}

@@ -39,6 +39,16 @@ func (r *Remote) States(module string) []State {
 	return out
 }
 
+// Instances returns a module's instances on other nodes, and a channel that is closed when they may have changed.
+func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan struct{}) {
+	m := r.modules[module]
+	if m == nil {
+		return nil, nil
+	}
+	changed = m.set.Changed()
+	return m.set.Instances(), changed
+}
+
 // tell fills in what the connection to a node says of a module there.
 func (p *peer) tell(module string, s *State) {
 	p.mu.Lock()

@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules"
+	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
 )
@@ -38,6 +39,9 @@ type description struct {
 	// Topics are those that the module announces, Subscribers its own interests.
 	Topics      []topicDescription      `json:"topics"`
 	Subscribers []subscriberDescription `json:"subscribers"`
+	// Watches are the topics that each of its instances hears, SurfaceWatches those that its routes hear on each gateway.
+	Watches        []string `json:"watches,omitempty"`
+	SurfaceWatches []string `json:"surface_watches,omitempty"`
 }
 
 type methodDescription struct {
@@ -60,6 +64,8 @@ type topicDescription struct {
 	Name        string   `json:"name"`
 	Schema      int      `json:"schema"`
 	Subscribers []string `json:"subscribers"`
+	// Watchers are the modules that watch the topic.
+	Watchers []string `json:"watchers,omitempty"`
 }
 
 type subscriberDescription struct {
@@ -122,6 +128,7 @@ func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []descr
 			Needs: append([]string{}, m.Needs...), Methods: methods(m), Routes: []routeDescription{},
 			Topics: topics(m, s.Program), Subscribers: subscribers(m), Now: ModuleOn(now, m.Name),
 		}
+		d.Watches, d.SurfaceWatches = watches(m)
 		if m.HTTP != nil {
 			d.Version = m.HTTP.Version
 		}
@@ -179,23 +186,38 @@ func topics(m modules.Module, p program.Program) []topicDescription {
 					d.Subscribers = append(d.Subscribers, s.Name)
 				}
 			}
+			if slices.Contains(slices.Concat(watches(other)), d.Name) {
+				d.Watchers = append(d.Watchers, other.Name)
+			}
 		}
 		slices.Sort(d.Subscribers)
+		slices.Sort(d.Watchers)
 		out = append(out, d)
 	}
 	slices.SortFunc(out, func(x, y topicDescription) int { return strings.Compare(x.Name, y.Name) })
 	return out
 }
 
+// watches returns the topics that a module's Offer and its Surface watch.
+func watches(m modules.Module) (offer, surface []string) {
+	if m.Surface != nil {
+		surface = namesOfTopics(m.SurfaceWatches)
+	}
+	return namesOfTopics(m.Watches), surface
+}
+
+func namesOfTopics(topics []contract.AnyTopic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Info().Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
 func subscribers(m modules.Module) []subscriberDescription {
 	out := []subscriberDescription{}
 	for _, s := range m.Subscribers {
-		d := subscriberDescription{Name: s.Name, Replayable: s.Replayable}
-		for _, t := range s.Topics {
-			d.Topics = append(d.Topics, t.Info().Name)
-		}
-		slices.Sort(d.Topics)
-		out = append(out, d)
+		out = append(out, subscriberDescription{Name: s.Name, Topics: namesOfTopics(s.Topics), Replayable: s.Replayable})
 	}
 	slices.SortFunc(out, func(x, y subscriberDescription) int { return strings.Compare(x.Name, y.Name) })
 	return out
@@ -231,10 +253,16 @@ func writeDescriptions(w io.Writer, list []description) error {
 			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r.Public), when(r.Keyed, "Idempotency-Key"))
 		}
 		for _, topic := range d.Topics {
-			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s\n", topic.Name, topic.Schema, to(topic.Subscribers))
+			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s\n", topic.Name, topic.Schema, to(topic))
 		}
 		for _, s := range d.Subscribers {
 			fmt.Fprintf(t, "  listens\t%s\t%s\tto %s\n", s.Name, replays(s.Replayable), strings.Join(s.Topics, ", "))
+		}
+		for _, topic := range d.Watches {
+			fmt.Fprintf(t, "  watches\t%s\ton every instance\t\n", topic)
+		}
+		for _, topic := range d.SurfaceWatches {
+			fmt.Fprintf(t, "  watches\t%s\ton every gateway\t\n", topic)
 		}
 		if d.Now != nil {
 			writeComing(t, d.Now)
@@ -283,11 +311,16 @@ func access(public bool) string {
 	return "signed in"
 }
 
-func to(subscribers []string) string {
-	if len(subscribers) == 0 {
-		return "to nobody"
+// to says who gets the events of a topic.
+func to(t topicDescription) string {
+	var parts []string
+	if len(t.Subscribers) > 0 {
+		parts = append(parts, "to "+strings.Join(t.Subscribers, ", "))
 	}
-	return "to " + strings.Join(subscribers, ", ")
+	if len(t.Watchers) > 0 {
+		parts = append(parts, "watched by "+strings.Join(t.Watchers, ", "))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "to nobody")
 }
 
 func replays(allowed bool) string {

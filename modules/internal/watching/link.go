@@ -1,0 +1,109 @@
+package watching
+
+import (
+	"context"
+	"time"
+
+	"holon/transport/balance"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+const (
+	// sendTimeout is how long a node has to accept a batch.
+	sendTimeout = 5 * time.Second
+	// retryFor is how long events wait for an instance that cannot be reached, and retryEvery how often it is tried meanwhile.
+	// After that it is tried every probeEvery, to tell it that it has missed events.
+	retryFor   = 3 * time.Second
+	retryEvery = 100 * time.Millisecond
+	probeEvery = time.Second
+)
+
+// link sends the events of a route to one instance on another node, one batch at a time, so that they keep their order.
+type link struct {
+	from     string
+	instance balance.Instance
+	queue    *queue
+	// closing is closed when the link is to end as soon as its queue is empty or a batch fails. cancel ends it at once.
+	closing chan struct{}
+	cancel  context.CancelFunc
+
+	// failing is when batches began to fail, zero while they arrive. warned says that the log has it.
+	failing time.Time
+	warned  bool
+}
+
+func (l *link) run(ctx context.Context) {
+	defer l.cancel()
+	for closing := false; ; {
+		list, missed := l.queue.take(maxEvents)
+		if len(list) > 0 || missed {
+			if !l.deliver(ctx, list, missed) && !l.pause(ctx, probeEvery) {
+				break
+			}
+			continue
+		}
+		if closing {
+			break
+		}
+		select {
+		case <-l.queue.ready:
+		case <-l.closing:
+			closing = true
+		case <-ctx.Done():
+			closing = true
+		}
+	}
+	if n, _ := l.queue.close(); n > 0 {
+		l.queue.drop(n, unreachable)
+	}
+}
+
+// deliver sends a batch or drops it. It retries only a batch that has certainly not arrived, so that no event comes twice.
+func (l *link) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
+	to := l.queue.to
+	for {
+		err := l.send(ctx, list, missed)
+		if err == nil || status.CodeOf(err) == status.Unimplemented { // the node's release does not have this watcher
+			l.failing, l.warned = time.Time{}, false
+			l.queue.done(len(list))
+			return true
+		}
+		if l.failing.IsZero() {
+			l.failing = time.Now()
+		}
+		reason := status.From(err).Reason
+		if reason == "node_unreachable" && time.Since(l.failing) < retryFor && l.pause(ctx, retryEvery) {
+			continue
+		}
+		if !l.warned && reason != "no_such_node" && time.Since(l.failing) >= retryFor {
+			l.warned = true
+			to.hub.Log.Warn("a watcher on another node misses events", "watcher", to.Name, "node", l.instance.Node(), "of", l.from, "err", err)
+		}
+		l.queue.drop(len(list), unreachable)
+		return false
+	}
+}
+
+func (l *link) send(ctx context.Context, list []*events.Event, missed bool) error {
+	body, err := encodeBatch(list, missed)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	return l.queue.to.hub.Dispatcher.SendRawAt(ctx, l.instance.Node(), contract.Caller(l.from), l.queue.to.method(), body)
+}
+
+// pause waits before the next attempt, and reports false if the link is to end instead.
+func (l *link) pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-l.closing:
+		return false
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,288 @@
+package watching_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-kit/kit/sd"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules/internal/watching"
+	"holon/transport/balance"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/mesh"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/trust"
+	"holon/transport/wire"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var (
+	counted = contract.Topic[int]{Name: "sky.counted", Schema: 1}
+	topics  = []contract.AnyTopic{counted}
+)
+
+// missed stands among the numbers that a node has heard for a call of its events.Missed.
+const missed = -1
+
+// cluster is nodes with sockets and certificates. It is also the instancer of the module eye, which watches.
+type cluster struct {
+	t         *testing.T
+	authority *trust.Authority
+
+	mu   sync.Mutex
+	told []chan<- sd.Event
+}
+
+func newCluster(t *testing.T) *cluster {
+	authority, err := trust.NewAuthority("test")
+	require.NoError(t, err)
+	return &cluster{t: t, authority: authority}
+}
+
+func (c *cluster) Register(ch chan<- sd.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.told = append(c.told, ch)
+}
+func (c *cluster) Deregister(chan<- sd.Event) {}
+func (c *cluster) Stop()                      {}
+
+// show makes these the instances of eye, and waits until a node knows.
+func (c *cluster) show(to *node, eyes ...*node) {
+	var instances []string
+	for _, n := range eyes {
+		instances = append(instances, n.instance)
+	}
+	_, changed := to.hub.Remote.Instances("eye")
+	for _, ch := range c.told {
+		ch <- sd.Event{Instances: instances}
+	}
+	<-changed
+}
+
+type node struct {
+	hub      *watching.Hub
+	instance string
+	metrics  *prometheus.Registry
+	heard    chan int
+}
+
+// node starts one whose certificate names a module.
+func (c *cluster) node(name, module string) *node {
+	t, log := c.t, slog.New(slog.DiscardHandler)
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	n := &node{metrics: prometheus.NewRegistry(), instance: balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String(), heard: make(chan int)}
+	door, err := trust.NewDoor(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
+	require.NoError(t, err)
+	m, err := mesh.New(mesh.Params{
+		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}}, Trust: door, Log: log, Metrics: n.metrics,
+		Cluster: func() string { return "test" }, Instancer: func(string) sd.Instancer { return c },
+	})
+	require.NoError(t, err)
+	d, err := rpc.New(rpc.Params{Log: log, Metrics: n.metrics, Remote: m.Remote()})
+	require.NoError(t, err)
+	n.hub, err = watching.NewHub(watching.Params{
+		Declarations: []watching.Declaration{{Name: "eye", Host: "eye", Topics: topics}}, Dispatcher: d, Remote: m.Remote(), Log: log, Metrics: n.metrics,
+	})
+	require.NoError(t, err)
+	require.NoError(t, m.Attach(d, nil, 0))
+	m.Listen(ln, func(error) {})
+	m.Remote().Start()
+	n.hub.Open("sky")
+	t.Cleanup(func() {
+		n.hub.Close(context.Background(), "sky")
+		m.Remote().Stop()
+		require.NoError(t, m.Close())
+	})
+	return n
+}
+
+// watch runs the module eye on the node. Its watcher waits until the test takes each event.
+func (n *node) watch(t *testing.T) *node {
+	hear := func(ctx context.Context, i int) {
+		select {
+		case n.heard <- i:
+		case <-ctx.Done():
+		}
+	}
+	r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{events.Watch(counted, hear), events.Missed(func(ctx context.Context) { hear(ctx, missed) })})
+	require.NoError(t, err)
+	require.NoError(t, r.Register())
+	r.Start()
+	n.hub.Dispatcher.Serve("eye")
+	t.Cleanup(func() { require.NoError(t, r.Stop(context.Background())) })
+	return n
+}
+
+func (n *node) commit(numbers ...int) {
+	watched := n.hub.Watched(topics)[counted.Name]
+	for _, i := range numbers {
+		watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i))})
+	}
+}
+
+func (n *node) hears(t *testing.T, want ...int) {
+	t.Helper()
+	for _, i := range want {
+		select {
+		case got := <-n.heard:
+			require.Equal(t, i, got)
+		case <-time.After(time.Minute):
+			require.FailNow(t, "not heard", "%d", i)
+		}
+	}
+}
+
+// idle waits until no event is in a queue of the node.
+func (n *node) idle(t *testing.T) {
+	t.Helper()
+	require.Eventually(t, func() bool { return n.hub.Left() == n.hub.Entered() }, time.Minute, time.Millisecond)
+}
+
+// dropped returns the counts by reason.
+func (n *node) dropped(t *testing.T) map[string]int {
+	families, err := n.metrics.Gather()
+	require.NoError(t, err)
+	counts := make(map[string]int)
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			if f.GetName() == "holon_watch_dropped_total" {
+				counts[m.GetLabel()[0].GetValue()] = int(m.GetCounter().GetValue())
+			}
+		}
+	}
+	return counts
+}
+
+// TestEveryInstanceHears has two nodes announce. One instance is of a release without the watcher, and one has a certificate for
+// another module.
+func TestEveryInstanceHears(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	sky1, sky2 := c.node("sky1", "sky"), c.node("sky2", "sky")
+	one, two, old, other := c.node("one", "eye").watch(t), c.node("two", "eye").watch(t), c.node("old", "eye"), c.node("other", "ear").watch(t)
+	require.NoError(t, old.hub.Dispatcher.HandleRaw("eye.something#batches", nil))
+	c.show(sky1, one, two, old, other)
+	c.show(sky2, one, two, old, other)
+	sky1.commit(1, 2, 3)
+	one.hears(t, 1, 2, 3)
+	two.hears(t, 1, 2, 3)
+	sky2.commit(4)
+	one.hears(t, 4)
+	two.hears(t, 4)
+	require.Eventually(t, func() bool { return sky2.hub.Left() >= 3 }, time.Minute, time.Millisecond)
+	sky2.hub.Close(t.Context(), "sky")
+	require.Equal(t, map[string]int{"unreachable": 1}, sky2.dropped(t), "the old node misses nothing that it watches")
+	require.Zero(t, other.hub.Entered())
+}
+
+func TestOnlyTheAnnouncerMaySend(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	eye, ear := c.node("eye", "eye").watch(t), c.node("ear", "ear")
+	c.show(ear, eye)
+	for _, caller := range []contract.Caller{"sky", "ear"} {
+		err := ear.hub.Dispatcher.SendRawAt(t.Context(), "eye", caller, "eye.eye#watch", []byte(`{"events":[{"topic":"sky.counted","schema":1,"data":1}]}`))
+		require.Equal(t, status.PermissionDenied, status.CodeOf(err))
+	}
+	require.Zero(t, eye.hub.Entered())
+}
+
+// TestKeptBatch reads a batch as the first release with watchers sends it, with a field, a topic and a schema of a later one.
+func TestKeptBatch(t *testing.T) {
+	t.Parallel()
+	eye := newCluster(t).node("eye", "eye").watch(t)
+	receive := func(body string) error {
+		return eye.hub.Dispatcher.Answer(t.Context(), &wire.Request{Method: "eye.eye#watch", Caller: "sky", Body: []byte(body)}, new(bytes.Buffer))
+	}
+	require.NoError(t, receive(`{"missed":true,"later":1,"events":[{"topic":"sky.other","schema":1,"data":6},
+		{"topic":"sky.counted","schema":1,"trace":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01","data":7},
+		{"topic":"sky.counted","schema":2,"data":8}]}`))
+	eye.hears(t, missed, 7, missed)
+	eye.idle(t)
+	require.Equal(t, map[string]int{"failed": 1}, eye.dropped(t))
+	require.Equal(t, status.Malformed, status.CodeOf(receive(`{"events":`)))
+}
+
+func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct{ padding, kept int }{"many": {0, 4096}, "large": {256<<10 - 10, 64}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newCluster(t).node("both", "sky")
+			began, release := make(chan struct{}, 1), make(chan struct{})
+			var got []int
+			r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{
+				events.Watch(counted, func(_ context.Context, i int) {
+					if got = append(got, i); i == 0 {
+						began <- struct{}{}
+						<-release
+					}
+				}),
+				events.Missed(func(context.Context) { got = append(got, missed) }),
+			})
+			require.NoError(t, err)
+			r.Start()
+			n.commit(0)
+			<-began
+			want, watched := []int{0, missed}, n.hub.Watched(topics)[counted.Name]
+			for i := 1; i <= row.kept+5; i++ {
+				watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i) + strings.Repeat(" ", row.padding))})
+				if i > 5 {
+					want = append(want, i)
+				}
+			}
+			close(release)
+			n.idle(t)
+			require.NoError(t, r.Stop(t.Context()))
+			require.Equal(t, want, got)
+			require.Equal(t, map[string]int{"full": 5}, n.dropped(t))
+		})
+	}
+}
+
+func TestInstanceThatWasAway(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	sky, eye := c.node("sky", "sky"), c.node("eye", "eye").watch(t)
+	c.show(sky, eye)
+	sky.commit(1)
+	eye.hears(t, 1)
+	sky.idle(t)
+
+	// The cluster loses sight of it.
+	c.show(sky)
+	sky.commit(2)
+	c.show(sky, eye)
+	sky.commit(3)
+	eye.hears(t, missed, 3)
+
+	// It refuses events while the announcing module restarts.
+	eye.hub.Dispatcher.Withdraw("eye")
+	sky.commit(4)
+	sky.hub.Close(t.Context(), "sky")
+	eye.hub.Dispatcher.Serve("eye")
+	sky.hub.Open("sky")
+	eye.hears(t, missed)
+
+	// It refuses events for a moment.
+	eye.hub.Dispatcher.Withdraw("eye")
+	sky.commit(5)
+	require.Never(t, func() bool { return sky.hub.Left() == sky.hub.Entered() }, 50*time.Millisecond, 10*time.Millisecond)
+	eye.hub.Dispatcher.Serve("eye")
+	eye.hears(t, 5)
+}

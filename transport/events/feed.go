@@ -1,0 +1,159 @@
+package events
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"sync"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/wake"
+)
+
+// Feed passes events on to any number of clients of one instance, such as open streams. A slow client delays nobody: it is
+// disconnected when it is more than 1,024 events behind. All clients get the same value, so none may change it. The zero Feed
+// is ready for use.
+type Feed[E any] struct {
+	mu sync.Mutex
+	// recent has the event number n at n % feedSize. sent is the number of the next one.
+	recent []E
+	sent   int
+	// round grows with each Disconnect.
+	round int
+	news  wake.Signal
+}
+
+const (
+	// feedSize is how many events a client may be behind.
+	feedSize = 1024
+	// keepAlive is the longest silence of a stream. It is shorter than the time that proxies and web.Stream give a write.
+	keepAlive = 5 * time.Second
+)
+
+// ErrMissed says that a client of a Feed was disconnected because it has missed events.
+var ErrMissed = errors.New("the client has missed events")
+
+// Watch returns the watchers that send the events of these topics to the feed, and disconnect its clients when events were missed.
+func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
+	watchers := []Watcher{Missed(f.Disconnect)}
+	for _, t := range topics {
+		watchers = append(watchers, Watch(t, f.Send))
+	}
+	return watchers
+}
+
+// Send gives an event to the clients that are connected. It never waits for them.
+func (f *Feed[E]) Send(_ context.Context, e E) {
+	f.mu.Lock()
+	if len(f.recent) < feedSize {
+		f.recent = append(f.recent, e)
+	} else {
+		f.recent[f.sent%feedSize] = e
+	}
+	f.sent++
+	f.mu.Unlock()
+	f.news.Send()
+}
+
+// Disconnect ends the streams of all clients, so that they connect again and load the current state.
+func (f *Feed[E]) Disconnect(context.Context) {
+	f.mu.Lock()
+	f.round++
+	f.mu.Unlock()
+	f.news.Send()
+}
+
+// Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence ends when ctx does, or
+// when the client has missed events.
+func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
+	at := f.now()
+	return func(yield func(E) bool) {
+		for ctx.Err() == nil {
+			news := f.news.Next()
+			batch, err := f.since(&at)
+			if err != nil {
+				return
+			}
+			for _, e := range batch {
+				if !yield(e) {
+					return
+				}
+			}
+			select {
+			case <-news:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// Stream is the part of a *web.Stream that a Feed writes to.
+type Stream interface {
+	io.Writer
+	Wait(news <-chan struct{}, d time.Duration) error
+}
+
+// Serve writes the events from now on to a *web.Stream as server-sent events. For each one, view returns what this client gets as
+// JSON, or false if it may not see the event. Serve returns nil when the client has gone or the node stops, [ErrMissed] when the client
+// has missed events, and otherwise the error of the encoding.
+func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
+	at := f.now()
+	var out bytes.Buffer
+	var written time.Time
+	for {
+		news := f.news.Next()
+		batch, err := f.since(&at)
+		if err != nil {
+			return err
+		}
+		for _, e := range batch {
+			if data, ok := view(e); ok {
+				text, err := json.Marshal(data)
+				if err != nil {
+					return fmt.Errorf("encode a server-sent event: %w", err)
+				}
+				fmt.Fprintf(&out, "data: %s\n\n", text)
+			}
+		}
+		if out.Len() == 0 && time.Since(written) >= keepAlive {
+			out.WriteString(":\n\n") // a comment; the first one tells the client that it is connected
+		}
+		if out.Len() > 0 {
+			if _, gone := out.WriteTo(s); gone != nil {
+				return nil //nolint:nilerr // a client that leaves is the usual end
+			}
+			written = time.Now()
+		}
+		if over := s.Wait(news, keepAlive-time.Since(written)); over != nil {
+			return nil //nolint:nilerr // so is a node that stops
+		}
+	}
+}
+
+// position is how far a client has read.
+type position struct{ next, round int }
+
+func (f *Feed[E]) now() position {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return position{f.sent, f.round}
+}
+
+// since returns the events from a position on, and moves the position past them.
+func (f *Feed[E]) since(at *position) ([]E, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if at.round != f.round || f.sent-at.next > feedSize {
+		return nil, ErrMissed
+	}
+	batch := make([]E, 0, f.sent-at.next)
+	for ; at.next < f.sent; at.next++ {
+		batch = append(batch, f.recent[at.next%feedSize])
+	}
+	return batch, nil
+}

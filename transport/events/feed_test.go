@@ -1,0 +1,81 @@
+package events_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+func TestFeedDisconnectsOnlyTheClientThatIsBehind(t *testing.T) {
+	t.Parallel()
+	var feed events.Feed[int]
+	feed.Send(t.Context(), -2)
+	behind := feed.Follow(t.Context())
+	feed.Send(t.Context(), -1)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	inTime := feed.Follow(ctx)
+	var sent, got []int
+	for i := range 1024 {
+		feed.Send(t.Context(), i)
+		sent = append(sent, i)
+	}
+	require.Empty(t, slices.Collect(behind))
+	for e := range inTime {
+		got = append(got, e)
+		cancel()
+	}
+	require.Equal(t, sent, got)
+}
+
+// pipe is a stream that ends with its context.
+type pipe struct {
+	io.Writer
+
+	ctx context.Context
+}
+
+func (p pipe) Wait(news <-chan struct{}, d time.Duration) error {
+	select {
+	case <-news:
+	case <-time.After(d):
+	case <-p.ctx.Done():
+		return errors.New("over")
+	}
+	return nil
+}
+
+func TestFeedServesUntilEventsAreMissed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var feed events.Feed[string]
+		watchers := feed.Watch(contract.Topic[string]{Name: "a.said", Schema: 1})
+		hear := func(data string) {
+			require.NoError(t, watchers[1].Hear(t.Context(), &events.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
+			synctest.Wait()
+		}
+		var out bytes.Buffer
+		served := make(chan error)
+		go func() {
+			served <- feed.Serve(pipe{&out, t.Context()}, func(s string) (any, bool) { return s, s != "secret" })
+		}()
+		synctest.Wait()
+		hear(`"two\nlines"`)
+		<-time.After(4 * time.Second)
+		hear(`"secret"`) // which does not put the comment off
+		<-time.After(2 * time.Second)
+		require.NoError(t, watchers[0].Hear(t.Context(), nil))
+		require.ErrorIs(t, <-served, events.ErrMissed)
+		require.Equal(t, ":\n\ndata: \"two\\nlines\"\n\n:\n\n", out.String())
+	})
+}
