@@ -79,7 +79,11 @@ func withDatabase(address, name string) string {
 func drop(t *testing.T, admin postgres.Config, name string) {
 	db := admin.Open(postgres.Role{Name: "holon test", Loose: true, Patient: true}, 1)
 	defer func() { _ = db.Close() }() // the statement has told
-	if _, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)"); err != nil && !t.Failed() {
+	_, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name)
+	if err != nil { // the test has left a connection open. FORCE comes second, as it is refused while autovacuum is at work
+		_, err = db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)")
+	}
+	if err != nil && !t.Failed() {
 		t.Errorf("drop the database %s: %v", name, err)
 	}
 }
