@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -95,4 +96,65 @@ func benchmarkReads(b *testing.B, s store) {
 			}
 		}
 	})
+}
+
+// BenchmarkSQL measures the handle of SQL beside bound queries, with the same statements.
+func BenchmarkSQL(b *testing.B) {
+	const insert, body = `INSERT INTO notes (id, body) VALUES ($1, $2)`, `SELECT body FROM notes WHERE id = $1`
+	text := strings.Repeat("x", 280)
+	for _, engine := range []string{"file", "server"} {
+		b.Run(engine, func(b *testing.B) {
+			p := params(b.TempDir())
+			if engine == "server" {
+				p = onServer(b, postgrestest.Database(b))
+			}
+			h := openHandled(b, p)
+			require.NoError(b, h.insert(b.Context(), "0", text))
+			var last atomic.Int64
+			id := func() string { return strconv.FormatInt(last.Add(1), 10) }
+			exec := func(ctx context.Context, on execer) error {
+				_, err := on.ExecContext(ctx, insert, id(), text)
+				return err
+			}
+			for _, way := range []struct {
+				name string
+				do   func(context.Context) error
+			}{
+				{"read/bind", func(ctx context.Context) error {
+					return h.Read(ctx, func(ctx context.Context, q *notes) error {
+						_, err := q.Body(ctx, "0")
+						return err
+					})
+				}},
+				{"read/sql", func(ctx context.Context) error { return h.sql.QueryRowContext(ctx, body, "0").Scan(new(string)) }},
+				{"write/bind", func(ctx context.Context) error { return h.insert(ctx, id(), text) }},
+				{"write/sql", func(ctx context.Context) error { return exec(ctx, h.sql) }},
+				{"write/transact", func(ctx context.Context) error {
+					return storage.Transact(ctx, h.sql, func(ctx context.Context) error { return exec(ctx, h.sql) })
+				}},
+				{"write/begin", func(ctx context.Context) error {
+					tx, err := h.sql.BeginTx(ctx, nil)
+					if err != nil {
+						return err
+					}
+					return errors.Join(exec(ctx, tx), tx.Commit())
+				}},
+			} {
+				b.Run(way.name, func(b *testing.B) {
+					b.ReportAllocs()
+					b.SetParallelism(8)
+					b.RunParallel(func(pb *testing.PB) {
+						ctx, cancel := context.WithCancel(b.Context())
+						defer cancel()
+						for pb.Next() {
+							if err := way.do(ctx); err != nil {
+								b.Error(err)
+								return
+							}
+						}
+					})
+				})
+			}
+		})
+	}
 }

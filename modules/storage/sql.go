@@ -14,8 +14,8 @@ import (
 // A statement whose context belongs to a transaction of the module runs in that transaction, and BeginTx sets a savepoint there. Such
 // a context is what the function of [Transact], Write or Update gets, and an event handler. Any other statement commits by itself.
 //
-// BeginTx with any other context starts a transaction of the module. It is rolled back after 10 s without a statement. Unlike
-// [Transact], it is not retried after a conflict on PostgreSQL. [InTx] announces events in it.
+// BeginTx with any other context starts a transaction of the module. It is rolled back after 10 s without a statement. [InTx]
+// announces events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
 //
 // Parameters are written $1, $2 or ?, on both engines. A write that has waited 5 s for other transactions fails as Unavailable.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }

@@ -50,6 +50,10 @@ func (s sqlStore) Opened() bool            { return s.db.sql.opened.Load() }
 func (s sqlStore) NotOpen() error          { return s.db.notOpen() }
 func (s sqlStore) Explain(err error) error { return s.db.engine.explain(err) }
 
+func (s sqlStore) Again(ctx context.Context, work func() error) error {
+	return s.db.engine.(*server).again(ctx, work)
+}
+
 func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
 	m, inside := contract.TransactionOf(ctx).(member)
 	if !inside {
@@ -70,8 +74,8 @@ func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
 	return r.sql, nil
 }
 
-func (s sqlStore) Write(ctx context.Context, runs sqldriver.Runs, fn func(context.Context, sqldriver.Conn) error) error {
-	r := &request{done: make(chan struct{}, 1), repeats: runs == sqldriver.Freely, once: runs == sqldriver.Once}
+func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context, sqldriver.Conn) error) error {
+	r := &request{done: make(chan struct{}, 1), once: once}
 	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriter(r)) }
 	_, err := s.db.submit(ctx, r)
 	return err

@@ -81,6 +81,7 @@ func TestSQL(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, handled){
 			"statements by themselves": sqlAlone, "joins a write": sqlJoins, "savepoints": sqlSavepoints, "begin": sqlBegin,
 			"read-only": sqlReadOnly, "misuse": sqlMisuse, "cancelled": sqlCancelled, "large results": sqlLarge, "concurrent": sqlConcurrent,
+			"conflicts": sqlConflicts,
 		} {
 			t.Run(name, func(t *testing.T) {
 				test(t, h)
@@ -369,6 +370,44 @@ func sqlConcurrent(t *testing.T, h handled) {
 	require.NoError(t, errors.Join(errs...))
 	require.Len(t, h.all(t, ctx)["a"], 3*rounds)
 	h.take(t)
+}
+
+// sqlConflicts has another transaction change a row that a transaction of Begin changes later.
+func sqlConflicts(t *testing.T, h handled) {
+	if !h.Shared() {
+		t.Skip("a file has one writer")
+	}
+	ctx := t.Context()
+	const readA, readB = `SELECT body FROM notes WHERE id = 'a'`, `SELECT body FROM notes WHERE id = 'b'`
+	for _, c := range []struct {
+		what, reads string
+		joins, kept bool
+	}{
+		{what: "what it has seen is still true", reads: readB, kept: true},
+		{what: "it has seen the old row", reads: readA},
+		{what: "it may have announced an event", reads: readB, joins: true},
+	} {
+		run(t, ctx, h.sql, `INSERT INTO notes VALUES ('a', ''), ('b', '')`)
+		tx, id := h.begin(t, ctx), "c"
+		_, err := tx.ExecContext(ctx, `INSERT INTO notes VALUES ($1, $2)`, &id, sql.NullString{String: "new", Valid: true})
+		require.NoError(t, err)
+		require.NoError(t, tx.QueryRowContext(ctx, c.reads).Scan(&id)) // which changes the argument above
+		if c.joins {
+			require.NoError(t, storage.InTx(ctx, tx, func(context.Context) error { return nil }))
+		}
+		run(t, ctx, h.sql, `UPDATE notes SET body = 'theirs' WHERE id = 'a'`)
+		_, err = tx.ExecContext(ctx, `UPDATE notes SET body = body || ', mine' WHERE id = 'a'`)
+		want := map[string]string{"a": "theirs, mine", "b": "", "c": "new"}
+		if c.kept {
+			require.NoError(t, errors.Join(err, tx.Commit()), c.what)
+		} else {
+			require.Equal(t, "storage_busy", status.From(err).Name(), c.what)
+			require.Equal(t, "storage_busy", status.From(tx.Commit()).Name(), c.what)
+			want = map[string]string{"a": "theirs", "b": ""}
+		}
+		require.Equal(t, want, h.all(t, ctx), c.what)
+		h.take(t)
+	}
 }
 
 // TestSQLLimits has one write function at a time on the server too, so that a second one has to wait.

@@ -22,12 +22,12 @@ func (h *Handle) Driver() driver.Driver { return h }
 // Open refuses: a handle has no address.
 func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
-// transaction is a nested or a held one.
+// transaction is a nested, a held or a replaying one.
 type transaction interface {
 	driver.Tx
 	do(context.Context, *call) error
-	// within runs fn with a context that belongs to the transaction.
-	within(ctx context.Context, fn func(context.Context) error) error
+	// share lets other code take part: it gets member in its context, and runs inside of use.
+	share() (member any, use func(work func() error) error)
 }
 
 // conn is a connection in the words of database/sql.
@@ -45,7 +45,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	if run != nil {
 		tx, err = run.begin(ctx)
 	} else if err == nil {
-		tx, err = c.handle.hold(ctx, o.ReadOnly)
+		tx, err = c.handle.begin(ctx, o.ReadOnly)
 	}
 	if err != nil {
 		return nil, err
@@ -150,7 +150,10 @@ func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.Err
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
 // probe is the argument of a statement that finds the transaction behind a sql.Tx, and behind whatever wraps one.
-type probe struct{ tx transaction }
+type probe struct {
+	member any
+	use    func(func() error) error
+}
 
 func probeIn(args []driver.NamedValue) (p *probe) {
 	if len(args) == 1 {
@@ -160,8 +163,11 @@ func probeIn(args []driver.NamedValue) (p *probe) {
 }
 
 func (p *probe) find(c *conn) error {
-	if p.tx = c.tx; c.readOnly {
+	if c.readOnly {
 		return errors.New("the transaction is read-only")
+	}
+	if c.tx != nil {
+		p.member, p.use = c.tx.share()
 	}
 	return nil
 }
@@ -175,8 +181,8 @@ func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql
 		return fmt.Errorf("join a transaction: %w", err)
 	}
 	switch {
-	case p.tx != nil:
-		return p.tx.within(ctx, fn)
+	case p.use != nil:
+		return p.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.member)) })
 	case contract.InTransaction(ctx): // exec is the handle's, as in a hook of GORM with SkipDefaultTransaction
 		return fn(ctx)
 	}

@@ -15,34 +15,24 @@ import (
 	"holon/transport/status"
 )
 
-// Store is a module's database. Except for Join and Explain, its methods refuse a store that is not open.
+// Store is a module's database. Its writes and reads refuse a store that is not open.
 type Store interface {
 	// Join returns the run of the write function that ctx belongs to, and nil for a context without a transaction.
 	Join(ctx context.Context) (*Run, error)
-	// Write runs fn as a write function.
-	Write(ctx context.Context, runs Runs, fn func(context.Context, Conn) error) error
+	// Write runs fn as a write function. Unless once is set, it runs again after a conflict and in strict mode.
+	Write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error
 	// Read runs fn with the readers, and again after a conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce runs fn once, with the pool of the readers.
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
+	// Again runs work, and again after a pause as long as it fails with a conflict. Only PostgreSQL has it.
+	Again(ctx context.Context, work func() error) error
 	// Explain gives an error of the database its meaning for callers.
 	Explain(error) error
 	// Opened reports whether the store has ever been open, and NotOpen is the error of using it while it is not.
 	Opened() bool
 	NotOpen() error
 }
-
-// Runs says how often a write function may run.
-type Runs int
-
-const (
-	// Again lets it run again after a conflict, and in strict mode.
-	Again Runs = iota
-	// Freely also lets it run again to save round trips and savepoints.
-	Freely
-	// Once is for a function that cannot be repeated.
-	Once
-)
 
 // Limits keep a mistake of the caller from blocking the module for ever.
 type Limits struct {
@@ -118,7 +108,7 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 		return err
 	}
 	if run == nil {
-		return h.write(ctx, Again, func(ctx context.Context, _ Conn) error { return fn(ctx) })
+		return h.write(ctx, false, func(ctx context.Context, _ Conn) error { return fn(ctx) })
 	}
 	tx, err := run.begin(context.WithoutCancel(ctx))
 	if err != nil {
@@ -145,7 +135,7 @@ func (h *Handle) do(ctx context.Context, c *call) error {
 	case c.kind != writes:
 		return errControls
 	}
-	return h.write(ctx, Freely, func(ctx context.Context, conn Conn) error { return c.on(ctx, conn, whole) })
+	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.on(ctx, conn, whole) })
 }
 
 // read runs a query on a reader. It returns errReadOnly if PostgreSQL finds that it writes, as SELECT nextval('s') does.
@@ -222,9 +212,9 @@ func (h *Handle) inTime(ctx context.Context, work func(ctx context.Context, begu
 		With(status.DetailRetryAfter, "1").Because(errors.New(hint))
 }
 
-func (h *Handle) write(ctx context.Context, runs Runs, fn func(context.Context, Conn) error) error {
+func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {
 	return h.inTime(ctx, func(ctx context.Context, begun func() bool) error {
-		return h.store.Write(ctx, runs, func(ctx context.Context, conn Conn) error {
+		return h.store.Write(ctx, once, func(ctx context.Context, conn Conn) error {
 			begun()
 			return fn(ctx, conn)
 		})

@@ -36,7 +36,16 @@ type held struct {
 	done    chan struct{}
 }
 
-// hold begins a transaction.
+// begin begins a transaction outside of any write function.
+func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
+	begin := func() (*held, error) { return h.hold(ctx, readOnly) }
+	t, err := begin()
+	if h.postgres {
+		return &replaying{held: t, begin: begin, ctx: ctx}, err
+	}
+	return t, err
+}
+
 func (h *Handle) hold(ctx context.Context, readOnly bool) (*held, error) {
 	t := &held{handle: h, free: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
@@ -46,7 +55,7 @@ func (h *Handle) hold(ctx context.Context, readOnly bool) (*held, error) {
 		return t.wait(ctx)
 	}
 	work := func() error {
-		return h.write(ctx, Once, func(ctx context.Context, _ Conn) error {
+		return h.write(ctx, true, func(ctx context.Context, _ Conn) error {
 			run, err := h.store.Join(ctx)
 			if t.member = contract.TransactionOf(ctx); err != nil {
 				return err
@@ -141,9 +150,7 @@ func (t *held) do(ctx context.Context, c *call) error {
 	return t.use(func() error { return t.run.do(ctx, c) })
 }
 
-func (t *held) within(ctx context.Context, fn func(context.Context) error) error {
-	return t.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), t.member)) })
-}
+func (t *held) share() (member any, use func(func() error) error) { return t.member, t.use }
 
 func (t *held) Commit() error {
 	if inUse := t.decide(nil); inUse {
@@ -153,12 +160,15 @@ func (t *held) Commit() error {
 	return t.outcome
 }
 
+// Rollback cannot fail: a transaction that is not committed is gone with its connection.
 func (t *held) Rollback() error {
-	if inUse := t.decide(errRolledBack); inUse { // perhaps by the caller, who would wait for itself
-		return nil
+	t.abort(errRolledBack)
+	return nil
+}
+
+// abort rolls back. Further uses get the error why.
+func (t *held) abort(why error) {
+	if inUse := t.decide(why); !inUse { // else the caller may be the user, and would wait for itself
+		<-t.done
 	}
-	if <-t.done; errors.Is(t.outcome, t.verdict) {
-		return nil
-	}
-	return t.outcome
 }

@@ -89,6 +89,11 @@ func (r *rows) Next(into []driver.Value) error {
 	return nil
 }
 
+// equal reports whether two results that were read whole have the same rows.
+func (r *rows) equal(other *rows) bool {
+	return r.n == other.n && reflect.DeepEqual(r.values, other.values)
+}
+
 // Close drops what was not read.
 func (r *rows) Close() error {
 	if r.rest == nil {

@@ -168,6 +168,6 @@ func (n *nested) end(commit bool) error {
 	})
 }
 
-func (n *nested) within(ctx context.Context, fn func(context.Context) error) error {
-	return fn(contract.WithinTransaction(context.WithoutCancel(ctx), contract.TransactionOf(n.ctx)))
+func (n *nested) share() (member any, use func(func() error) error) {
+	return contract.TransactionOf(n.ctx), func(work func() error) error { return work() }
 }
