@@ -1,0 +1,107 @@
+package orms
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
+
+	"holon/modules/storage"
+)
+
+func TestGORMQueries(t *testing.T) {
+	onBoth(t, func(t *testing.T, l *library) {
+		db := l.gorm.WithContext(t.Context())
+		ada := Author{Name: "ada", Books: []Book{{Title: "Notes", Price: "123456789012345678.91"}, {Title: "Letters", Price: "2.50"}}}
+		require.NoError(t, db.Create(&ada).Error)
+		require.Equal(t, []int64{1, 1, 2}, []int64{ada.ID, ada.Books[0].ID, ada.Books[1].ID})
+		require.NoError(t, db.Create([]Author{{Name: "bob"}, {Name: "eve"}}).Error)
+
+		l.node.Restart(t, "library")
+		db = l.gorm.WithContext(t.Context())
+		var found []Author
+		require.NoError(t, db.Preload("Books", func(db *gorm.DB) *gorm.DB { return db.Order("id") }).Order("name").Limit(2).Find(&found).Error)
+		require.Len(t, found, 2)
+		require.Equal(t, ada.Books, found[0].Books)
+		require.WithinDuration(t, ada.CreatedAt, found[0].CreatedAt, time.Microsecond)
+		require.NoError(t, db.Order("name").Offset(2).Find(&found).Error)
+		require.Equal(t, "eve", found[0].Name)
+
+		require.Equal(t, "authors(name)", storage.UniqueKey(db.Create(&Author{Name: "ada"}).Error))
+		require.Zero(t, db.Clauses(clause.OnConflict{DoNothing: true}).Create(&Author{Name: "ada"}).RowsAffected)
+		require.EqualValues(t, 2, db.Where("name IN ?", []string{"bob", "eve"}).Delete(&Author{}).RowsAffected)
+		require.ErrorIs(t, db.First(&Author{}, "name = ?", "bob").Error, gorm.ErrRecordNotFound)
+		var bob Author
+		require.NoError(t, db.Unscoped().Clauses(clause.Locking{Strength: "UPDATE"}).First(&bob, "name = ?", "bob").Error)
+		require.True(t, bob.DeletedAt.Time.After(ada.CreatedAt))
+	})
+}
+
+// join stores and announces an author in a transaction of GORM, which ends with a verdict.
+func (l *library) join(db *gorm.DB, name string, then func(tx *gorm.DB) error) error {
+	return db.Transaction(func(tx *gorm.DB) error {
+		if err := tx.Create(&Author{Name: name}).Error; err != nil {
+			return err
+		}
+		if err := storage.InTx(tx.Statement.Context, tx.Statement.ConnPool, l.announce(name)); err != nil {
+			return err
+		}
+		return then(tx)
+	})
+}
+
+func keep(*gorm.DB) error   { return nil }
+func refuse(*gorm.DB) error { return errRefused }
+
+func TestGORMTransactions(t *testing.T) {
+	onBoth(t, func(t *testing.T, l *library) {
+		for prefix, prepare := range map[string]bool{"": false, "prepared ": true} {
+			db := l.gorm.Session(&gorm.Session{Context: t.Context(), PrepareStmt: prepare})
+			require.ErrorIs(t, l.join(db, "rolled back", refuse), errRefused)
+			require.NoError(t, l.join(db, prefix+"a", func(tx *gorm.DB) error {
+				require.ErrorIs(t, l.join(tx, "rolled back inside", refuse), errRefused)
+				require.True(t, storage.IsUnique(l.join(tx, prefix+"a", keep)), "and the outer transaction goes on")
+				return l.join(tx, prefix+"b", keep)
+			}))
+		}
+
+		for _, verdict := range []error{errRefused, nil} {
+			require.ErrorIs(t, storage.Transact(t.Context(), l.sql, func(ctx context.Context) error {
+				db := l.gorm.WithContext(ctx)
+				if err := l.join(db, "rolled back inside", refuse); !errors.Is(err, errRefused) {
+					return err
+				}
+				return errors.Join(db.Create(&Author{Name: "c"}).Error, l.announce("c")(ctx), l.join(db, "d", keep), verdict)
+			}), verdict)
+		}
+		l.requireJoined(t, "a", "b", "c", "d", "prepared a", "prepared b")
+	})
+}
+
+// TestGORMWritesAtOnce has no retry of its own. GORM gives each write a transaction of BeginTx, and on PostgreSQL these conflict.
+func TestGORMWritesAtOnce(t *testing.T) {
+	onBoth(t, func(t *testing.T, l *library) {
+		db := l.gorm.WithContext(t.Context())
+		ada := Author{Name: "ada", Books: []Book{{Title: "Notes", Price: "0"}}}
+		require.NoError(t, db.Create(&ada).Error)
+		errs := make([]error, 16)
+		var wg sync.WaitGroup
+		for i := range errs {
+			wg.Go(func() {
+				author := Author{Name: strconv.Itoa(i)}
+				errs[i] = errors.Join(db.Create(&author).Error, db.Model(&author).Update("name", author.Name+" renamed").Error,
+					db.Model(&Book{ID: 1}).Update("title", gorm.Expr("title || '!'")).Error)
+			})
+		}
+		wg.Wait()
+		require.NoError(t, errors.Join(errs...))
+		require.NoError(t, db.Preload("Books").First(&ada).Error)
+		require.Len(t, ada.Books[0].Title, len("Notes")+len(errs))
+	})
+}

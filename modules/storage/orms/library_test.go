@@ -1,0 +1,120 @@
+package orms
+
+import (
+	"context"
+	"database/sql"
+	"embed"
+	"errors"
+	"io/fs"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+	"go.uber.org/goleak"
+	"gorm.io/gorm"
+
+	"holon/modules"
+	"holon/modules/modulestest"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("gorm.io/gorm/internal/lru.NewLRU[...].func1")) // PrepareStmt starts it for good
+}
+
+//go:embed migrations
+var migrations embed.FS
+
+type Author struct {
+	ID        int64
+	Name      string
+	Greeted   bool
+	CreatedAt time.Time      `db:"created_at"`
+	UpdatedAt time.Time      `db:"updated_at"`
+	DeletedAt gorm.DeletedAt `db:"deleted_at"`
+	Books     []Book
+}
+
+type Book struct {
+	ID       int64
+	AuthorID int64 `db:"author_id"`
+	Title    string
+	Price    string
+}
+
+var (
+	hasJoined = contract.Topic[string]{Name: "library.joined", Schema: 1,
+		Key: func(name string) string { return name }, Version: func(string) int64 { return 1 }}
+	greets = contract.Subscriber{Name: "library.greets", Topics: []contract.AnyTopic{hasJoined}}
+
+	errRefused = errors.New("refused")
+)
+
+// library is a module that greets each author who has joined.
+type library struct {
+	node   *modulestest.Node
+	sql    *sql.DB
+	gorm   *gorm.DB
+	sqlx   *sqlx.DB
+	outbox *events.Outbox
+
+	mu    sync.Mutex
+	heard []string
+}
+
+func (l *library) subscriptions(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *events.Outbox) []events.Subscription {
+	l.sql, l.gorm, l.sqlx, l.outbox = storage.SQL(db), g, x, outbox
+	return []events.Subscription{events.Subscribe(greets, events.On(hasJoined, func(ctx context.Context, name string) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.heard = append(l.heard, name)
+		return g.WithContext(ctx).Model(&Author{}).Where("name = ?", name).Update("greeted", true).Error
+	}))}
+}
+
+// onBoth runs a test on a file, where write functions run twice, and on PostgreSQL.
+func onBoth(t *testing.T, test func(*testing.T, *library)) {
+	t.Helper()
+	t.Parallel()
+	strict := modulestest.Modes()[1]
+	for _, mode := range []modulestest.Mode{strict, strict.OnPostgres()} {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			l := &library{}
+			l.node = modulestest.Start(t, mode, []modules.Module{{
+				Name: "library", Subscribers: []contract.Subscriber{greets},
+				Contract: contract.Contract{Module: "library", Topics: []contract.AnyTopic{hasJoined}},
+				Offer: fx.Options(
+					modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
+					fx.Provide(newGORM, newSQLX, fx.Private),
+					modules.Subscriptions(l.subscriptions)),
+			}})
+			test(t, l)
+		})
+	}
+}
+
+// announce returns a function that announces an author.
+func (l *library) announce(name string) func(context.Context) error {
+	return func(ctx context.Context) error { return l.outbox.Announce(ctx, hasJoined.Fact(name)) }
+}
+
+// requireJoined requires that exactly these authors were stored, announced and greeted.
+func (l *library) requireJoined(t *testing.T, names ...string) {
+	t.Helper()
+	l.node.Settled(t)
+	var stored, greeted []string
+	require.NoError(t, l.sqlx.SelectContext(t.Context(), &stored, `SELECT name FROM authors ORDER BY name`))
+	require.NoError(t, l.sqlx.SelectContext(t.Context(), &greeted, `SELECT name FROM authors WHERE greeted ORDER BY name`))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	require.Equal(t, names, stored)
+	require.Equal(t, names, greeted)
+	require.Equal(t, names, slices.Compact(slices.Sorted(slices.Values(l.heard)))) // a handler may run again
+}
