@@ -60,8 +60,8 @@ func (a *answer) begin(code int) {
 	if a.pages != nil && code >= http.StatusOK {
 		a.pages.tell(a.Header(), a.origin)
 	}
-	if a.private && a.Header()["Cache-Control"] == nil {
-		a.Header().Set("Cache-Control", "private")
+	if a.private && code >= http.StatusOK {
+		keepPrivate(a.Header())
 	}
 	if a.conn == nil {
 		return

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync/atomic"
@@ -20,14 +21,16 @@ type passingKey struct{}
 // around serves a request through the middleware, and takes over what routing has noted.
 func (a *API) around(w *answer, r *http.Request) {
 	p := &passing{before: w.visit}
+	httpStatus := http.StatusInternalServerError // if the middleware panics
 	defer func() {
 		if noted := p.after.Load(); noted != nil {
 			w.visit = *noted
 			return
 		}
-		a.metrics.requests.WithLabelValues(noRoutePattern, noRoutePattern, statusLabel(max(w.status, http.StatusOK))).Inc()
+		a.metrics.requests.WithLabelValues(noRoutePattern, noRoutePattern, statusLabel(httpStatus)).Inc()
 	}()
 	a.middleware.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), passingKey{}, p)))
+	httpStatus = cmp.Or(w.status, http.StatusOK)
 }
 
 // inside is the handler at the end of the middleware.

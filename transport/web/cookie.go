@@ -159,6 +159,14 @@ func (d *dialect) takeCookies(w *answer, r *http.Request, p *Passage) (*http.Req
 	return r.WithContext(context.WithValue(r.Context(), jarKey{}, jar{cookies: c, refresh: only(refresh), secure: secure})), nil
 }
 
+// keepPrivate keeps a response out of shared caches, unless it says itself who may store it.
+func keepPrivate(h http.Header) {
+	said := strings.ToLower(strings.Join(h["Cache-Control"], ","))
+	if !slices.ContainsFunc([]string{"public", "s-maxage", "private", "no-store"}, func(word string) bool { return strings.Contains(said, word) }) {
+		h.Add("Cache-Control", "private")
+	}
+}
+
 // plainLoopback reports whether the client uses http://localhost or the like, where not all clients keep a Secure cookie.
 func plainLoopback(w *answer, r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()

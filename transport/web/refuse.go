@@ -34,7 +34,13 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 			v.why = p.Detail // of what clients did wrong, it could be about persons
 		}
 	}
-	body := dialectOf(r.Context()).prepare(w.Header(), r, p)
+	d := dialectOf(r.Context())
+	if d.errors.body != nil {
+		if s := unwrap[*restater](w); s != nil {
+			s.own = true
+		}
+	}
+	body := d.prepare(w.Header(), r, p)
 	w.WriteHeader(p.Status)
 	if r.Method != http.MethodHead {
 		_, _ = w.Write(body) // the client hung up: nobody is left to tell

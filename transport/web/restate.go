@@ -16,10 +16,12 @@ type restater struct {
 	// status is that of the problem that is held back, 0 while there is none.
 	status int
 	held   bytes.Buffer
+	// own says that the gateway answers itself, in the right format, which may have the media type of problems too.
+	own bool
 }
 
 func (s *restater) WriteHeader(code int) {
-	if h := s.Header(); isFailure(code) && h.Get("Content-Type") == problemType && h.Get("Content-Encoding") == "" {
+	if h := s.Header(); !s.own && isFailure(code) && h.Get("Content-Type") == problemType && h.Get("Content-Encoding") == "" {
 		s.status = code
 		return
 	}

@@ -35,6 +35,9 @@ func TokenOf(ctx context.Context) string {
 	return token
 }
 
+// SchemeOf returns the scheme that clients of the context's API send tokens with: the first of its Schemes, or Bearer.
+func SchemeOf(ctx context.Context) string { return dialectOf(ctx).schemes[0] }
+
 // ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken) tells it
 // from a token that is malformed, invalid or expired.
 var ErrNoToken = errors.New("the request has no token")

@@ -48,14 +48,22 @@ type visit struct {
 
 // visitOf finds the visit of an answer, however it is wrapped; nil where there is none.
 func visitOf(w http.ResponseWriter) *visit {
+	if a := unwrap[*answer](w); a != nil {
+		return &a.visit
+	}
+	return nil
+}
+
+// unwrap finds the writer of a type among those that w wraps, the zero W where there is none.
+func unwrap[W http.ResponseWriter](w http.ResponseWriter) (none W) {
 	for {
 		switch of := w.(type) {
-		case *answer:
-			return &of.visit
+		case W:
+			return of
 		case interface{ Unwrap() http.ResponseWriter }:
 			w = of.Unwrap()
 		default:
-			return nil
+			return none
 		}
 	}
 }

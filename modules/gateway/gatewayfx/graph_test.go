@@ -77,3 +77,20 @@ func TestWhatTheNodeGets(t *testing.T) {
 	require.Equal(t, "POST /sessions", spans.GetSpans()[0].Name)
 	require.Equal(t, kept[0].TraceID, spans.GetSpans()[0].SpanContext.TraceID().String())
 }
+
+func TestOptionsThatCannotWork(t *testing.T) {
+	t.Parallel()
+	for says, o := range map[string]gatewayfx.Options{
+		"must be a constructor such as": {Authenticator: http.NewServeMux},
+		"returned nil":                  {Authenticator: func() web.Authenticator { return nil }},
+		`has "profile" in its Needs`:    {Needs: []string{"profile"}},
+		"is nil: leave it out":          {Middleware: []func(http.Handler) http.Handler{nil}},
+	} {
+		gateway := gatewayfx.With(o)
+		err := modules.Placement{All: []modules.Module{gateway, userfx.Module()}, Placed: []string{"gateway"},
+			Settings: map[string]any{"gateway": gateway.Settings()}, Delivery: events.DefaultSettings(),
+		}.Wire(slog.New(slog.DiscardHandler), fx.Invoke(func(*web.API) {}),
+			fx.Supply(modules.Node{Name: "test", Dir: t.TempDir()}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer)))))
+		require.ErrorContains(t, err, says)
+	}
+}

@@ -224,3 +224,16 @@ func TestVersions(t *testing.T) {
 		require.Equal(t, row.want, routes.Admits(row.text, row.version), "%+v", row)
 	}
 }
+
+// TestYieldingBuiltins leave a configuration that is older than they are as it was, but go before a route for all paths.
+func TestYieldingBuiltins(t *testing.T) {
+	t.Parallel()
+	beside := &routes.Beside{Builtins: []routes.Builtin{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
+	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false} {
+		own := route("own", path)
+		own.Methods = []string{"POST"}
+		made, err := routes.New([]routes.Route{own}, nil, beside)
+		require.NoError(t, err, path)
+		require.Equal(t, takes, made.Find(httptest.NewRequestWithContext(t.Context(), "POST", "/sessions/refresh", nil)) != nil, path)
+	}
+}

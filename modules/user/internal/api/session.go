@@ -34,6 +34,7 @@ func signedIn(ctx context.Context, s user.Session, err error) (*loginOut, error)
 	if err != nil {
 		return nil, err
 	}
+	s.TokenType = web.SchemeOf(ctx)
 	web.SetTokens(ctx, web.Tokens{
 		Access: s.AccessToken, AccessTTL: time.Duration(s.ExpiresIn) * time.Second, Refresh: s.RefreshToken, RefreshTTL: refreshCookieTTL,
 	})
