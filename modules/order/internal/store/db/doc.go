@@ -1,3 +1,4 @@
-// Package db is the code that sqlc makes of the order module's queries; `make generate` writes it anew. Only the store uses
-// it.
+// Package db is the code that sqlc makes of the order module's queries. Only the store uses it.
 package db
+
+//go:generate go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate -f ../sqlc.yaml
