@@ -83,6 +83,26 @@ func TestOutageEndsInOneMail(t *testing.T) {
 	require.Empty(t, r.deliver(), "the address is verified")
 }
 
+func TestIdleCourierWritesNothing(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.link(r.RequestReset, "ada@example.com")
+	changes := func() (n int) {
+		require.NoError(t, r.sql.Write(t.Context(), func(ctx context.Context, c storage.DBTX) error {
+			return c.QueryRowContext(ctx, "SELECT total_changes()").Scan(&n)
+		}))
+		return n
+	}
+	before := changes()
+	r.pass(24 * time.Hour) // the link and the limit have run out, and could be swept
+	wait, err := r.courier.Step(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 30*time.Second, wait)
+	require.Equal(t, before, changes())
+}
+
 func TestStopFreesTheMail(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})

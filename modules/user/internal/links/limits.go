@@ -47,8 +47,12 @@ func take(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wa
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return 0, err
 		}
+		allowance := time.Duration(l.burst) * l.interval
 		used := max(time.UnixMicro(fullAt).Sub(now), 0) + l.interval
-		wait = max(wait, used-time.Duration(l.burst)*l.interval)
+		if used > 2*allowance { // only a clock that was wrong can have written this
+			used = l.interval
+		}
+		wait = max(wait, used-allowance)
 		rows[i] = db.PutFullAtParams{Digest: key, FullAt: now.Add(used).UnixMicro()}
 	}
 	if wait > 0 {

@@ -76,6 +76,8 @@ func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
 
 	r.pass(20 * time.Minute)
 	r.link(r.RequestReset, "kim@example.com")
+	r.pass(-24 * time.Hour) // a wrong clock is set right
+	r.link(r.RequestReset, "kim@example.com")
 }
 
 func TestLimitsOfClientAndQueue(t *testing.T) {
