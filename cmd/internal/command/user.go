@@ -10,8 +10,8 @@ import (
 )
 
 func newUser(e program.Environment) *cobra.Command {
-	return group(&cobra.Command{Use: "user", Short: "manage admins and signing keys"},
-		newPromote(e), newDemote(e), newRotateKeys(e),
+	return group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and signing keys"},
+		newPromote(e), newDemote(e), newRoles(e), newSetPassword(e), newSessions(e), newSignOut(e), newRotateKeys(e),
 		newSendReset(e), newVerifyEmail(e), newMailList(e))
 }
 
