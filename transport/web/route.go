@@ -147,6 +147,7 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	if r.takesForm {
 		describeForm(op.RequestBody, raw.Type)
 	}
+	a.warnOfEmbedded(r, reflect.TypeFor[In](), reflect.TypeFor[Out]())
 	a.routes = append(a.routes, info)
 }
 

@@ -107,3 +107,23 @@ func TestTypesOfOneNameInOneModule(t *testing.T) {
 	require.Contains(t, string(e.Document()), `"BooksItem2"`)
 	require.NotContains(t, string(e.Document()), `"BooksItem3"`)
 }
+
+func TestUnexportedEmbeddedStructsAreNamed(t *testing.T) {
+	t.Parallel()
+	type paging struct {
+		Limit int `query:"limit"`
+	}
+	type Paging paging
+	type node struct {
+		paging
+		Children []node
+	}
+	e := newEdge(t, func(a *web.API) {
+		web.Add(a, public("GET", "/good"), func(context.Context, *struct{ Paging }) (*struct{}, error) { return nil, nil })
+		web.Add(a, public("GET", "/input"), func(context.Context, *struct{ paging }) (*struct{}, error) { return nil, nil })
+		web.Add(a, public("GET", "/output"), func(context.Context, *struct{}) (*struct{ Body []node }, error) { return nil, nil })
+	})
+	require.NotContains(t, e.log.String(), "/good")
+	require.Contains(t, e.log.String(), `route="GET /input" type=web_test.paging`)
+	require.Contains(t, e.log.String(), `route="GET /output" type=web_test.paging`)
+}
