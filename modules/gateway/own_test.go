@@ -1,12 +1,14 @@
 package gateway_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/rpc"
@@ -192,15 +195,28 @@ func TestOwnAPI(t *testing.T) {
 
 		check("<h1>Conduit test</h1>", "GET /", nil, "Accept", "text/html")
 		check("<title>Conduit", "GET /docs/", nil)
-		checkOwnDocument(t, n.API.Document())
 
 		n.Restart(t, "badges")
 		check(`200 "ada"`, "POST /badges", badge{}, auth, "Token badge-ada")
 	}, settings)
 }
 
-func checkOwnDocument(t *testing.T, raw []byte) {
-	t.Helper()
+func TestOwnDocument(t *testing.T) {
+	t.Parallel()
+	raw := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.With(ownOptions()), badges()},
+		modulestest.Elsewhere(userfx.Module())).API.Document()
+	t.Run("against the specification", func(t *testing.T) {
+		testenv.SkipIfShort(t)
+		testenv.SkipIfRace(t)
+		validator, err := exec.LookPath("openapi-spec-validator")
+		if err != nil {
+			t.Skip("needs openapi-spec-validator from PyPI")
+		}
+		run := exec.CommandContext(t.Context(), validator, "-")
+		run.Stdin = bytes.NewReader(raw)
+		out, err := run.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	})
 	var doc map[string]any
 	require.NoError(t, json.Unmarshal(raw, &doc))
 	at := func(path ...string) string {
