@@ -48,6 +48,8 @@ type Config struct {
 	DatabaseConnections int `yaml:"database_connections" help:"most connections to that server, for all modules of this node together; at least 2; 0 means a sixth of what the server allows, from 4 to 16"`
 	// DatabasePrefix stands before a module's name in the name of its schema.
 	DatabasePrefix string `yaml:"database_prefix" help:"what the names of the modules' schemas begin with, such as shop_, so that several programs can use one database"`
+	// DatabaseTimeout is how long one statement may run there.
+	DatabaseTimeout time.Duration `yaml:"database_timeout" help:"how long one statement may run on that server, except in migrations; 1s to 1h"`
 
 	Data     Data     `yaml:"data"`
 	Delivery Delivery `yaml:"delivery"`
@@ -121,6 +123,7 @@ func Default() Config {
 		Modules:         []string{All},
 		Join:            []string{},
 		DatabaseModules: []string{},
+		DatabaseTimeout: 15 * time.Second,
 		HTTP:            HTTP{Addr: "127.0.0.1:8080"}, // loopback: nothing is open to others unless told
 		Gossip:          Gossip{Addr: "127.0.0.1:7946"},
 		Node:            Node{Addr: "127.0.0.1:7947"},

@@ -3,6 +3,7 @@ package configs_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,6 +19,11 @@ func TestDatabaseSettings(t *testing.T) {
 		c := configs.Default()
 		c.DatabasePrefix = prefix
 		require.Equal(t, valid, c.Validate() == nil, prefix)
+	}
+	for limit, valid := range map[time.Duration]bool{0: false, time.Second: true, time.Hour: true, 2 * time.Hour: false} {
+		c := configs.Default()
+		c.DatabaseTimeout = limit
+		require.Equal(t, valid, c.Validate() == nil, limit)
 	}
 	for n, valid := range map[int]bool{-1: false, 0: true, 1: false, 2: true} {
 		c := configs.Default()

@@ -53,6 +53,7 @@ func (c *Config) validateDatabase() (errs []error) {
 	if n := c.DatabaseConnections; n < 0 || n == 1 {
 		errs = append(errs, Invalid("database_connections", "must be at least 2, or 0 for the default, not %d", n))
 	}
+	errs = append(errs, Between("database_timeout", c.DatabaseTimeout, time.Second, time.Hour))
 	switch p := c.DatabasePrefix; {
 	case !schemaPrefix.MatchString(p):
 		errs = append(errs, Invalid("database_prefix", "must be up to 24 lower-case letters, digits or underscores, the first a letter, not %s", quote(p)))

@@ -107,6 +107,10 @@ health:
 # --database-prefix, HOLON_DATABASE_PREFIX
 #database_prefix: ""
 
+# how long one statement may run on that server, except in migrations; 1s to 1h
+# --database-timeout, HOLON_DATABASE_TIMEOUT
+#database_timeout: 15s
+
 data:
   # folder that holds the data, shared by the nodes of one machine
   # --data-dir, HOLON_DATA_DIR

@@ -31,8 +31,8 @@ func DatabaseOf(s *Settings) (func(module string) *storage.Server, error) {
 		}
 	}
 	server := storage.Server{
-		Database: database.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
-		Program: program.Identity(), Joining: len(s.Config.Join) > 0,
+		Database: database.WithConnections(s.Config.DatabaseConnections).WithStatementTimeout(s.Config.DatabaseTimeout),
+		Prefix:   s.Config.DatabasePrefix, Program: program.Identity(), Joining: len(s.Config.Join) > 0,
 	}
 	for _, name := range s.Placed {
 		if _, err := server.Schema(name); err != nil {

@@ -23,9 +23,10 @@ import (
 
 // Config says how to reach a database.
 type Config struct {
-	pgx     *pgx.ConnConfig
-	source  *source
-	silence time.Duration
+	pgx    *pgx.ConnConfig
+	source *source
+	// statement is how long a statement may run, and silence how long the server may take to say anything.
+	statement, silence time.Duration
 	// shared is what the shared roles of this Config and its copies have in common.
 	shared *shared
 }
@@ -48,7 +49,7 @@ func Parse(text string) (Config, error) {
 	if a.scheme != "" && a.scheme != "postgres" && a.scheme != "postgresql" {
 		return Config{}, fmt.Errorf("%q is not the address of a database: %w", a.redacted(), errNoAddress)
 	}
-	c := Config{source: &source{address: a}, silence: silence, shared: &shared{}}
+	c := Config{source: &source{address: a}, shared: &shared{}}.WithStatementTimeout(statementTimeout)
 	if c.pgx, err = c.source.resolve(); err != nil {
 		return Config{}, fmt.Errorf("read the address of the database: %w", err)
 	}

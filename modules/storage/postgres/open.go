@@ -16,8 +16,8 @@ const (
 	lockTimeout      = 5 * time.Second
 	idleTimeout      = 30 * time.Second
 	connectTimeout   = 5 * time.Second
-	// silence is how long the server may take to say anything. A statement has ended by then.
-	silence = statementTimeout + 5*time.Second
+	// lateAnswer is how long after the end of a statement the server may still be silent.
+	lateAnswer = 5 * time.Second
 )
 
 // shared is the pool of a node, which is made when it is first used.
@@ -31,6 +31,13 @@ type shared struct {
 func (c Config) WithConnections(n int) Config {
 	c.shared = &shared{limit: n}
 	return c
+}
+
+// WithStatementTimeout returns the same database with a pool of its own, in which a statement may run for d; 0 for the default of 15 s.
+// A write waits 5 s longer than that for a synchronous standby, and at least 20 s.
+func (c Config) WithStatementTimeout(d time.Duration) Config {
+	c.statement, c.silence = cmp.Or(d, statementTimeout), max(d, statementTimeout)+lateAnswer
+	return c.WithConnections(c.shared.limit)
 }
 
 // Connections returns how many connections of the shared pool are in use or waited for, and how many it may open.
@@ -62,7 +69,7 @@ type Role struct {
 func (c Config) Open(r Role, size int) *sql.DB {
 	settings := pgdriver.Settings{Schema: r.Schema, OnlySchema: r.OnlySchema, Name: r.Name, Lock: r.LockTimeout, Scans: r.Patient}
 	if !r.Patient {
-		settings.Statement, settings.Lock, settings.IdleInTransaction = statementTimeout, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
+		settings.Statement, settings.Lock, settings.IdleInTransaction = c.statement, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
 	}
 	db := c.poolOf(r, size).Open(pgdriver.Role{Settings: settings, Reads: r.Reads, Loose: r.Loose, UTC: r.UTC})
 	db.SetMaxOpenConns(size)

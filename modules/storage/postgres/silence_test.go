@@ -43,3 +43,19 @@ func TestAddressThatAsksForWrites(t *testing.T) {
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.PingContext(t.Context()))
 }
+
+func TestStatementTimeout(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	c, err := Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	for limit, want := range map[time.Duration]string{0: "15s", time.Second: "1s", 2 * time.Minute: "2min"} {
+		c := c.WithStatementTimeout(limit)
+		db := c.Open(Role{Name: "test", Shared: true}, 1)
+		var got string
+		require.NoError(t, db.QueryRowContext(t.Context(), "SHOW statement_timeout").Scan(&got))
+		require.NoError(t, db.Close())
+		require.Equal(t, want, got)
+		require.Greater(t, c.silence, limit, "the node waits for a statement that takes all its time")
+	}
+}
