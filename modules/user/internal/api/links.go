@@ -56,10 +56,16 @@ type linkIn struct {
 	}
 }
 
-func requestLink(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkIn) (*struct{}, error) {
-	return func(ctx context.Context, in *linkIn) (*struct{}, error) {
+type accepted struct {
+	Message string `json:"message" doc:"The same sentence for every address."`
+}
+
+type linkOut struct{ Body accepted }
+
+func requestLink(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkIn) (*linkOut, error) {
+	return func(ctx context.Context, in *linkIn) (*linkOut, error) {
 		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientOf(ctx)})
-		return nil, err
+		return &linkOut{accepted{"If this address has an account that can use the link, a mail is on its way."}}, err
 	}
 }
 
