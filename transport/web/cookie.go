@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/textproto"
 	"net/url"
 	"slices"
 	"strings"
@@ -92,13 +93,13 @@ func (c *cookies) take(h http.Header) (access, refresh []string) {
 	for _, line := range h["Cookie"] {
 		for pair := range strings.SplitSeq(line, ";") {
 			name, value, _ := strings.Cut(pair, "=")
-			switch strings.TrimSpace(name) {
+			switch textproto.TrimString(name) { // not Unicode spaces: a name that begins with one is another cookie
 			case c.Name:
 				access = append(access, value)
 			case c.refreshName():
 				refresh = append(refresh, value)
 			default:
-				rest = append(rest, strings.TrimSpace(pair))
+				rest = append(rest, textproto.TrimString(pair))
 			}
 		}
 	}

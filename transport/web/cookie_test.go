@@ -59,6 +59,7 @@ func TestCookieSignsIn(t *testing.T) {
 	require.JSONEq(t, `"ada:"`, e.do(t, "GET", "/me", nil, "Cookie", "s=ada", "Authorization", "Basic eDp5").Body.String())
 	e.refused(t, 401, "GET", "/me", nil, "Cookie", "s=root; s=ada")
 	e.refused(t, 401, "GET", "/me", nil, "Cookie", "s_refresh=ada")
+	e.refused(t, 401, "GET", "/me", nil, "Cookie", "\u2000s=ada")
 }
 
 func TestRequestsOfOtherSites(t *testing.T) {
@@ -101,12 +102,12 @@ func TestRequestsOfOtherSites(t *testing.T) {
 
 // FuzzCookies: what net/http would read as one of the gateway's cookies never gets past it, and the others do.
 func FuzzCookies(f *testing.F) {
-	for _, seed := range []string{"s=ada", "a=1;s=x; s_refresh=y ; ss=2", " s =1;;\ts=\"q\"", "s"} {
+	for _, seed := range []string{"s=ada", "a=1;s=x; s_refresh=y ; ss=2", " s =1;;\ts=\"q\"", "s", "\u00a0a=1; s=2"} {
 		f.Add(seed)
 	}
 	e := cookieEdge(f)
 	f.Fuzz(func(t *testing.T, line string) {
-		r := &http.Request{Method: "GET", URL: &url.URL{Path: "/me"}, Header: http.Header{"Cookie": {line}}}
+		r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/me"}, Header: http.Header{"Cookie": {line}}}
 		var want, got []string
 		for _, c := range r.Cookies() {
 			if c.Name != "s" && c.Name != "s_refresh" {

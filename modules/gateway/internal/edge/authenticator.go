@@ -57,7 +57,7 @@ func (c checked) Authenticate(ctx context.Context, token string) (who contract.P
 // refusal turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
 func (c checked) refusal(ctx context.Context, err error) error {
 	e := status.From(err)
-	if raised, ok := err.(huma.StatusError); ok {
+	if raised, ok := errors.AsType[huma.StatusError](err); ok && e.Code == status.Internal {
 		e = status.New(status.FromHTTP(raised.GetStatus()), "", "%s", raised.Error())
 	}
 	switch e.Code {

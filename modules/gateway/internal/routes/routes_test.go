@@ -234,6 +234,6 @@ func TestYieldingBuiltins(t *testing.T) {
 		own.Methods = []string{"POST"}
 		made, err := routes.New([]routes.Route{own}, nil, beside)
 		require.NoError(t, err, path)
-		require.Equal(t, takes, made.Find(httptest.NewRequestWithContext(t.Context(), "POST", "/sessions/refresh", nil)) != nil, path)
+		require.Equal(t, takes, made.Find(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/sessions/refresh", nil)) != nil, path)
 	}
 }
