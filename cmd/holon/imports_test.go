@@ -74,6 +74,8 @@ var rules = []rule{
 	internal("text", "", "it writes for all others"),
 	internal("exit", "", "all others return its errors"),
 	{of: "holon/cmd/internal/console", onlyStdlib: true, why: "it is files, and whatever serves them is elsewhere"},
+	{of: "holon/cmd/internal/generate", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
+	{of: "holon/cmd/generate", onlyStdlib: true, but: []string{"holon/cmd/internal/generate"}, why: "it builds in a second in any program"},
 	internal("admin", "exit program text", "both sides speak it"),
 	internal("folder", "admin exit text", "settings are read from a node's folder, so it cannot depend on them"),
 	internal("telemetry", "admin program text", "commands log without a node"),
