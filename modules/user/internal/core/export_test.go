@@ -37,3 +37,9 @@ func (h *hasher) Nobody() string { return h.nobody }
 
 // QueueLimit is how many may be inside a hasher that makes one hash at once.
 const QueueLimit = 1 + waiting
+
+// ReadRefreshToken parses a refresh token and writes it again.
+func ReadRefreshToken(text string) (string, bool) {
+	t, ok := parseRefreshToken(text)
+	return t.text(), ok
+}

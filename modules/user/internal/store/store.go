@@ -47,12 +47,13 @@ func New(d *storage.DB) core.Store {
 		joining = storage.Bind(d, prepare).MayRepeat() // so that the statements of many events travel together
 	}
 	as := func(r *rows) core.Rows { return r }
-	return store{storage.As(queries, as), storage.As(joining, as)}
+	return store{storage.As(queries, as), storage.As(joining, as), d.Shared()}
 }
 
 type store struct {
 	*storage.Rows[*rows, core.Rows]
 	joining *storage.Rows[*rows, core.Rows]
+	shared  bool
 }
 
 // Join is for handlers of events, which leave nothing behind outside of the database.
@@ -60,9 +61,12 @@ func (s store) Join(ctx context.Context, fn func(context.Context, core.Rows) err
 	return s.joining.Join(ctx, fn)
 }
 
-// Shrink may use the disk's reserve.
+// Shrink may use the reserve of a file's disk. On a server, storage.Freeing would make the transaction READ COMMITTED.
 func (s store) Shrink(ctx context.Context, fn func(context.Context, core.Rows) error) error {
-	return s.Update(storage.Freeing(ctx), fn)
+	if !s.shared {
+		ctx = storage.Freeing(ctx)
+	}
+	return s.Update(ctx, fn)
 }
 
 // rows are core.Rows over the generated queries. Each that writes an account says so to those known.

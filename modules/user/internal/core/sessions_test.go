@@ -1,0 +1,358 @@
+package core_test
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest"
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/transport/status"
+)
+
+const day = 24 * time.Hour
+
+// signedUp is a core with the accounts ada and bob. Their password "correct horse" has a cheap hash.
+type signedUp struct {
+	*core.Core
+	t     *testing.T
+	store core.Store
+	clock *clock
+}
+
+var sessionSettings = core.Settings{TokenTTL: time.Hour, Roles: []string{"editor", "clerk"}}
+
+func signUp(t *testing.T, s core.Store) signedUp {
+	t.Helper()
+	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+		for _, id := range []string{"ada", "bob"} {
+			a := core.Account{ID: id, Name: id, Email: id + "@example.com", PasswordHash: phcOf("correct horse", 64, 1, 1, 32), Version: 1}
+			if err := rows.Insert(ctx, a); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	c := newClock()
+	return signedUp{Core: start(t, s, c, sessionSettings), t: t, store: s, clock: c}
+}
+
+func (u signedUp) signIn(id string) user.Session {
+	u.t.Helper()
+	s, err := u.Login(u.t.Context(), user.LoginRequest{Email: id + "@example.com", Password: "correct horse", Client: "192.0.2.1"})
+	require.NoError(u.t, err)
+	return s
+}
+
+func (u signedUp) refresh(s user.Session) user.Session {
+	u.t.Helper()
+	next, err := u.Refresh(u.t.Context(), user.RefreshRequest{RefreshToken: s.RefreshToken, Client: "192.0.2.2"})
+	require.NoError(u.t, err)
+	return next
+}
+
+func (u signedUp) refuses(token, reason string) {
+	u.t.Helper()
+	_, err := u.Refresh(u.t.Context(), user.RefreshRequest{RefreshToken: token})
+	modulestest.Refused(u.t, err, status.Unauthenticated, reason)
+}
+
+func (u signedUp) sessions(id string) []user.SessionInfo {
+	u.t.Helper()
+	list, err := u.ListSessions(self(u.t, id), user.ListSessionsRequest{ID: id})
+	require.NoError(u.t, err)
+	return list.Items
+}
+
+func (u signedUp) revocations(after int64) user.RevocationPage {
+	u.t.Helper()
+	page, err := u.ListRevocations(u.t.Context(), user.ListRevocationsRequest{After: after})
+	require.NoError(u.t, err)
+	return page
+}
+
+// revoked tells whether a gateway would refuse the access token.
+func (u signedUp) revoked(s user.Session) bool {
+	u.t.Helper()
+	for _, v := range u.revocations(0).Items {
+		if claimsOf(u.t, s).Rev < v.Seq && v.Role == "" && (v.User == "" || v.User == s.UserID) &&
+			(v.Session == "" || v.Session == s.SessionID) && (v.Except == "" || v.Except != s.SessionID) {
+			require.False(u.t, v.Until.Before(claimsOf(u.t, s).ExpiresAt.Time), "the revocation lasts as long as the token")
+			return true
+		}
+	}
+	return false
+}
+
+type tokenClaims struct {
+	jwt.RegisteredClaims
+	Rev   int64    `json:"rev"`
+	Roles []string `json:"roles"`
+}
+
+func claimsOf(t *testing.T, s user.Session) (c tokenClaims) {
+	t.Helper()
+	_, _, err := jwt.NewParser().ParseUnverified(s.AccessToken, &c)
+	require.NoError(t, err)
+	return c
+}
+
+func TestRefreshTokensRotate(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	other, first := u.signIn("ada"), u.signIn("ada")
+	u.clock.pass(time.Hour)
+	second := u.refresh(first)
+	require.NotEqual(t, first.RefreshToken, second.RefreshToken)
+	require.Equal(t, first.SessionID, user.SessionID(second.AccessToken))
+	require.Equal(t, "192.0.2.2", u.sessions("ada")[0].Client)
+
+	u.clock.pass(29 * time.Second)
+	repeated := u.refresh(first)
+	require.Equal(t, second.RefreshToken, repeated.RefreshToken, "a second tab, or a reply that was lost")
+	require.False(t, u.revoked(second))
+
+	u.clock.pass(time.Second)
+	u.refuses(first.RefreshToken, "refresh_token_reused")
+	u.refuses(second.RefreshToken, "invalid_refresh_token")
+	require.True(t, u.revoked(repeated))
+	require.False(t, u.revoked(other))
+
+	u.refresh(u.refresh(other))
+	u.refuses(other.RefreshToken, "refresh_token_reused") // only the predecessor has a grace
+	require.Empty(t, u.sessions("ada"))
+}
+
+// TestMadeUpRefreshTokens neither work nor end the session, even with its ID, which is no secret.
+func TestMadeUpRefreshTokens(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	s := u.signIn("ada")
+	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(s.RefreshToken, "hrt_"))
+	require.NoError(t, err)
+	require.NoError(t, u.store.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+		row, err := rows.Session(ctx, s.SessionID)
+		for _, secret := range [][]byte{raw[16:32], raw[32:]} {
+			require.NotContains(t, fmt.Sprintf("%x %x %x", row.Family, row.Secret, row.Salt), fmt.Sprintf("%x", secret))
+		}
+		return err
+	}))
+	clear(raw[16:])
+	for _, token := range []string{"", "hrt_", s.AccessToken, s.RefreshToken[4:], s.RefreshToken + "\n", "hrt_" + base64.RawURLEncoding.EncodeToString(raw)} {
+		u.refuses(token, "invalid_refresh_token")
+	}
+	u.refresh(s)
+}
+
+func FuzzRefreshToken(f *testing.F) {
+	f.Add("hrt_" + strings.Repeat("A", 64))
+	f.Add("hrt_" + strings.Repeat("A", 64) + "\r\n")
+	f.Add("hrt_hrt_")
+	f.Fuzz(func(t *testing.T, text string) {
+		if again, ok := core.ReadRefreshToken(text); ok {
+			require.Equal(t, text, again)
+			require.Len(t, text, 68)
+		}
+	})
+}
+
+func TestSessionLifetimes(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	idle, busy := u.signIn("ada"), u.signIn("ada")
+	u.clock.pass(14*day - time.Second)
+	busy = u.refresh(busy)
+	require.Len(t, u.sessions("ada"), 2)
+	u.clock.pass(time.Second)
+	u.refuses(idle.RefreshToken, "invalid_refresh_token")
+	require.Len(t, u.sessions("ada"), 1)
+
+	u.clock.pass(10 * day)
+	busy = u.refresh(busy)
+	u.clock.pass(6*day - time.Minute)
+	busy = u.refresh(busy)
+	require.EqualValues(t, 60, busy.ExpiresIn, "no token outlives its session")
+	u.clock.pass(time.Minute)
+	u.refuses(busy.RefreshToken, "invalid_refresh_token")
+
+	u.clock.pass(time.Hour)
+	bob := u.signIn("bob")
+	require.NoError(t, u.store.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+		for _, s := range []user.Session{idle, busy} {
+			_, err := rows.Session(ctx, s.SessionID)
+			require.ErrorIs(t, err, core.ErrNotFound, "anybody's sign-in removes old rows")
+		}
+		return nil
+	}))
+
+	u.clock.pass(2 * time.Hour)
+	u.Core = start(t, u.store, u.clock, core.Settings{TokenTTL: time.Hour, SessionIdle: time.Hour})
+	u.refuses(bob.RefreshToken, "invalid_refresh_token") // a shorter setting applies at once
+}
+
+func TestSessionsOfAnAccountAreBounded(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	var all []user.Session
+	for i := range user.MaxSessions + 1 {
+		if i == user.MaxSessions {
+			all[0] = u.refresh(all[0])
+		}
+		u.clock.pass(time.Second)
+		all = append(all, u.signIn("ada"))
+	}
+	require.Len(t, u.sessions("ada"), user.MaxSessions)
+	u.refresh(all[0])
+	u.refuses(all[1].RefreshToken, "invalid_refresh_token")
+	require.False(t, u.revoked(all[1]))
+	_, err := u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: all[1].SessionID})
+	require.NoError(t, err)
+	require.True(t, u.revoked(all[1]), "it can still sign out")
+}
+
+func TestWhatEndsSessions(t *testing.T) {
+	t.Parallel()
+	for what, end := range map[string]func(u signedUp) error{
+		"sign-out": func(u signedUp) error {
+			_, err := u.EndSessions(self(u.t, "ada"), user.EndSessionsRequest{ID: "ada"})
+			return err
+		},
+		"operator": func(u signedUp) error {
+			_, err := u.SignOut(u.t.Context(), user.SignOutRequest{Email: "ADA@example.com"})
+			return err
+		},
+		"deletion": func(u signedUp) error {
+			_, err := u.Delete(self(u.t, "ada"), user.DeleteRequest{ID: "ada"})
+			return err
+		},
+		"everybody": func(u signedUp) error {
+			_, err := u.SignOut(u.t.Context(), user.SignOutRequest{Everybody: true})
+			return err
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			u := signUp(t, openStore(t))
+			ada, bob := u.signIn("ada"), u.signIn("bob")
+			u.clock.pass(-time.Hour) // no clock decides
+			require.NoError(t, end(u))
+			require.True(t, u.revoked(ada))
+			u.refuses(ada.RefreshToken, "invalid_refresh_token")
+			require.Equal(t, what == "everybody", u.revoked(bob))
+			require.Equal(t, what == "everybody", len(u.sessions("bob")) == 0)
+			if what != "deletion" {
+				require.False(t, u.revoked(u.signIn("ada")))
+			}
+		})
+	}
+}
+
+func TestListOfRevocations(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	signOut := func(id, session string) error {
+		_, err := u.EndSessions(self(t, id), user.EndSessionsRequest{ID: id, Session: session})
+		return err
+	}
+	ada := u.signIn("ada")
+	for _, id := range []string{ada.SessionID, "none", "\x00"} {
+		modulestest.Refused(t, signOut("bob", id), status.NotFound, "session_not_found")
+	}
+	for range 3 {
+		require.NoError(t, signOut("ada", ""))
+	}
+	require.Len(t, u.revocations(0).Items, 1, "repeats add nothing")
+	again := u.signIn("ada")
+	require.NoError(t, signOut("ada", ""))
+	require.True(t, u.revoked(again), "but a new session in the same instant does")
+
+	all := u.revocations(0).Items
+	require.Equal(t, user.RevocationPage{Items: all[1:]}, u.revocations(all[0].Seq))
+	require.Empty(t, u.revocations(all[1].Seq).Items)
+	require.Equal(t, user.RevocationPage{Items: all, Reset: true}, u.revocations(all[1].Seq+1), "as after a restore")
+
+	u.clock.pass(day + time.Hour)
+	require.NoError(t, signOut("bob", ""))
+	require.Len(t, u.revocations(0).Items, 1, "old ones are removed")
+
+	last := u.revocations(0).Items[0]
+	require.NoError(t, u.store.Update(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {
+		for i := int64(1); i <= 2000 && err == nil; i++ {
+			err = rows.InsertRevocation(ctx, user.Revocation{Seq: last.Seq + i, Until: last.Until})
+		}
+		return err
+	}))
+	page := u.revocations(0)
+	require.True(t, page.More)
+	rest := u.revocations(page.Items[len(page.Items)-1].Seq)
+	require.False(t, rest.More)
+	require.Len(t, append(page.Items, rest.Items...), 2001)
+}
+
+// interrupted is a store that lets something happen before its next write.
+type interrupted struct {
+	core.Store
+	before func()
+}
+
+func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+	if before := s.before; before != nil {
+		s.before = nil
+		before()
+	}
+	return s.Store.Update(ctx, fn)
+}
+
+// TestPasswordChangesWhileItIsChecked gives no session for the old password, and does not let it overwrite the new one.
+func TestPasswordChangesWhileItIsChecked(t *testing.T) {
+	t.Parallel()
+	s := &interrupted{Store: openStore(t)}
+	u := signUp(t, s)
+	reset := func(id string) func() {
+		return func() {
+			_, err := u.SetPassword(t.Context(), user.SetPasswordRequest{ID: id, Password: "battery staple"})
+			require.NoError(t, err)
+		}
+	}
+	s.before = reset("ada")
+	_, err := u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "correct horse"})
+	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
+	s.before = reset("bob")
+	_, err = u.ChangePassword(self(t, "bob"), user.ChangePasswordRequest{ID: "bob", Current: "correct horse", Password: "the thief's own"})
+	modulestest.Refused(t, err, status.PermissionDenied, "wrong_password")
+}
+
+func TestWrongCurrentPasswordIsAGuess(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	u.Core = start(t, u.store, u.clock, core.Settings{Guesses: 1})
+	change := user.ChangePasswordRequest{ID: "ada", Current: "guess", Password: "battery staple"}
+	_, err := u.ChangePassword(self(t, "ada"), change)
+	modulestest.Refused(t, err, status.PermissionDenied, "wrong_password")
+	change.Current = "correct horse"
+	_, err = u.ChangePassword(self(t, "ada"), change)
+	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
+	_, err = u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "correct horse"})
+	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
+}
+
+func TestSignInOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	full, err := core.New(unwritable{u.store}, announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
+	require.NoError(t, err)
+	u.Core = full
+	s := u.signIn("ada")
+	require.Empty(t, s.RefreshToken+s.SessionID+user.SessionID(s.AccessToken))
+	require.False(t, u.revoked(s))
+	_, err = u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada"})
+	require.NoError(t, err)
+	require.True(t, u.revoked(s))
+}
