@@ -35,17 +35,20 @@ type statement struct {
 func parse(text string) statement {
 	st := statement{text: text}
 	var (
-		room                     [6]string
-		head                     = room[:0] // the first tokens
-		changes, ended, isScript bool
-		question, dollar         bool
+		room                            [6]string
+		head                            = room[:0] // the first tokens
+		changes, ended, isScript, hides bool
+		question, dollar                bool
 	)
 	for _, token := range tokens(text) {
 		if token == ";" {
 			ended = len(head) > 0
 			continue
 		}
-		isScript = ended
+		if ended { // END may be that of a trigger
+			ended, isScript = false, true
+			hides = hides || isOneOf(token, "BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")
+		}
 		if len(head) < cap(head) && (len(head) > 0 || token != "(") {
 			head = append(head, token)
 		}
@@ -56,6 +59,8 @@ func parse(text string) statement {
 	st.questions = question && !dollar
 	switch {
 	case len(head) == 0:
+	case hides:
+		st.kind = controls
 	case isOneOf(head[0], "SELECT", "WITH", "VALUES", "TABLE", "SHOW", "EXPLAIN"):
 		if !changes && !isScript {
 			st.kind = reads

@@ -15,7 +15,7 @@ var kinds = map[string]kind{
 	"WITH a AS (DELETE FROM t RETURNING *) SELECT * FROM a": writes, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END": writes,
 
 	"BEGIN": controls, "commit;": controls, "END": controls, "ROLLBACK": controls, "ROLLBACK TRANSACTION": controls, "ROLLBACK WORK a": controls,
-	"SAVEPOINT": controls, "SAVEPOINT a; DELETE FROM t": controls, "; COMMIT": controls,
+	"SAVEPOINT": controls, "SAVEPOINT a; DELETE FROM t": controls, "; COMMIT": controls, "DELETE FROM t; COMMIT": controls,
 
 	"SAVEPOINT A": setsSavepoint, "RELEASE a": releasesSavepoint, `RELEASE SAVEPOINT "a";`: releasesSavepoint,
 	"ROLLBACK TO a": rollsBackToSavepoint, "rollback transaction to savepoint `a`": rollsBackToSavepoint,
