@@ -70,6 +70,7 @@ const countWords = `SELECT count(*) FROM words`
 
 func TestOnPostgres(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, mode := range []modulestest.Mode{modulestest.Modes()[0].OnPostgres(), modulestest.Modes()[2].OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {

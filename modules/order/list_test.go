@@ -78,7 +78,7 @@ func TestList(t *testing.T) {
 				})
 			}
 		}
-	})
+	}, modulestest.AlsoOnPostgres())
 }
 
 func TestListCursorStaysGood(t *testing.T) {

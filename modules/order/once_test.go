@@ -70,7 +70,7 @@ func TestOnce(t *testing.T) {
 			replays(t, first.Order, r, err)
 			require.Equal(t, order.Created, r.Order.Status, "though it is cancelled by now")
 		})
-	})
+	}, modulestest.AlsoOnPostgres())
 }
 
 func TestOnceForChanges(t *testing.T) {

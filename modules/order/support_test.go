@@ -27,12 +27,12 @@ func (p *people) exists(_ context.Context, r user.ExistsRequest) (user.ExistsRep
 }
 
 // each runs a test in every mode on a node with the order module and people.
-func each(t *testing.T, test func(*testing.T, *modulestest.Node, *people)) {
+func each(t *testing.T, test func(*testing.T, *modulestest.Node, *people), options ...modulestest.Option) {
 	t.Helper()
 	p := &people{}
 	modulestest.Each(t,
 		[]modules.Module{orderfx.Module(), modulestest.Fake(userfx.Module(), rpc.Handle(user.Exists, p.exists))},
-		func(t *testing.T, n *modulestest.Node) { test(t, n, p) })
+		func(t *testing.T, n *modulestest.Node) { test(t, n, p) }, options...)
 }
 
 // public is the module as the gateway sees it.

@@ -53,7 +53,7 @@ func TestList(t *testing.T) {
 			require.Equal(t, []user.User{made[2], late}, page(t, first.NextCursor, 2).Items,
 				"rows before it may go and rows after it may come")
 		})
-	})
+	}, modulestest.AlsoOnPostgres())
 }
 
 // walk collects the items of all pages.

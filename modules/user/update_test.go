@@ -57,7 +57,7 @@ func TestUpdate(t *testing.T) {
 			require.NoError(t, err)
 			login(t, n, "countess@example.com")
 		})
-	})
+	}, modulestest.AlsoOnPostgres())
 }
 
 func TestUpdateIfVersion(t *testing.T) {
