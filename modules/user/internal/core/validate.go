@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"net/mail"
 	"strings"
 	"unicode"
@@ -11,12 +12,18 @@ import (
 	"holon/transport/status"
 )
 
+// invalid names the field at fault, so that a program can word the error in its own way.
+func invalid(field, format string, args ...any) error {
+	fault := fmt.Sprintf(format, args...)
+	return status.New(status.Invalid, "", "%s %s", field, fault).WithField(field, fault)
+}
+
 func checkName(name string, most int) error {
 	if !contract.IsText(name) {
-		return status.New(status.Invalid, "", "name has characters that are not text")
+		return invalid("name", "has characters that are not text")
 	}
 	if n := utf8.RuneCountInString(name); n < 1 || n > most || strings.TrimSpace(name) == "" {
-		return status.New(status.Invalid, "", "name must have 1 to %d characters", most)
+		return invalid("name", "must have 1 to %d characters", most)
 	}
 	return nil
 }
@@ -25,17 +32,17 @@ func checkName(name string, most int) error {
 func checkEmail(email string) error {
 	a, err := mail.ParseAddress(email)
 	if err != nil || a.Address != email || a.Name != "" || !contract.IsText(email) || len(email) > user.MaxEmail {
-		return status.New(status.Invalid, "", "email must be an e-mail address of at most %d bytes", user.MaxEmail)
+		return invalid("email", "must be an e-mail address of at most %d bytes", user.MaxEmail)
 	}
 	return nil
 }
 
 func checkPassword(password string) error {
 	if !utf8.ValidString(password) {
-		return status.New(status.Invalid, "", "password has characters that are not text")
+		return invalid("password", "has characters that are not text")
 	}
 	if n := utf8.RuneCountInString(password); n < user.MinPassword || n > user.MaxPassword {
-		return status.New(status.Invalid, "", "password must have %d to %d characters", user.MinPassword, user.MaxPassword)
+		return invalid("password", "must have %d to %d characters", user.MinPassword, user.MaxPassword)
 	}
 	return nil
 }
