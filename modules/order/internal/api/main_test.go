@@ -1,7 +1,9 @@
 package api_test
 
 import (
+	"context"
 	"net/http"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +16,7 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
+	"holon/transport/web"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,6 +34,31 @@ func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 	t.Helper()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), orderfx.Module(), userfx.Module()}, test,
 		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
+}
+
+// eachLate is each with a gateway that has not heard yet that a token has ended, as in the moment after an account is deleted.
+func eachLate(t *testing.T, test func(*testing.T, *modulestest.Node)) {
+	t.Helper()
+	gateway := gatewayfx.With(gatewayfx.Options{Authenticator: func(builtin web.Authenticator) *late { return &late{builtin: builtin} }})
+	modulestest.Each(t, []modules.Module{gateway, orderfx.Module(), userfx.Module()}, test,
+		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
+}
+
+// late accepts every token that was good once.
+type late struct {
+	builtin web.Authenticator
+	known   sync.Map
+}
+
+func (l *late) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+	if p, ok := l.known.Load(token); ok {
+		return p.(contract.Principal), nil
+	}
+	p, err := l.builtin.Authenticate(ctx, token)
+	if err == nil {
+		l.known.Store(token, p)
+	}
+	return p, err
 }
 
 // signUpAdmin makes an account that is an admin by its token.

@@ -12,7 +12,7 @@ import (
 
 func TestIdempotencyKey(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node) {
+	eachLate(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		admin := signUpAdmin(t, n)
 		// replayed requires two answers to be the same to the byte but for the mark.

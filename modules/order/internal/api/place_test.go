@@ -14,7 +14,7 @@ import (
 
 func TestPostOrders(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node) {
+	eachLate(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		t.Run("201 with the order and where it is", func(t *testing.T) {
 			reply := post(t, n, "/orders", token, "", book)

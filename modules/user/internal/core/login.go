@@ -48,7 +48,7 @@ func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error)
 		r.Email = "" // no account has such an address, and a database server refuses to look for it
 	}
 	account := EmailKey(r.Email)
-	try, err := c.guesses.begin(ctx, account, r.Client)
+	try, err := c.guesses.begin(ctx, account, addressOf(r.Client))
 	if err != nil {
 		return Account{}, err
 	}

@@ -81,11 +81,17 @@ func (c *Core) makeRoom(ctx context.Context, rows Rows, userID string, now time.
 
 // use notes a sign-in or a refresh, which starts the idle time anew.
 func (c *Core) use(s *Session, now time.Time, client string) {
-	s.UsedAt, s.Client = now, ""
-	if a, err := netip.ParseAddr(client); err == nil {
-		s.Client = a.WithZone("").String()
-	}
+	s.UsedAt, s.Client = now, addressOf(client)
 	s.ExpiresAt = c.limit(*s)
+}
+
+// addressOf returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
+func addressOf(client string) string {
+	a, err := netip.ParseAddr(client)
+	if err != nil {
+		return ""
+	}
+	return a.WithZone("").String()
 }
 
 // attach makes the grant one of a session, and stores the session. The access token does not outlive it.
