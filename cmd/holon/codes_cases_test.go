@@ -56,6 +56,14 @@ var sample = map[string]request{
 	"renew-lease":    {method: "POST", path: "/registry/services/shop/instances/1/heartbeat"},
 	"end-lease":      {method: "DELETE", path: "/registry/services/shop/instances/1"},
 
+	"refresh-session": {method: "POST", path: "/sessions/refresh"},
+	"list-sessions":   {method: "GET", path: "/sessions"},
+	"sign-out":        {method: "DELETE", path: "/sessions/current"},
+	"end-session":     {method: "DELETE", path: "/sessions/s1"},
+	"end-sessions":    {method: "DELETE", path: "/sessions"},
+	"change-password": {method: "PUT", path: "/users/u1/password"},
+	"set-roles":       {method: "PUT", path: "/users/u1/roles"},
+
 	"request-reset":         {method: "POST", path: "/users/reset-link"},
 	"get-reset-page":        {method: "GET", path: "/users/reset-password"},
 	"reset-password":        {method: "POST", path: "/users/reset-password"},
@@ -66,8 +74,11 @@ var sample = map[string]request{
 
 // elsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
 // that are for something else are those of TestWhoMayDoWhat. Who is wrong too often is in the tests of the user module, a node that is not
-// ready in TestDrain.
-var elsewhere = map[string][]int{"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429}, "place-order": {403}, "get-order": {403}, "cancel-order": {403}}
+// ready in TestDrain. A deleted account gets 404 only until the gateway has heard of it: the modules test that.
+var elsewhere = map[string][]int{
+	"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
+	"sign-out": {403}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
+}
 
 var sampleBody = map[string]string{
 	"register":    `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`,
@@ -76,6 +87,10 @@ var sampleBody = map[string]string{
 	"place-order": oneBook,
 
 	"lease-instance": oneLease,
+
+	"refresh-session": `{"refresh_token":"none"}`,
+	"change-password": `{"current_password":"correct horse","password":"correct horse"}`,
+	"set-roles":       `{"roles":[]}`,
 
 	"request-reset":        `{"email":"ada@example.com"}`,
 	"reset-password":       `{"token":"none","password":"correct horse"}`,
@@ -130,9 +145,18 @@ func (c *census) join(email string) (id, token string) {
 
 func (c *census) signIn(email string) string {
 	c.t.Helper()
+	return c.session(email)["access_token"].(string)
+}
+
+func refreshBody(session map[string]any) string {
+	return `{"refresh_token":"` + session["refresh_token"].(string) + `"}`
+}
+
+func (c *census) session(email string) map[string]any {
+	c.t.Helper()
 	w := c.expect(201, request{method: "POST", path: "/sessions",
 		body: strings.NewReader(`{"email":"` + email + `","password":"correct horse"}`)})
-	return c.body(w.Body)["access_token"].(string)
+	return c.body(w.Body)
 }
 
 // outcomes goes through what the modules answer.
@@ -206,12 +230,25 @@ func (c *census) outcomes(promote func(email string)) people {
 	send(200, "POST", second+"/cancel", p.ada, "")
 	send(409, "POST", second+"/cancel", p.ada, "")
 
+	// No token is used again after it has ended: the gateway hears of that at any moment.
 	gone, token := c.join("gone@example.com")
-	send(204, "DELETE", "/users/"+gone, token, "")
-	// Order hears of it by an event; until then the account may still order.
-	require.Eventually(c.t, func() bool {
-		return c.ask(request{method: "POST", path: "/orders", token: token, body: strings.NewReader(oneBook)}).Code == 404
-	}, 10*time.Second, 10*time.Millisecond)
+	account, theirs := "/users/"+gone, "?user_id="+gone
+	send(200, "PUT", account+"/roles", p.admin, `{"roles":[]}`)
+	send(403, "PUT", account+"/roles", token, `{"roles":[]}`)
+	send(404, "PUT", "/users/nobody/roles", p.admin, `{"roles":[]}`)
+	send(403, "PUT", account+"/password", p.admin, sampleBody["change-password"])
+	session := send(200, "PUT", account+"/password", token, sampleBody["change-password"])
+	session = send(200, "POST", "/sessions/refresh", "", refreshBody(session))
+	send(200, "GET", "/sessions"+theirs, p.admin, "")
+	for _, r := range []request{sample["list-sessions"], sample["end-session"], sample["end-sessions"]} {
+		send(403, r.method, r.path+theirs, p.ada, "")
+		send(404, r.method, r.path+"?user_id=nobody", p.admin, "")
+	}
+	send(204, "DELETE", "/sessions/"+session["session_id"].(string), session["access_token"].(string), "")
+	send(401, "POST", "/sessions/refresh", "", refreshBody(session))
+	send(204, "DELETE", "/sessions/current", c.signIn("gone@example.com"), "")
+	send(204, "DELETE", "/sessions"+theirs, p.admin, "")
+	send(204, "DELETE", account, p.admin, "")
 	return p
 }
 
@@ -293,7 +330,8 @@ func (c *census) lateAndFull() {
 			}),
 			failing(user.Register, fail), failing(user.Login, fail), failing(user.Get, fail), failing(user.Update, fail),
 			failing(user.RequestReset, fail), failing(user.ResetPassword, fail), failing(user.RequestVerification, fail), failing(user.VerifyEmail, fail),
-			failing(user.Delete, fail), failing(user.List, fail)),
+			failing(user.Refresh, fail), failing(user.ListSessions, fail), failing(user.EndSessions, fail), failing(user.ChangePassword, fail),
+			failing(user.SetRoles, fail), failing(user.Delete, fail), failing(user.List, fail)),
 		modulestest.Fake(orderfx.Module(), failing(order.Place, fail), failing(order.Get, fail), failing(order.List, fail),
 			failing(order.Confirm, fail), failing(order.Cancel, fail)),
 		modulestest.Fake(registryfx.Module(), failing(registry.List, fail), failing(registry.Get, fail),

@@ -156,8 +156,10 @@ func (k *kept) requireWhole(t *testing.T, node *process) {
 		}
 		require.InDelta(t, count[was["id"]], users[i]["order_count"], 0, "%v", users[i])
 	}
-	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "")
 	if k.Planned != nil {
 		k.Planned.requireKept(t, ada, node, "overdue")
 	}
+	changed := ada.ask(200, "PUT", "/users/"+users[0]["id"].(string)+"/password", `{"current_password":"correct horse","password":"correct horse"}`)
+	ada.ask(200, "POST", "/sessions/refresh", `{"refresh_token":"`+changed.field(t, "refresh_token")+`"}`)
+	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "") // a new password ends no API key
 }
