@@ -74,7 +74,7 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 		p = problemOfStatus(ctx, status.From(err))
 	}
 	if with, ok := outside[huma.HeadersError](err); ok {
-		for name, values := range with.GetHeaders() {
+		for name, values := range headersOf(with) {
 			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{standard.challenge()}) {
 				p.GetHeaders()[name] = slices.Clone(values) // huma.Error401Unauthorized cannot know the API's challenge
 			}
@@ -84,6 +84,14 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 		p.GetHeaders().Set("Retry-After", "1")
 	}
 	return p
+}
+
+// headersOf does not write to the error, as Problem.GetHeaders may: requests can share it.
+func headersOf(err huma.HeadersError) http.Header {
+	if p, ok := err.(*Problem); ok {
+		return p.header
+	}
+	return err.GetHeaders()
 }
 
 func problemOfStatus(ctx context.Context, e *status.Error) *Problem {
