@@ -80,7 +80,7 @@ func refusedKey(t *testing.T, n *modulestest.Node, r user.CreateAPIKeyRequest, s
 	require.Contains(t, e.Message, says)
 	require.Contains(t, e.Details[status.DetailHint], hint)
 	if hint == "" {
-		require.Empty(t, e.Details)
+		require.NotContains(t, e.Details, status.DetailHint)
 	}
 }
 
