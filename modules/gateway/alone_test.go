@@ -41,11 +41,13 @@ func TestGatewayAlone(t *testing.T) {
 		bodies := map[string]string{
 			"POST /users": profile, "PATCH /users/{id}": "{}", "POST /sessions": `{"email":"ada@example.com","password":"x"}`,
 			"POST /sessions/refresh": `{"refresh_token":"x"}`,
-			"POST /orders":           `{"currency":"EUR","items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
+			"POST /users/reset-link": `{"email":"ada@example.com"}`, "POST /users/verification-link": `{"email":"ada@example.com"}`,
+			"POST /users/reset-password": `{"token":"x","password":"correct horse"}`, "POST /users/verify-email": `{"token":"x"}`,
+			"POST /orders": `{"currency":"EUR","items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
 			"PUT /registry/services/{name}/instances/{id}": `{"address":"10.0.0.1:80"}`,
 		}
 		routes := n.API.Routes()
-		require.Len(t, routes, 29, "this test is to know all routes")
+		require.Len(t, routes, 35, "this test is to know all routes")
 		for _, route := range routes {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
@@ -55,7 +57,7 @@ func TestGatewayAlone(t *testing.T) {
 					r.Body = body
 				}
 				reply := n.Do(t, r)
-				if route.Path == "/health" {
+				if route.Alone {
 					require.Equal(t, http.StatusOK, reply.Status)
 					return
 				}
