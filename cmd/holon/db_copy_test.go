@@ -23,10 +23,10 @@ func TestDatabaseCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	url, dir := postgrestest.Database(t), t.TempDir()
-	try := func(code int, from, to string) string {
+	try := func(code int, from, to string, flags ...string) string {
 		t.Helper()
 		var out lockedBuffer
-		args := []string{"db", "copy", "--from", from, "--to", to, "--config", "none"}
+		args := append([]string{"db", "copy", "--from", from, "--to", to, "--config", "none"}, flags...)
 		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
@@ -61,6 +61,7 @@ func TestDatabaseCopy(t *testing.T) {
 		return n > 200
 	}, 60*time.Second, 10*time.Millisecond)
 	leave()
+	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
 	require.Contains(t, try(exit.Taken, dir, url), "stop node n1")
 	node.kill() // with events that nobody has yet
 
