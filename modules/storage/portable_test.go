@@ -186,3 +186,22 @@ func TestTableWithANameOfHolon(t *testing.T) {
 		require.ErrorContains(t, err, "another name than caught_up, deliveries, desk_changes, dropped, ")
 	})
 }
+
+// TestStoredPortableColumns reads the format that files have, and finds its rows by the values that are written today.
+func TestStoredPortableColumns(t *testing.T) {
+	t.Parallel()
+	p := params(t.TempDir())
+	p.Migrations = fstest.MapFS{"00001_stored.sql": migration(string(mustRead(t, "testdata/portable.sql"))), "00002_asks.sql": portableMigration("")}
+	db, run, err := opened(t, p)
+	require.NoError(t, err)
+	require.Empty(t, db.Problems())
+	want := []any{time.Date(2026, 12, 26, 7, 47, 58, 173707000, time.UTC), time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC), "9.50", []byte("{}")}
+	run(func(ctx context.Context, c storage.DBTX) {
+		got := make([]any, len(want))
+		require.NoError(t, c.QueryRowContext(ctx, "SELECT sold_at, day, price, extra FROM sales WHERE sold_at = $1 AND day = $2 AND price = $3", want[:3]...).
+			Scan(&got[0], &got[1], &got[2], &got[3]))
+		require.Equal(t, want, got)
+		_, err := c.ExecContext(ctx, "INSERT INTO sales (price) VALUES (1)")
+		require.NoError(t, err, "the defaults")
+	})
+}
