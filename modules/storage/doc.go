@@ -1,6 +1,7 @@
 // Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. It keeps the promises that
 // every module leans on (committed means durable, one process a file, a full disk is an error and never a loss) and
-// knows nothing of what is stored. It is not a query builder: statements come from generated code, bound with Bind.
+// knows nothing of what is stored. It is not a query builder: statements come from generated code, bound with Bind,
+// or from any library that takes the *sql.DB of SQL.
 //
 // # Engines
 //
