@@ -66,6 +66,10 @@ var FindSessions = contract.Method[FindRequest, SessionList]{Name: "user.find_se
 var SignOut = contract.Method[SignOutRequest, EndSessionsReply]{Name: "user.sign_out",
 	Callers: []contract.Caller{contract.Node}}
 
+// AssignPassword describes the method user.assign_password. See [Operators.AssignPassword] for what it does.
+var AssignPassword = contract.Method[AssignPasswordRequest, User]{Name: "user.assign_password",
+	Callers: []contract.Caller{contract.Node}}
+
 // AssignRoles describes the method user.assign_roles. See [Operators.AssignRoles] for what it does.
 var AssignRoles = contract.Method[AssignRolesRequest, User]{Name: "user.assign_roles", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
@@ -76,7 +80,7 @@ var ChangePassword = contract.Method[ChangePasswordRequest, Session]{Name: "user
 
 // SetPassword describes the method user.set_password. See [Passwords.SetPassword] for what it does.
 var SetPassword = contract.Method[SetPasswordRequest, User]{Name: "user.set_password",
-	Callers: []contract.Caller{contract.Node}}
+	Callers: []contract.Caller{}}
 
 // ListRevocations describes the method user.list_revocations. See [Revocations.ListRevocations] for what it does.
 var ListRevocations = contract.Method[ListRevocationsRequest, RevocationPage]{Name: "user.list_revocations", Idempotent: true,
@@ -163,6 +167,7 @@ var methods = []contract.Described{
 	Find,
 	FindSessions,
 	SignOut,
+	AssignPassword,
 	AssignRoles,
 	ChangePassword,
 	SetPassword,

@@ -17,6 +17,10 @@ type Operators interface {
 	//holon:callers=node
 	SignOut(ctx context.Context, r SignOutRequest) (EndSessionsReply, error)
 
+	// AssignPassword replaces the password, and ends all sessions of the account. Invalid.
+	//holon:callers=node
+	AssignPassword(ctx context.Context, r AssignPasswordRequest) (User, error)
+
 	// AssignRoles adds and removes roles that the program declares. Invalid "unknown_role".
 	//holon:idempotent callers=node
 	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
@@ -34,6 +38,12 @@ type SignOutRequest struct {
 	Session string `json:"session,omitempty"`
 	// Everybody ends all sessions of all accounts. The other fields must be empty then.
 	Everybody bool `json:"everybody,omitempty"`
+}
+
+// AssignPasswordRequest gives the account with this email address a new password.
+type AssignPasswordRequest struct {
+	Email    string `json:"email"`
+	Password string `json:"password"`
 }
 
 // AssignRolesRequest adds and removes roles of the account with this email address.

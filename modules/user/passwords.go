@@ -8,9 +8,10 @@ type Passwords interface {
 	// password is PermissionDenied "wrong_password" and counts like one in Login, up to Exhausted. Invalid; NotFound.
 	ChangePassword(ctx context.Context, r ChangePasswordRequest) (Session, error)
 
-	// SetPassword replaces the password without the current one, for operators and granted modules. A granted module must make
-	// sure that the user may do this: refuse API keys, for example. Invalid; NotFound.
-	//holon:callers=node
+	// SetPassword replaces the password without the current one, for a granted module. That module must make sure that the
+	// user may do this: refuse API keys, for example. Under Module.Allow, it works on the signed-in user's own account only.
+	// PermissionDenied; Invalid; NotFound.
+	//holon:callers=none
 	SetPassword(ctx context.Context, r SetPasswordRequest) (User, error)
 }
 

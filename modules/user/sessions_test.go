@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
+	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/user"
+	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -15,7 +18,9 @@ import (
 // TestWhoMayControlAnAccount keeps API keys and the users of other issuers away from sessions, passwords and roles.
 func TestWhoMayControlAnAccount(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node) {
+	users := userfx.Module().Allow(user.SetPassword, "profile").Allow(user.IssueSession, "profile")
+	profile := modules.Module{Name: "profile", Contract: contract.Contract{Module: "profile", Major: 1}, Needs: []string{"user"}, Offer: fx.Options()}
+	modulestest.Each(t, []modules.Module{users, profile}, func(t *testing.T, n *modulestest.Node) {
 		ada := register(t, n, "ada@example.com").ID
 		sessions := modulestest.Client[user.Sessions](n, "user", contract.Gateway)
 		passwords := modulestest.Client[user.Passwords](n, "user", contract.Gateway)
@@ -30,13 +35,13 @@ func TestWhoMayControlAnAccount(t *testing.T) {
 			},
 			"roles": func(ctx context.Context) error { return failed(roles.SetRoles(ctx, user.SetRolesRequest{ID: ada})) },
 			"issue": func(ctx context.Context) error {
-				return failed(sessions.IssueSession(ctx, user.IssueSessionRequest{ID: ada}))
+				return failed(modulestest.Client[user.Sessions](n, "user", "profile").IssueSession(ctx, user.IssueSessionRequest{ID: ada}))
 			},
 			"change": func(ctx context.Context) error {
 				return failed(passwords.ChangePassword(ctx, user.ChangePasswordRequest{ID: ada, Current: password, Password: password}))
 			},
 			"set": func(ctx context.Context) error {
-				return failed(passwords.SetPassword(ctx, user.SetPasswordRequest{ID: ada, Password: password}))
+				return failed(modulestest.Client[user.Passwords](n, "user", "profile").SetPassword(ctx, user.SetPasswordRequest{ID: ada, Password: password}))
 			},
 		}
 		admin := []string{contract.RoleAdmin}
@@ -44,7 +49,7 @@ func TestWhoMayControlAnAccount(t *testing.T) {
 			contract.Principal
 			may map[string]bool
 		}{
-			"the owner":        {contract.Principal{Subject: ada}, map[string]bool{"list": true, "end": true, "change": true}},
+			"the owner":        {contract.Principal{Subject: ada}, map[string]bool{"list": true, "end": true, "change": true, "set": true}},
 			"an admin":         {contract.Principal{Subject: "root", Roles: admin}, map[string]bool{"list": true, "end": true, "roles": true}},
 			"somebody else":    {Principal: contract.Principal{Subject: "eve"}},
 			"the owner's key":  {Principal: contract.Principal{Subject: ada, Key: "k", Scopes: []string{contract.ScopeAll}}},

@@ -23,7 +23,6 @@ type API struct {
 	Backup func(context.Context, admin.BackupOrder) (any, error)
 	Pulse  *pulse.Monitor
 
-	Accounts  *AccountHandler
 	Probes    *ProbeHandler
 	Console   *ConsoleHandler
 	Calls     *CallHandler
@@ -66,7 +65,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /user/demote", a.Auth.verb("user demote", ordered(a.Users.demote)))
 	mux.HandleFunc("POST /user/rotate-keys", a.Auth.verb("user rotate-keys", a.Users.rotateKeys))
 	a.Users.mountAPIKeys(mux, a.Auth)
-	a.Accounts.mount(mux, a.Auth)
+	mountAccounts(mux, a.Auth, a.Users.Accounts)
 	mountMail(mux, a.Auth, a.Users.Mail)
 	a.Auth.mountConsoleKeys(mux)
 	a.mountDesks(mux)

@@ -14,7 +14,9 @@ import (
 type UserHandler struct {
 	// The clients are nil where the program has no such module.
 	Users user.Service
-	Mail  user.MailAdmin
+	// Accounts is nil then too.
+	Accounts user.Operators
+	Mail     user.MailAdmin
 }
 
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
@@ -37,7 +36,7 @@ func newSetPassword(e program.Environment) *cobra.Command {
 				return err
 			}
 			var u user.User
-			if err := t.change(c, e, "/user/set-password", admin.PasswordRequest{Email: args[0], Password: password}, &u); err != nil {
+			if err := t.change(c, e, "/user/set-password", user.AssignPasswordRequest{Email: args[0], Password: password}, &u); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s (%s) has a new password; its sessions end everywhere within 5 s\n", u.Email, u.ID)

@@ -57,11 +57,10 @@ func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...f
 
 // operator has the clients that the admin API uses. A client is nil where the program has no such module.
 type operator struct {
-	users     user.Service
-	mail      user.MailAdmin
-	accounts  user.Operators
-	passwords user.Passwords
-	registry  registry.Service
+	users    user.Service
+	mail     user.MailAdmin
+	accounts user.Operators
+	registry registry.Service
 }
 
 // operatorPart gives the operator's verbs the clients they need, under the name of the node. A program may lack their modules.
@@ -70,14 +69,13 @@ func operatorPart(p program.Program) (fx.Option, error) {
 	type clients struct {
 		fx.In
 
-		Users     user.Service     `optional:"true"`
-		Mail      user.MailAdmin   `optional:"true"`
-		Accounts  user.Operators   `optional:"true"`
-		Passwords user.Passwords   `optional:"true"`
-		Registry  registry.Service `optional:"true"`
+		Users    user.Service     `optional:"true"`
+		Mail     user.MailAdmin   `optional:"true"`
+		Accounts user.Operators   `optional:"true"`
+		Registry registry.Service `optional:"true"`
 	}
 	return modules.Part(p.Modules, "node", contract.Node, needs,
 		fx.Provide(func(c clients) *operator {
-			return &operator{users: c.Users, mail: c.Mail, accounts: c.Accounts, passwords: c.Passwords, registry: c.Registry}
+			return &operator{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry}
 		}))
 }

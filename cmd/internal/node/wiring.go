@@ -103,7 +103,6 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Registry:  services,
 		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, State: n.state, HoldBackups: n.backups.Hold, Log: n.log},
 		Schedules: &adminapi.ScheduleHandler{Host: g.Host},
-		Accounts:  &adminapi.AccountHandler{Operators: g.Operator.accounts, Passwords: g.Operator.passwords},
-		Users:     &adminapi.UserHandler{Users: g.Operator.users, Mail: g.Operator.mail},
+		Users:     &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
 	}
 }

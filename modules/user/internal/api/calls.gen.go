@@ -47,6 +47,7 @@ func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
 		rpc.Handle(user.Find, impl.Find),
 		rpc.Handle(user.FindSessions, impl.FindSessions),
 		rpc.Handle(user.SignOut, impl.SignOut),
+		rpc.Handle(user.AssignPassword, impl.AssignPassword),
 		rpc.Handle(user.AssignRoles, impl.AssignRoles),
 		rpc.Handle(user.ChangePassword, impl.ChangePassword),
 		rpc.Handle(user.SetPassword, impl.SetPassword),
@@ -88,6 +89,7 @@ func NewClient(link rpc.Link) user.Service {
 		callFind:                rpc.Bind(link, user.Find),
 		callFindSessions:        rpc.Bind(link, user.FindSessions),
 		callSignOut:             rpc.Bind(link, user.SignOut),
+		callAssignPassword:      rpc.Bind(link, user.AssignPassword),
 		callAssignRoles:         rpc.Bind(link, user.AssignRoles),
 		callChangePassword:      rpc.Bind(link, user.ChangePassword),
 		callSetPassword:         rpc.Bind(link, user.SetPassword),
@@ -127,6 +129,7 @@ type generatedClient struct {
 	callFind                func(context.Context, user.FindRequest) (user.User, error)
 	callFindSessions        func(context.Context, user.FindRequest) (user.SessionList, error)
 	callSignOut             func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
+	callAssignPassword      func(context.Context, user.AssignPasswordRequest) (user.User, error)
 	callAssignRoles         func(context.Context, user.AssignRolesRequest) (user.User, error)
 	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
 	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
@@ -207,6 +210,10 @@ func (c *generatedClient) FindSessions(ctx context.Context, r user.FindRequest) 
 
 func (c *generatedClient) SignOut(ctx context.Context, r user.SignOutRequest) (user.EndSessionsReply, error) {
 	return c.callSignOut(ctx, r)
+}
+
+func (c *generatedClient) AssignPassword(ctx context.Context, r user.AssignPasswordRequest) (user.User, error) {
+	return c.callAssignPassword(ctx, r)
 }
 
 func (c *generatedClient) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {

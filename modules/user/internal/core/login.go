@@ -31,7 +31,7 @@ func (c *Core) Login(ctx context.Context, r user.LoginRequest) (s user.Session, 
 
 // IssueSession opens a session without a password, for a module that has identified the user itself.
 func (c *Core) IssueSession(ctx context.Context, r user.IssueSessionRequest) (user.Session, error) {
-	if p := contract.PrincipalOf(ctx); !p.Nobody() && !p.Module() {
+	if !contract.PrincipalOf(ctx).Module() {
 		return user.Session{}, status.New(status.PermissionDenied, "", "only a module that was granted user.IssueSession may issue a session")
 	}
 	s, err := c.signIn(ctx, r.ID, r.Client, func(Account) error { return nil })

@@ -57,6 +57,15 @@ func (c *Core) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.E
 	})
 }
 
+// AssignPassword replaces the password of the account with an address.
+func (c *Core) AssignPassword(ctx context.Context, r user.AssignPasswordRequest) (user.User, error) {
+	u, err := c.Find(ctx, user.FindRequest{Email: r.Email})
+	if err != nil {
+		return u, err
+	}
+	return c.setPassword(ctx, user.SetPasswordRequest{ID: u.ID, Password: r.Password})
+}
+
 // AssignRoles adds and removes roles of the program.
 func (c *Core) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
 	named := slices.Concat(r.Add, r.Remove)

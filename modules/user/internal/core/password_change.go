@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"holon/modules/user"
-	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -68,13 +67,15 @@ func (c *Core) changePassword(ctx context.Context, r user.ChangePasswordRequest)
 	return g, err
 }
 
-// SetPassword replaces the password without the current one, for operators and granted modules.
+// SetPassword replaces the password without the current one, for a granted module or the account itself.
 func (c *Core) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
-	if !contract.PrincipalOf(ctx).Nobody() {
-		if err := allowOwner(ctx, r.ID); err != nil {
-			return user.User{}, err
-		}
+	if err := allowOwner(ctx, r.ID); err != nil {
+		return user.User{}, err
 	}
+	return c.setPassword(ctx, r)
+}
+
+func (c *Core) setPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
 	if err := checkPassword(r.Password); err != nil {
 		return user.User{}, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -50,7 +51,7 @@ func TestSessionsOverReplicas(t *testing.T) {
 	t.Run("a gateway that follows the list misses nothing", func(t *testing.T) {
 		sessions := make([]user.Session, 24)
 		require.Equal(t, make([]error, len(sessions)), together(len(sessions), func(u signedUp, i int) (err error) {
-			sessions[i], err = u.IssueSession(t.Context(), user.IssueSessionRequest{ID: "bob"})
+			sessions[i], err = u.IssueSession(contract.WithPrincipal(t.Context(), contract.ModuleItself("profile")), user.IssueSessionRequest{ID: "bob"})
 			return err
 		}))
 		ended := make(chan []error, 1)
@@ -82,7 +83,7 @@ func TestSessionsOverReplicas(t *testing.T) {
 		errs := together(len(last), func(u signedUp, i int) (err error) {
 			if i == 0 {
 				defer close(changed)
-				_, err = u.SetPassword(t.Context(), user.SetPasswordRequest{ID: "ada", Password: "battery staple"})
+				_, err = u.SetPassword(self(t, "ada"), user.SetPasswordRequest{ID: "ada", Password: "battery staple"})
 				return err
 			}
 			for done := false; err == nil && !done; {

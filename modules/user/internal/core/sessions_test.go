@@ -317,7 +317,7 @@ func TestPasswordChangesWhileItIsChecked(t *testing.T) {
 	u := signUp(t, s)
 	reset := func(id string) func() {
 		return func() {
-			_, err := u.SetPassword(t.Context(), user.SetPasswordRequest{ID: id, Password: "battery staple"})
+			_, err := u.SetPassword(self(t, id), user.SetPasswordRequest{ID: id, Password: "battery staple"})
 			require.NoError(t, err)
 		}
 	}

@@ -20,7 +20,7 @@ func TestWhatEndsALink(t *testing.T) {
 		"age":   func(_, _, _ string) { r.pass(24 * time.Hour) },
 		"newer": func(_, email, _ string) { r.link(r.RequestVerification, email) },
 		"password": func(id, _, _ string) {
-			_, err := r.core.SetPassword(t.Context(), user.SetPasswordRequest{ID: id, Password: password})
+			_, err := r.core.SetPassword(modulestest.As(t, id), user.SetPasswordRequest{ID: id, Password: password})
 			require.NoError(t, err)
 		},
 		"address-and-back": func(id, email, _ string) {
