@@ -77,7 +77,7 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 	dir := programIn(t, "main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n")
 	for name, says := range map[string]string{
 		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay.out": "cannot be the name",
-		"us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
+		"service": "something named service", "us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
 	} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "modules", "there"), 0o755))
 		_, err := Module(dir, name, Whole)

@@ -36,14 +36,17 @@ const (
 
 // taken are names that the code of a new module uses for something else.
 var taken = []string{
-	"api", "body", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
+	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
 	"modules", "modulestest", "mux", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rows", "rpc", "sql",
-	"respond", "row", "status", "storage", "store", "strconv", "string", "strings", "table", "testing", "time", "uuid", "web",
+	"status", "storage", "store", "string", "strings", "table", "testing", "time", "uuid", "web",
 }
+
+// takenInWhole are further such names in a module with a contract.
+var takenInWhole = []string{"add", "body", "found", "in", "limit", "name", "out", "respond", "row", "service"}
 
 // Module adds a module to the program whose go.mod is in a folder, and to its list of modules. It returns the files that it wrote.
 func Module(root, name string, kind Kind) (files []string, err error) {
-	if err := checkName(root, name); err != nil {
+	if err := checkName(root, name, kind); err != nil {
 		return nil, err
 	}
 	own, err := modulePath(root)
@@ -85,13 +88,13 @@ func Module(root, name string, kind Kind) (files []string, err error) {
 }
 
 // checkName refuses a name that no module may have, or with which the program would not compile.
-func checkName(root, name string) error {
+func checkName(root, name string, kind Kind) error {
 	pkg := packageOf(name)
 	switch {
 	case !contract.IsModuleName(name) || len(pkg) < 2: // one letter may be a variable's name
 		return fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 40 lower-case letters, digits, "+
 			"dashes and underscores, such as invoice or gift-card", name)
-	case slices.Contains(taken, pkg) || token.IsKeyword(pkg):
+	case slices.Contains(taken, pkg) || kind == Whole && slices.Contains(takenInWhole, pkg) || token.IsKeyword(pkg):
 		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
 	case strings.HasPrefix(tableOf(name), "holon_") || strings.HasPrefix(tableOf(name), "sqlite_"):
 		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
