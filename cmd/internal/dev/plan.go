@@ -1,0 +1,70 @@
+package dev
+
+import (
+	"cmp"
+	"encoding/json"
+	"io"
+	"maps"
+	"slices"
+
+	"holon/cmd/internal/settings"
+	"holon/transport/contract"
+)
+
+const gateway = string(contract.Gateway)
+
+// Plan is what a binary would run with the given flags. Each new binary is asked for it, because the one that runs dev does not know the
+// modules and settings that were added since. So it may gain fields, but must not lose any.
+type Plan struct {
+	// Modules are those to run. The ones that need fewer others come first, and the gateway comes last.
+	Modules []string `json:"modules"`
+	// HTTP is the setting http.addr, and empty without a gateway.
+	HTTP      string `json:"http"`
+	DataDir   string `json:"data_dir"`
+	Config    string `json:"config"`
+	LogFormat string `json:"log_format"`
+}
+
+// PlanOf returns the plan of this binary.
+func PlanOf(s *settings.Settings) Plan {
+	p := Plan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
+	rank := make(map[string]int)
+	for _, m := range s.Program.Modules {
+		rank[m.Name] = len(m.Needs)
+	}
+	rank[gateway] = len(s.Program.Modules)
+	slices.SortStableFunc(p.Modules, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
+	if s.Runs(gateway) {
+		p.HTTP = s.Config.HTTP.Addr
+	}
+	return p
+}
+
+// planMark comes before the plan, because a program's main function may print something of its own.
+const planMark = "holon dev plan: "
+
+// Print writes the plan for dev to read.
+func (p Plan) Print(w io.Writer) error {
+	if _, err := io.WriteString(w, planMark); err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(p)
+}
+
+// Flags are flags of run: values by name.
+type Flags map[string]string
+
+// with returns the flags together with others, which win.
+func (f Flags) with(others Flags) Flags {
+	all := make(Flags)
+	maps.Copy(all, f)
+	maps.Copy(all, others)
+	return all
+}
+
+func (f Flags) after(words ...string) []string {
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		words = append(words, "--"+name+"="+f[name])
+	}
+	return words
+}
