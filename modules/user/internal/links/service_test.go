@@ -19,8 +19,8 @@ func TestWhatEndsALink(t *testing.T) {
 		"use":   func(_, _, token string) { require.NoError(t, r.verify(token)) },
 		"age":   func(_, _, _ string) { r.pass(24 * time.Hour) },
 		"newer": func(_, email, _ string) { r.link(r.RequestVerification, email) },
-		"password": func(id, _, _ string) {
-			_, err := r.core.SetPassword(modulestest.As(t, id), user.SetPasswordRequest{ID: id, Password: password})
+		"password": func(_, email, _ string) {
+			_, err := r.core.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: email, Password: password})
 			require.NoError(t, err)
 		},
 		"address-and-back": func(id, email, _ string) {
