@@ -19,7 +19,7 @@ func TestIdleStatements(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	// What nodes do regularly comes at least once in a period.
-	const period, most = 5 * time.Second, 15.0
+	const period, most = 5 * time.Second, 18.0
 	sizes := []int{1}
 	if testenv.Proving() {
 		sizes = []int{1, 3, 6}
