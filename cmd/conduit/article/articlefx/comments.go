@@ -1,0 +1,73 @@
+package articlefx
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"holon/transport/contract"
+	"holon/transport/status"
+
+	"conduit/api"
+	"conduit/article"
+	"conduit/query"
+)
+
+func (s *service) ListComments(ctx context.Context, r article.Ref) (article.Comments, error) {
+	id, _, err := s.find(ctx, r.Slug)
+	if err != nil {
+		return article.Comments{}, err
+	}
+	list, err := s.comments(ctx, "SELECT "+commentColumns+" FROM comments WHERE article = ? ORDER BY id LIMIT 1000", id)
+	return article.Comments{Comments: list}, err
+}
+
+func (s *service) AddComment(ctx context.Context, r article.Remark) (article.Comment, error) {
+	if err := api.NotBlank("body", &r.Body); err != nil {
+		return article.Comment{}, err
+	}
+	added, err := s.comments(ctx, "INSERT INTO comments (author, body, article) SELECT ?, ?, id FROM articles WHERE slug = ? RETURNING "+commentColumns,
+		contract.PrincipalOf(ctx).Subject, r.Body, r.Slug)
+	if err != nil {
+		return article.Comment{}, err
+	}
+	if len(added) == 0 {
+		return article.Comment{}, errNoArticle
+	}
+	return added[0], nil
+}
+
+func (s *service) DeleteComment(ctx context.Context, r article.Ref) (article.Done, error) {
+	id, author, err := s.find(ctx, r.Slug)
+	if err == nil {
+		err = s.db.QueryRowContext(ctx, "SELECT author FROM comments WHERE id = ? AND article = ?", r.Comment, id).Scan(&author)
+	}
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		err = api.Fault(status.NotFound, "comment", "not found")
+	case err == nil && author != contract.PrincipalOf(ctx).Subject:
+		err = api.Fault(status.PermissionDenied, "comment", "forbidden")
+	case err == nil:
+		_, err = s.db.ExecContext(ctx, "DELETE FROM comments WHERE id = ?", r.Comment)
+	}
+	return article.Done{}, err
+}
+
+const commentColumns = "author, id, body, created_at"
+
+// comments runs a statement that returns commentColumns.
+func (s *service) comments(ctx context.Context, statement string, args ...any) ([]article.Comment, error) {
+	list, ids := []article.Comment{}, []string{}
+	err := query.Each(ctx, s.db, statement, args, func(row *sql.Rows) error {
+		var c article.Comment
+		var author string
+		err := row.Scan(&author, &c.ID, &c.Body, &c.CreatedAt)
+		c.UpdatedAt = c.CreatedAt // a comment cannot be changed
+		list, ids = append(list, c), append(ids, author)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, s.authors(ctx, ids, func(i int, a article.Author) { list[i].Author = a })
+}

@@ -1,0 +1,32 @@
+// Command conduit is the RealWorld API, a blog for many authors, as a program on holon. The specification is that of the RealWorld
+// project (https://github.com/gothinkster/realworld, MIT License).
+package main
+
+import (
+	"os"
+
+	"holon/cmd"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/web"
+
+	"conduit/api"
+	"conduit/article/articlefx"
+	"conduit/profile/profilefx"
+)
+
+func main() { os.Exit(cmd.Program{Name: "conduit", Modules: all()}.Main()) }
+
+func all() []modules.Module {
+	return []modules.Module{
+		gatewayfx.With(gatewayfx.Options{Title: "Conduit", Schemes: []string{"Token"}, Errors: web.ErrorsAs(api.ErrorsOf), Lenient: true}),
+		// user keeps accounts, passwords and sessions, and profile has the routes for them.
+		userfx.With(userfx.Options{NoRoutes: true}).
+			Allow(user.Register, "profile").Allow(user.Login, "profile").Allow(user.Get, "profile").Allow(user.Update, "profile").
+			Grant(user.SetPassword, "profile"),
+		profilefx.Module(),
+		articlefx.Module(),
+	}
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestGrowing takes one site from three nodes on files to PostgreSQL with two replicas, and back to one process on files.
+func TestGrowing(t *testing.T) {
+	t.Parallel()
+	dir, database := t.TempDir(), postgrestest.Database(t)
+
+	send, stop := startNodes(t, []string{"--data-dir", dir}, "gateway", "user,profile", "article")
+	journey(t, send, "1")
+	old := client{t: t, send: send}.signUp("old")
+	path := "/articles/" + old.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["kept"]}}`).text("article.slug")
+	// comment leaves a deleted comment behind, whose id must not come again.
+	last := 0.0
+	comment := func() {
+		added := old.do(201, "POST "+path+"/comments", `{"comment":{"body":"b"}}`)
+		require.Greater(t, added.at("comment.id"), last)
+		last = added.at("comment.id").(float64)
+		old.do(204, "DELETE "+path+"/comments/"+added.text("comment.id"))
+	}
+	comment()
+
+	for i, next := range []struct {
+		from, to       string
+		flags, modules []string
+	}{
+		{dir, database, []string{"--data-dir", dir, "--database", database}, []string{"gateway", "user,profile,article", "user,profile,article"}},
+		{database, dir, []string{"--data-dir", dir}, []string{"gateway,user,profile,article"}},
+	} {
+		before := old.do(200, "GET /articles").value
+		stop()
+		if i == 0 {
+			run(t, "db", "init", database)
+		}
+		run(t, "db", "copy", "--from", next.from, "--to", next.to)
+		old.send, stop = startNodes(t, next.flags, next.modules...)
+		require.Equal(t, before, old.do(200, "GET /articles").value, "the session and the articles are the same")
+		comment()
+		journey(t, old.send, strconv.Itoa(i+2))
+	}
+	stop()
+}
+
+func command(args ...string) *exec.Cmd {
+	c := exec.Command(os.Args[0], args...)
+	c.Env = append(slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") }), asConduit+"=1")
+	return c
+}
+
+func run(t *testing.T, args ...string) {
+	t.Helper()
+	said, err := command(args...).CombinedOutput()
+	require.NoError(t, err, "%s", said)
+}
+
+// startNodes starts a process for each list of modules, and returns when all are ready. The first has the gateway.
+func startNodes(t *testing.T, flags []string, modules ...string) (send sender, stop func()) {
+	t.Helper()
+	var nodes []*exec.Cmd
+	var admins []string
+	public, seed := freeAddress(t), freeAddress(t)
+	for i, list := range modules {
+		admins = append(admins, freeAddress(t))
+		place := []string{"--http-addr", public, "--gossip-addr", seed}
+		if i > 0 {
+			place = []string{"--gossip-addr", "127.0.0.1:0", "--join", seed}
+		}
+		node := command(slices.Concat([]string{"run", "--name", "n" + strconv.Itoa(i), "-m", list, "--admin-addr", admins[i], "--node-addr", "127.0.0.1:0"}, place, flags)...)
+		var said bytes.Buffer
+		node.Stderr = &said
+		require.NoError(t, node.Start())
+		nodes = append(nodes, node)
+		t.Cleanup(func() {
+			_, _ = node.Process.Kill(), node.Wait() // it has ended unless the test failed
+			if t.Failed() {
+				t.Logf("%s: %s", list, &said)
+			}
+		})
+		if i == 0 {
+			await(t, admins[0], "/livez") // it begins the cluster
+		}
+	}
+	for _, admin := range admins {
+		await(t, admin, "/readyz")
+	}
+	return senderTo(t, public), func() {
+		for _, node := range nodes {
+			require.NoError(t, node.Process.Signal(os.Interrupt))
+			require.NoError(t, node.Wait())
+		}
+	}
+}
+
+func await(t *testing.T, admin, path string) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		status, _ := senderTo(t, admin)(http.MethodGet, path, "", "")
+		return status == http.StatusOK
+	}, time.Minute, 10*time.Millisecond, path)
+}
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
+	return l.Addr().String()
+}
+
+// senderTo returns the status 0 and the error's text when there is no response.
+func senderTo(t *testing.T, address string) sender {
+	return func(method, path, token, body string) (int, []byte) {
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))
+		if err != nil {
+			return 0, []byte(err.Error())
+		}
+		r.Header.Set("Content-Type", "application/json")
+		if token != "" {
+			r.Header.Set("Authorization", "Token "+token)
+		}
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return 0, []byte(err.Error())
+		}
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
+		if err != nil {
+			return 0, []byte(err.Error())
+		}
+		return resp.StatusCode, text
+	}
+}

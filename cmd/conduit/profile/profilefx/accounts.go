@@ -1,0 +1,124 @@
+package profilefx
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+
+	"holon/modules/storage"
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+
+	"conduit/api"
+	"conduit/profile"
+)
+
+var (
+	errNameTaken   = api.Fault(status.Conflict, "username", "has already been taken")
+	errEmailTaken  = api.Fault(status.Conflict, "email", "has already been taken")
+	errCredentials = api.Fault(status.Unauthenticated, "credentials", "invalid")
+)
+
+// SignUp writes in two modules. If it fails between them, a sign-up with the same address and password completes it.
+func (s *service) SignUp(ctx context.Context, r profile.Credentials) (profile.User, error) {
+	if err := cmp.Or(checkBlanks(&r.Username, &r.Email, &r.Password), s.checkFree(ctx, r.Username, "")); err != nil {
+		return profile.User{}, err
+	}
+	_, err := s.users.Register(ctx, user.RegisterRequest{Name: r.Username, Email: r.Email, Password: r.Password, Client: r.Client})
+	if err != nil && status.CodeOf(err) != status.Conflict {
+		return profile.User{}, reworded(err)
+	}
+	session, err := s.users.Login(ctx, user.LoginRequest{Email: r.Email, Password: r.Password, Client: r.Client})
+	if status.CodeOf(err) == status.Unauthenticated {
+		return profile.User{}, errEmailTaken
+	}
+	if err == nil {
+		_, err = s.db.ExecContext(ctx, "INSERT INTO profiles (id, username) VALUES (?, ?)", session.UserID, r.Username)
+	}
+	return profile.User{Email: r.Email, Token: session.AccessToken, Username: r.Username}, reworded(err)
+}
+
+func (s *service) SignIn(ctx context.Context, r profile.Credentials) (profile.User, error) {
+	if err := checkBlanks(nil, &r.Email, &r.Password); err != nil {
+		return profile.User{}, err
+	}
+	session, err := s.users.Login(ctx, user.LoginRequest{Email: r.Email, Password: r.Password, Client: r.Client})
+	if err != nil {
+		return profile.User{}, reworded(err)
+	}
+	return s.user(ctx, session.UserID, r.Email, session.AccessToken)
+}
+
+func (s *service) Current(ctx context.Context, r profile.Session) (profile.User, error) {
+	account, err := s.users.Get(ctx, user.GetRequest{ID: contract.PrincipalOf(ctx).Subject})
+	if err != nil {
+		return profile.User{}, err
+	}
+	return s.user(ctx, account.ID, account.Email, r.Token)
+}
+
+// Update takes a new password without the current one, as the specification has it. All other sessions of the user then end.
+func (s *service) Update(ctx context.Context, r profile.Changes) (profile.User, error) {
+	me := contract.PrincipalOf(ctx)
+	if me.Key != "" {
+		return profile.User{}, api.Fault(status.PermissionDenied, "token", "must not be an API key")
+	}
+	err := checkBlanks(r.Username, r.Email, r.Password)
+	if err == nil && r.Username != nil {
+		err = s.checkFree(ctx, *r.Username, me.Subject)
+	}
+	if err == nil && r.Email != nil {
+		_, err = s.users.Update(ctx, user.UpdateRequest{ID: me.Subject, Email: r.Email})
+	}
+	if err == nil && r.Password != nil {
+		_, err = s.passwords.SetPassword(ctx, user.SetPasswordRequest{ID: me.Subject, Password: *r.Password, Keep: user.SessionID(r.Token)})
+	}
+	if err == nil {
+		_, err = s.db.ExecContext(ctx, `UPDATE profiles SET username = coalesce(?, username), bio = nullif(coalesce(?, bio), ''),
+			image = nullif(coalesce(?, image), '') WHERE id = ?`, r.Username, r.Bio, r.Image, me.Subject)
+	}
+	if err != nil {
+		return profile.User{}, reworded(err)
+	}
+	return s.Current(ctx, profile.Session{Token: r.Token})
+}
+
+func (s *service) user(ctx context.Context, id, email, token string) (profile.User, error) {
+	u := profile.User{Email: email, Token: token}
+	err := s.db.QueryRowContext(ctx, "SELECT username, bio, image FROM profiles WHERE id = ?", id).Scan(&u.Username, &u.Bio, &u.Image)
+	if errors.Is(err, sql.ErrNoRows) {
+		err = errCredentials // the sign-up is not complete
+	}
+	return u, err
+}
+
+// checkFree refuses a name that somebody else has, before anything is written in the module user.
+func (s *service) checkFree(ctx context.Context, username, id string) error {
+	var taken bool
+	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM profiles WHERE username = ? AND id <> ?)", username, id).Scan(&taken)
+	if taken {
+		return errNameTaken
+	}
+	return err
+}
+
+func checkBlanks(username, email, password *string) error {
+	return cmp.Or(api.NotBlank("username", username), api.NotBlank("email", email), api.NotBlank("password", password))
+}
+
+// reworded gives errors of the module user and of the database the words of the specification.
+func reworded(err error) error {
+	switch code := status.CodeOf(err); {
+	case storage.UniqueKey(err) == "profiles(username)":
+		return errNameTaken
+	case storage.UniqueKey(err) == "profiles(id)", code == status.Conflict:
+		return errEmailTaken
+	case code == status.Unauthenticated:
+		return errCredentials
+	case code == status.Invalid && len(status.From(err).Fields()["email"]) > 0:
+		return api.Fault(code, "email", "is invalid")
+	}
+	return err
+}

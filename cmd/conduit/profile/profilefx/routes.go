@@ -1,0 +1,94 @@
+package profilefx
+
+import (
+	"context"
+	"net/http"
+
+	"holon/transport/status"
+	"holon/transport/web"
+
+	"conduit/api"
+	"conduit/profile"
+)
+
+type (
+	userBody struct {
+		User profile.User `json:"user"`
+	}
+	profileBody struct {
+		Profile profile.Profile `json:"profile"`
+	}
+	login struct {
+		Email    string `json:"email"`
+		Password string `json:"password"`
+	}
+	newUser struct {
+		Username string `json:"username" maxLength:"100"`
+		Email    string `json:"email"`
+		Password string `json:"password"`
+	}
+	userChanges struct {
+		Username api.Optional[string] `json:"username,omitzero" maxLength:"100"`
+		Email    api.Optional[string] `json:"email,omitzero"`
+		Password api.Optional[string] `json:"password,omitzero" minLength:"8" maxLength:"128"`
+		Bio      api.Optional[string] `json:"bio,omitzero" maxLength:"2000" nullable:"true"`
+		Image    api.Optional[string] `json:"image,omitzero" maxLength:"2000" nullable:"true"`
+	}
+	about[T any] struct {
+		User T `json:"user"`
+	}
+	userIn[T any] struct{ Body about[T] }
+	nameIn        struct {
+		Username string `path:"username"`
+	}
+)
+
+func newSurface(s profile.Service) web.Surface {
+	return web.Surface{Module: "profile", Routes: func(a *web.API) {
+		taken, missing := []status.Code{status.Conflict}, []status.Code{status.NotFound}
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users", ID: "sign-up", Summary: "Sign up", Access: web.Public,
+			Status: http.StatusCreated, Codes: []status.Code{status.Conflict, status.Exhausted}, NeedsClient: true},
+			func(ctx context.Context, in *userIn[newUser]) (*api.Out[userBody], error) {
+				u := in.Body.User
+				return asUser(s.SignUp(ctx, profile.Credentials{Username: u.Username, Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
+			})
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users/login", ID: "sign-in", Summary: "Sign in", Access: web.Public,
+			Codes: []status.Code{status.Unauthenticated, status.Exhausted}, NeedsClient: true},
+			func(ctx context.Context, in *userIn[login]) (*api.Out[userBody], error) {
+				u := in.Body.User
+				return asUser(s.SignIn(ctx, profile.Credentials{Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
+			})
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/user", ID: "get-user", Summary: "Get the current user", NeedsToken: true},
+			func(ctx context.Context, _ *struct{}) (*api.Out[userBody], error) {
+				return asUser(s.Current(ctx, profile.Session{Token: web.TokenOf(ctx)}))
+			})
+		web.Add(a, web.Route{Method: http.MethodPut, Path: "/api/user", ID: "update-user", Summary: "Change the current user", Codes: taken, NeedsToken: true},
+			func(ctx context.Context, in *userIn[userChanges]) (*api.Out[userBody], error) {
+				u := in.Body.User
+				return asUser(s.Update(ctx, profile.Changes{
+					Username: u.Username.Value, Email: u.Email.Value, Password: u.Password.Value, Bio: u.Bio.Value, Image: u.Image.Value, Token: web.TokenOf(ctx),
+				}))
+			})
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/profiles/{username}", ID: "get-profile", Summary: "Get a profile",
+			Access: web.Public, Knows: true, Codes: missing},
+			func(ctx context.Context, in *nameIn) (*api.Out[profileBody], error) {
+				return asProfile(s.Get(ctx, profile.Name{Username: in.Username}))
+			})
+		follow := func(on bool) func(context.Context, *nameIn) (*api.Out[profileBody], error) {
+			return func(ctx context.Context, in *nameIn) (*api.Out[profileBody], error) {
+				return asProfile(s.Follow(ctx, profile.Following{Username: in.Username, Follow: on}))
+			}
+		}
+		const path = "/api/profiles/{username}/follow"
+		web.Add(a, web.Route{Method: http.MethodPost, Path: path, ID: "follow", Summary: "Follow a user", Codes: missing}, follow(true))
+		web.Add(a, web.Route{Method: http.MethodDelete, Path: path, ID: "unfollow", Summary: "Stop following a user", Codes: missing}, follow(false))
+	}}
+}
+
+func asUser(u profile.User, err error) (*api.Out[userBody], error) {
+	return api.Reply(userBody{u}, err)
+}
+
+func asProfile(p profile.Profile, err error) (*api.Out[profileBody], error) {
+	return api.Reply(profileBody{p}, err)
+}
