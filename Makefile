@@ -80,7 +80,7 @@ full: ## make test, and then the tests that it leaves out
 	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$skipped" | sort | \
 	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
 
-nested: build ## test the nested Go modules: the console in a browser, the example program, the image, ACME, the peers of benchmarks
+nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, the peers of benchmarks
 	printf '%s\n' $(filter-out cmd/compat,$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
 
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
@@ -120,11 +120,13 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
+	for dir in . cmd/conduit; do go generate -C $$dir -skip sqlc ./... || exit 1; done
 	go run ./cmd/holon config reference > configs/examples/holon.yaml.new && mv configs/examples/holon.yaml.new configs/examples/holon.yaml
 	go run ./cmd/holon new deploy configs/examples/deploy --force > /dev/null
 
 generated: ## fail when generated code is not what its source gives
 	@for f in $(SQLC_FILES); do $(SQLC) diff -f $$f || exit 1; done
+	go run ./cmd/generate -check ./...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/internal/console/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
