@@ -33,7 +33,8 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 			topics: []contract.AnyTopic{contract.Topic[sale]{Name: "shop.sold"}}, want: `topic "shop.sold" has schema 0; the first is 1`,
 		},
 		"an event that is not plain": {
-			topics: []contract.AnyTopic{contract.Topic[hidden]{Name: "shop.sold", Schema: 1}}, want: `shop.sold event.secret: unexported fields do not cross`,
+			topics: []contract.AnyTopic{contract.Topic[hidden]{Name: "shop.sold", Schema: 1}},
+			want:   `shop.sold event.secret: unexported fields do not cross: export the field, or give events_test.hidden the methods MarshalText and UnmarshalText`,
 		},
 		"a topic twice": {
 			topics: []contract.AnyTopic{sold, sold}, want: `module "shop" has topic "shop.sold" twice`,
