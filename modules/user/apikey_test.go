@@ -103,7 +103,7 @@ func TestOneAnswerForEveryBadAPIKey(t *testing.T) {
 		}
 		_, err := check(t.Context(), n, good.Text)
 		require.NoError(t, err)
-	})
+	}, modulestest.AlsoOnPostgres())
 }
 
 func TestAPIKeysGoWithTheirOwner(t *testing.T) {

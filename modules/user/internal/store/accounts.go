@@ -14,6 +14,9 @@ func (r *rows) Account(ctx context.Context, id string) (core.Account, error) {
 }
 
 func (r *rows) readAccount(ctx context.Context, id string) (core.Account, error) {
+	if !isText(id) {
+		return core.Account{}, core.ErrNotFound
+	}
 	row, err := r.q.Account(ctx, id)
 	if err != nil {
 		return core.Account{}, found(err)

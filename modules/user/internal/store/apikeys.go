@@ -12,6 +12,9 @@ import (
 )
 
 func (r *rows) APIKey(ctx context.Context, id string) (core.APIKey, error) {
+	if !isText(id) {
+		return core.APIKey{}, core.ErrNotFound
+	}
 	row, err := r.q.APIKey(ctx, id)
 	if err != nil {
 		return core.APIKey{}, found(err)

@@ -7,7 +7,9 @@ import (
 	"embed"
 	"errors"
 	"io/fs"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"holon/modules/storage"
 	"holon/modules/user/internal/core"
@@ -85,6 +87,9 @@ func found(err error) error {
 	}
 	return err
 }
+
+// isText reports whether a row can have this id. PostgreSQL answers the search for any other with an error.
+func isText(id string) bool { return utf8.ValidString(id) && !strings.ContainsRune(id, 0) }
 
 // micros is how a time is stored: microseconds since 1970, 0 for no time.
 func micros(t time.Time) int64 {
