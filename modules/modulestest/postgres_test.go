@@ -110,7 +110,7 @@ func TestServerFromTheEnvironment(t *testing.T) {
 	t.Parallel()
 	child := func(only string, env ...string) string {
 		run := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestChild$/^"+only+"$")
-		run.Env = append(env, "HOLON_TEST_CHILD=1")
+		run.Env = append([]string{"HOLON_TEST_CHILD=1"}, env...)
 		out, _ := run.CombinedOutput() // it tells
 		return string(out)
 	}

@@ -64,6 +64,8 @@ type freeing struct{}
 
 // Freeing marks the writes of ctx as ones that make room: they remove more than they add. When a disk is full they are
 // still taken, so that a store which has filled it by itself gets out of that by itself.
+//
+// On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE: what one has read may change before it commits.
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeing{}, true) }
 
 // admit refuses a write that would take what is reserved.

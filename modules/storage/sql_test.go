@@ -142,7 +142,7 @@ func sqlJoins(t *testing.T, h handled) {
 			if err := errors.Join(q.Insert(ctx, "a", ""), add(ctx, h.sql, "b")); err != nil {
 				return err
 			}
-			rows, err := h.sql.QueryContext(ctx, `SELECT id FROM notes`) //nolint:sqlclosecheck // rows that stay open hold nothing
+			rows, err := h.sql.QueryContext(ctx, `SELECT id FROM notes`) // rows that stay open hold nothing
 			for err == nil && rows.Next() {
 				var id string
 				if err = rows.Scan(&id); err == nil {
@@ -457,7 +457,7 @@ func TestSQLFromConstructorToRestart(t *testing.T) {
 
 		require.NoError(t, s.Close(ctx))
 		require.Equal(t, "storage_closed", status.From(tx.Commit()).Name())
-		for rows.Next() { //nolint:revive // what was read ahead
+		for rows.Next() { // what was read ahead
 		}
 		require.Equal(t, "storage_closed", status.From(rows.Err()).Name(), "a result that was cut short says so")
 		require.Error(t, h.sql.PingContext(ctx))
