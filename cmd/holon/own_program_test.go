@@ -110,7 +110,7 @@ func newBlogPages() http.Handler {
 		ctx, span := earlyTracer.Start(r.Context(), "render")
 		defer span.End()
 		views.Inc()
-		slog.InfoContext(ctx, "page viewed", "title", "holon run") //nolint:forbidigo // it is what is tested
+		slog.InfoContext(ctx, "page viewed", "title", "holon run")
 		slog.DebugContext(ctx, "page cached")
 		log.Printf("fetched postgres://ada:hunter2@db/blog")
 		otel.GetTextMapPropagator().Inject(ctx, propagation.HeaderCarrier(w.Header()))

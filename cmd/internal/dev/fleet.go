@@ -118,7 +118,7 @@ func freeGossipPort() (addr string, err error) {
 }
 
 func (f *fleet) launch(p Plan, flags Flags, public *os.File) (*node, error) {
-	c := exec.Command(f.binary, flags.after("run")...) //nolint:noctx // stop ends it
+	c := exec.CommandContext(context.Background(), f.binary, flags.after("run")...) // stop ends it
 	c.Dir, c.Env, c.Stdout, c.Stderr = f.Dir, f.Env, f.Out, f.Err
 	n, flush := &node{title: "the program"}, func() {}
 	if f.Split {

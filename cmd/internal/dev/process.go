@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -26,7 +27,7 @@ func newGroup(parent string) (*group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
 	}
-	guard := exec.Command("/bin/sh", "-c", guardScript, scratch) //nolint:noctx // close ends it
+	guard := exec.CommandContext(context.Background(), "/bin/sh", "-c", guardScript, scratch) // close ends it
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if _, err = guard.StdinPipe(); err == nil {
 		err = guard.Start()
