@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -110,7 +111,7 @@ func TestServerFromTheEnvironment(t *testing.T) {
 	t.Parallel()
 	child := func(only string, env ...string) string {
 		run := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestChild$/^"+only+"$")
-		run.Env = append([]string{"HOLON_TEST_CHILD=1"}, env...)
+		run.Env = slices.Concat([]string{"HOLON_TEST_CHILD=1"}, env)
 		out, _ := run.CombinedOutput() // it tells
 		return string(out)
 	}

@@ -69,8 +69,11 @@ func Start(t *testing.T, c Config) *Server {
 	if c.Implicit {
 		ln = tls.NewListener(ln, secure)
 	}
-	served := make(chan error)
-	go func() { served <- server.Serve(ln) }()
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		_ = server.Serve(ln) // it ends with the listener
+	}()
 	t.Cleanup(func() {
 		_, _ = server.Close(), ln.Close() // Serve may not have noted the listener yet
 		<-served
