@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
@@ -31,15 +32,15 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 
 func (s *slot[Req, Resp]) forward(c codec, send sendFunc) {
 	s.register(func(ctx context.Context, req Req) (resp Resp, _ error) {
-		request, err := c.enc.Marshal(&req)
-		if err != nil {
+		var request bytes.Buffer
+		if err := c.encode(s.reqForm, &req, &request); err != nil {
 			return resp, status.New(status.Malformed, "", "the request of %s cannot be encoded: %v", s.info.Name, err)
 		}
-		reply, err := send(ctx, s.info.Name, request)
+		reply, err := send(ctx, s.info.Name, request.Bytes())
 		if err != nil {
 			return resp, err
 		}
-		if err := c.dec.Unmarshal(reply, &resp); err != nil {
+		if err := c.decode(s.respForm, reply, &resp); err != nil {
 			return resp, status.New(status.Malformed, "", "the reply of %s cannot be read: %v", s.info.Name, err)
 		}
 		return resp, nil
@@ -60,18 +61,18 @@ func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (r
 }
 
 func (s *slot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error) {
-	var req Req
-	if err := l.d.codec.dec.Unmarshal(request, &req); err != nil {
-		return nil, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).Because(err)
+	req, err := s.request(l.d, request)
+	if err != nil {
+		return nil, err
 	}
 	m := contract.Method[Req, Resp]{Name: s.info.Name, Idempotent: s.info.Idempotent, Callers: s.info.Callers, Looks: s.info.Looks}
 	resp, err := Bind(l, m)(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := l.d.codec.enc.Marshal(&resp)
-	if err != nil {
+	var reply bytes.Buffer
+	if err := l.d.codec.encode(s.respForm, &resp, &reply); err != nil {
 		return nil, fmt.Errorf("encode the reply of %s: %w", s.info.Name, err)
 	}
-	return reply, nil
+	return reply.Bytes(), nil
 }

@@ -159,3 +159,21 @@ func TestAddedMarshalerKeepsTheOtherBytes(t *testing.T) {
 	require.NoError(t, n.Answer(t.Context(), &wire.Request{Method: "texts.echo", Caller: string(contract.Gateway), Body: body}, &reply))
 	require.Equal(t, "a16156a5"+fields+"61616179", hex.EncodeToString(reply.Bytes()))
 }
+
+// TestTextMarshalersReachACommand calls as a program's command does, through the admin port.
+func TestTextMarshalersReachACommand(t *testing.T) {
+	t.Parallel()
+	m := contract.Method[word, *big.Rat]{Name: "texts.parse", Callers: []contract.Caller{contract.Node}}
+	n, command := newNode(t, false), newNode(t, false)
+	require.NoError(t, n.Register(contract.Contract{Module: "texts", Methods: []contract.Described{m}},
+		rpc.Handle(m, func(_ context.Context, w word) (*big.Rat, error) {
+			r, _ := new(big.Rat).SetString(w.text)
+			return r, nil
+		})))
+	n.Serve("texts")
+	call := rpc.Bind(command.For(contract.Node), m)
+	command.Forward(n.For(contract.Node).CallEncoded)
+	got, err := call(t.Context(), word{"1/3"})
+	require.NoError(t, err)
+	require.Equal(t, big.NewRat(1, 3), got)
+}
