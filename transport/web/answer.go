@@ -19,6 +19,8 @@ type answer struct {
 	private bool
 	// instead replaces the status that the answer begins with, unless it is 0.
 	instead int16
+	// withheld are the cookies that the answer may not set, because a page that is not trusted has asked. It is nil for other requests.
+	withheld *cookies
 	// pages is what pages of other origins may, nil where that is not for the edge to say; origin is that of the one that asks.
 	pages  *CORS
 	origin string
@@ -62,6 +64,9 @@ func (a *answer) begin(code int) {
 	}
 	if a.private && code >= http.StatusOK {
 		keepPrivate(a.Header())
+	}
+	if a.withheld != nil {
+		a.withheld.withhold(a.Header())
 	}
 	if a.conn == nil {
 		return

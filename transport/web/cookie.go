@@ -112,6 +112,15 @@ func (c *cookies) take(h http.Header) (access, refresh []string) {
 	return access, refresh
 }
 
+// withhold removes both cookies from a response, whoever has set them.
+func (c *cookies) withhold(h http.Header) {
+	h["Set-Cookie"] = slices.DeleteFunc(slices.Clone(h["Set-Cookie"]), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		name = textproto.TrimString(name)
+		return name == c.Name || name == c.refreshName()
+	})
+}
+
 // only returns the value of a cookie that came once. Of two, one may have been planted by a sibling domain, so neither counts.
 func only(values []string) string {
 	if len(values) != 1 {
@@ -145,7 +154,8 @@ func (d *dialect) takeCookies(w *answer, r *http.Request, p *Passage) (*http.Req
 	inQuery := strings.Contains("&"+r.URL.RawQuery, "&"+tokenParameter+"=")
 	if c.foreign(r, w.pages) {
 		if inHeader || inQuery && r.Method == http.MethodGet || w.pages != nil && w.pages.allows(w.origin) {
-			return r, nil // it goes on without cookies, and cannot set any
+			w.withheld = c // it goes on without cookies, and cannot set any
+			return r, nil
 		}
 		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
 		refusal.Code, refusal.denial = "cross_origin", fmt.Sprintf("a page of %.100q sent it", w.origin)
@@ -199,10 +209,27 @@ func openJar(c huma.Context, next func(huma.Context)) {
 	if j := jarOf(c.Context()); j.cookies != nil {
 		_, w := humago.Unwrap(c)
 		j.header = w.Header()
-		c = huma.WithValue(c, jarKey{}, j)
+		c = addingCookies{huma.WithValue(c, jarKey{}, j)}
 	}
 	next(c)
 }
+
+// addingCookies keeps the Set-Cookie field of a route's output from replacing the cookies of SetTokens.
+type addingCookies struct{ humaContext }
+
+// humaContext is a name under which huma.Context can be embedded, although it has the method Context.
+type humaContext = huma.Context
+
+func (c addingCookies) SetHeader(name, value string) {
+	if strings.EqualFold(name, "Set-Cookie") {
+		c.AppendHeader(name, value)
+		return
+	}
+	c.humaContext.SetHeader(name, value)
+}
+
+// Unwrap is for humago.Unwrap.
+func (c addingCookies) Unwrap() huma.Context { return c.humaContext }
 
 // set deletes the cookie if the value is empty.
 func (j jar) set(name, value string, ttl time.Duration) {

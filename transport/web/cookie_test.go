@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,10 @@ import (
 	"holon/transport/web"
 )
 
+type withCookie struct {
+	Cookie http.Cookie `header:"Set-Cookie"`
+}
+
 func cookieEdge(t testing.TB) *edge {
 	return newEdge(t, func(a *web.API) {
 		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, whoAsks)
@@ -20,6 +25,13 @@ func cookieEdge(t testing.TB) *edge {
 		web.Add(a, public("POST", "/in"), func(ctx context.Context, _ *struct{}) (*said, error) {
 			web.SetTokens(ctx, web.Tokens{Access: "ada", AccessTTL: time.Hour, Refresh: "a;b"})
 			return &said{web.RefreshTokenOf(ctx)}, nil
+		})
+		web.Add(a, public("POST", "/own"), func(ctx context.Context, _ *struct{}) (*withCookie, error) {
+			web.SetTokens(ctx, web.Tokens{Access: "ada"})
+			return &withCookie{http.Cookie{Name: "theme", Value: "dark"}}, nil
+		})
+		web.Add(a, public("POST", "/by-hand"), func(context.Context, *struct{}) (*withCookie, error) {
+			return &withCookie{http.Cookie{Name: "s", Value: "ada"}}, nil
 		})
 	}, withPeople, func(p *web.Params) { p.Cookie = web.Cookie{Name: "s", TrustedOrigins: []string{"https://app.test"}} })
 }
@@ -31,6 +43,7 @@ func TestCookieIsSet(t *testing.T) {
 	require.Equal(t, []string{"s=ada; Path=/; Max-Age=3600; HttpOnly; Secure; SameSite=Lax", "s_refresh=a%3Bb; Path=/; HttpOnly; Secure; SameSite=Lax"},
 		w.Header()["Set-Cookie"])
 	require.JSONEq(t, `"a;b"`, w.Body.String())
+	require.Regexp(t, `^s=ada;.*\|theme=dark$`, strings.Join(e.do(t, "POST", "/own", nil).Header()["Set-Cookie"], "|"), "beside the route's own")
 	secure := func(target string, headers ...string) bool {
 		return strings.Contains(e.do(t, "POST", target, nil, headers...).Header().Get("Set-Cookie"), "Secure")
 	}
@@ -96,6 +109,8 @@ func TestRequestsOfOtherSites(t *testing.T) {
 			in := e.do(t, "POST", "/in", nil, c.headers...)
 			require.Equal(t, c.status == 403, in.Code == 403, name)
 			require.Equal(t, c.sets, in.Header()["Set-Cookie"] != nil, name)
+			require.Equal(t, c.sets, len(e.do(t, "POST", "/by-hand", nil, c.headers...).Header()["Set-Cookie"]) > 0, name)
+			require.Equal(t, c.status != 403, slices.Contains(e.do(t, "POST", "/own", nil, c.headers...).Header()["Set-Cookie"], "theme=dark"), name)
 		}
 	}
 }
