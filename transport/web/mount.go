@@ -50,20 +50,20 @@ func (a *API) rival(r Route, prefixes []string) string {
 			return prefix
 		}
 	}
+	_, serving := a.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}}) // "{id}" is a value like any other
 	for _, other := range a.routes {
-		if other.Module != a.module && (other.ID == r.ID || displaces(r, other)) {
-			return other.Method + " " + other.Path
+		if pattern := other.Method + " " + other.Path; other.Module != a.module && (other.ID == r.ID || pattern == serving || conflicts(r, pattern)) {
+			return pattern
 		}
 	}
 	return ""
 }
 
-// displaces reports whether r would take requests that other gets without it, or whether a mux refuses to have both.
-func displaces(r Route, other *RouteInfo) (does bool) {
-	defer func() { does = recover() != nil || does }()
+// conflicts reports whether a mux refuses to have both the route and the pattern.
+func conflicts(r Route, pattern string) (does bool) {
+	defer func() { does = recover() != nil }()
 	mux := http.NewServeMux()
-	mux.Handle(other.Method+" "+other.Path, http.NotFoundHandler())
-	_, pattern := mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}}) // "{id}" is a value like any other
+	mux.Handle(pattern, http.NotFoundHandler())
 	mux.Handle(r.Method+" "+r.Path, http.NotFoundHandler())
-	return pattern != ""
+	return false
 }

@@ -51,6 +51,7 @@ func TestRouteYields(t *testing.T) {
 		"same path":      {other: web.Route{Method: "PUT", Path: "/users/{name}/password", ID: "other"}},
 		"same ID":        {other: web.Route{Method: "GET", Path: "/other", ID: "change"}},
 		"wider path":     {other: web.Route{Method: "PUT", Path: "/users/{id}/{what}", ID: "other"}},
+		"all below":      {other: web.Route{Method: "PUT", Path: "/users/{id}/password/", ID: "other"}},
 		"overlapping":    {other: web.Route{Method: "PUT", Path: "/users/me/{what}", ID: "other"}},
 		"prefix":         {other: public("GET", "/other"), prefix: "/users/"},
 		"prefix of all":  {other: public("GET", "/other"), prefix: "/", stays: true},
@@ -68,6 +69,20 @@ func TestRouteYields(t *testing.T) {
 		require.Equal(t, c.stays, len(e.Routes()) == 2, name)
 		require.Equal(t, c.stays, e.log.String() == "", "%s: the log names a route that is left out", name)
 	}
+}
+
+// TestRouteKeepsWhatItsModuleHad has a route for all paths, which never got the requests for /users/reset.
+func TestRouteKeepsWhatItsModuleHad(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t, func(a *web.API) {
+		web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user"}, ok)
+		web.Add(a, web.Route{Method: "GET", Path: "/users/reset", ID: "reset", Access: web.Public, Yields: true}, whoAsks)
+	}, func(p *web.Params) {
+		p.Surfaces = append(p.Surfaces, web.Surface{Module: "pages", Routes: func(a *web.API) {
+			web.Add(a, web.Route{Method: "GET", Path: "/{first}/{rest...}", ID: "page"}, ok)
+		}})
+	})
+	require.Equal(t, http.StatusOK, e.do(t, "GET", "/users/reset", nil).Code)
 }
 
 func TestRolesAndToken(t *testing.T) {

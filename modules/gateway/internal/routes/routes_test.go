@@ -229,7 +229,7 @@ func TestVersions(t *testing.T) {
 func TestYieldingBuiltins(t *testing.T) {
 	t.Parallel()
 	beside := &routes.Beside{Builtins: []routes.Builtin{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
-	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false} {
+	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false, "/": false} {
 		own := route("own", path)
 		own.Methods = []string{"POST"}
 		made, err := routes.New([]routes.Route{own}, nil, beside)

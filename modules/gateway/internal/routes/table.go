@@ -148,7 +148,7 @@ func (t *Table) addYielding(builtins []Builtin) {
 			continue
 		}
 		c := in(t.anywhere, &http.Request{Method: b.Method, URL: &url.URL{Path: b.Path}})
-		if c == nil || strings.Count(c.Path, "/") == 1 && strings.HasSuffix(c.Path, "...}") {
+		if c == nil || c.Path == "/" || strings.Count(c.Path, "/") == 1 && strings.HasSuffix(c.Path, "...}") {
 			_ = handle(t.anywhere, b.Method+" "+b.Path, builtin{b}) // in a conflict it yields too
 		}
 	}
