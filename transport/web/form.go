@@ -118,8 +118,11 @@ func (a *API) formError(err error, body *limited, limit int64) error {
 
 func checkForm(form *multipart.Form) error {
 	files := 0
-	for _, list := range form.File {
+	for name, list := range form.File {
 		files += len(list)
+		if slices.ContainsFunc(list, func(f *multipart.FileHeader) bool { return !utf8.ValidString(f.Filename) }) {
+			return status.New(status.Malformed, "not_utf8", "the name of a file in the field %.100q is not UTF-8", name)
+		}
 	}
 	if files > maxFormFiles {
 		return status.New(status.TooLarge, "", "the form has over %d files", maxFormFiles)
