@@ -42,7 +42,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return text.PrintJSON(c, made)
 			}
-			return writeNewAPIKey(c.OutOrStdout(), c.ErrOrStderr(), made)
+			return writeNewAPIKey(c.OutOrStdout(), c.ErrOrStderr(), c.Root().Name(), made)
 		},
 	}
 	c.Flags().StringVar(&r.Email, "owner", "", "email address of the account that the program acts for")
@@ -66,7 +66,7 @@ func addAllButName(c *cobra.Command, at *targeting) {
 }
 
 // writeNewAPIKey prints the key alone where a shell takes it from, and beside it what to know of it.
-func writeNewAPIKey(out, beside io.Writer, made user.CreateAPIKeyReply) error {
+func writeNewAPIKey(out, beside io.Writer, programName string, made user.CreateAPIKeyReply) error {
 	if _, err := fmt.Fprintln(out, string(made.Text)); err != nil {
 		return err
 	}
@@ -74,8 +74,12 @@ func writeNewAPIKey(out, beside io.Writer, made user.CreateAPIKeyReply) error {
 	if at := made.APIKey.ExpiresAt; !at.IsZero() {
 		until = "until " + at.Format(time.RFC3339)
 	}
-	_, err := fmt.Fprintf(beside, "\nThe key is not shown again: keep it safe. It acts for %s %s, for %s.\n  → send it as Authorization: Bearer %s…\n",
-		made.APIKey.OwnerEmail, until, strings.Join(made.APIKey.Scopes, ", "), user.APIKeyPrefix+made.APIKey.ID)
+	how := "in the Authorization header, as you would an access token" // only a gateway knows the program's scheme
+	if programName == "holon" {
+		how = "as Authorization: Bearer " + user.APIKeyPrefix + made.APIKey.ID + "…"
+	}
+	_, err := fmt.Fprintf(beside, "\nThe key is not shown again: keep it safe. It acts for %s %s, for %s.\n  → send it %s\n",
+		made.APIKey.OwnerEmail, until, strings.Join(made.APIKey.Scopes, ", "), how)
 	return err
 }
 
