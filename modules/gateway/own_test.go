@@ -110,6 +110,10 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasSuffix(r.URL.Path, "/refuse"):
 		web.WriteProblem(w, r, status.New(status.Invalid, "odd", "no").WithField("name", "is odd"))
+	case strings.HasSuffix(r.URL.Path, "/own"):
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = fmt.Fprint(w, `{"type":"/problems/credit","code":"credit","balance":30}`)
 	case strings.HasSuffix(r.URL.Path, "/panic"):
 		panic("in the handler")
 	default:
@@ -168,6 +172,7 @@ func TestOwnAPI(t *testing.T) {
 		check("200 ada|Token badge-ada|theme=dark$", "GET /trusted/x", nil, "Cookie", cookie)
 		check(`422 {"errors":["odd","name is odd"]}`, "GET /plain/refuse", nil, "Cookie", cookie)
 		check(`500 {"errors":["internal"]}`, "GET /plain/panic", nil, "Cookie", cookie)
+		check(`"balance":30`, "GET /plain/own", nil, "Cookie", cookie)
 		check(`"code":"odd"`, "GET /open/refuse", nil)
 		check("200 ada", "GET /rare/x", nil, "Cookie", cookie)
 		check(`429 {"errors":["rate_limited"]}`, "GET /rare/x", nil, auth, "Token badge-ada")

@@ -187,7 +187,9 @@ func (a *API) self() *API { return a }
 // problem turns an owner's error into the answer. A cause that is still there has not been logged by a call's guard.
 func (a *API) problem(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
-	if e, closed := errors.AsType[*status.Error](p.cause); p.Status == http.StatusInternalServerError && (!closed || e.Unwrap() != nil) {
+	if e, closed := errors.AsType[*status.Error](p.cause); p.hidden != nil {
+		a.log.ErrorContext(ctx, "request failed", "err", fmt.Errorf("%w: %w", p.cause, p.hidden))
+	} else if p.Status == http.StatusInternalServerError && (!closed || e.Unwrap() != nil) {
 		a.log.ErrorContext(ctx, "request failed", "err", p.cause)
 	}
 	if isFailure(p.Status) {

@@ -73,6 +73,9 @@ func (f ErrorFormat) encodeOwn(r *http.Request, p *Problem) (body []byte, err er
 			p.Status = httpStatus
 		}
 	}()
+	for i := range p.Errors {
+		p.Errors[i].original = p.Errors[i].Message
+	}
 	return marshal(f.body(r, p))
 }
 

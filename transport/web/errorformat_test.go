@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,11 +28,8 @@ func asFaults(p *web.Params) {
 	p.Errors = web.ErrorsAs(func(_ *http.Request, p *web.Problem) faults {
 		out := faults{map[string][]string{}}
 		for _, f := range p.Errors {
-			said := f.Rule()
-			if said == "" {
-				said = f.Message
-			}
-			out.Errors[f.Field()] = append(out.Errors[f.Field()], said)
+			f.Message = cmp.Or(f.Rule(), f.Message) // which must not change its Field
+			out.Errors[f.Field()] = append(out.Errors[f.Field()], f.Message)
 		}
 		switch {
 		case errors.Is(p, web.ErrNoToken):
@@ -161,6 +159,9 @@ func TestErrorsOfHuma(t *testing.T) {
 		{huma.ErrorWithHeaders(status.New(status.Exhausted, "", "wait"), http.Header{"Retry-After": {"9"}}), 429, `{"code":"exhausted","detail":"wait"}`, "Retry-After: 9"},
 		{huma.Error401Unauthorized("who?"), 401, `{"code":"unauthenticated","detail":"who?"}`, `WWW-Authenticate: Token realm="test"`},
 		{outOfStock{"out_of_stock", "b1", 2}, 423, `{"code":"out_of_stock","detail":"too few are left","sku":"b1","left":2}`, "X-Left: 2"},
+		{huma.Error500InternalServerError("no list", errors.New("table books is locked")), 500, `{"code":"internal","detail":"no list"}`, ""},
+		{huma.Error502BadGateway("no quote", errors.New("key k1 is refused"), secret), 502,
+			`{"code":"bad_gateway","detail":"no quote","errors":[{"location":"body.pin","message":"is wrong"}]}`, ""},
 		{status.Wrap(outOfStock{}), 500, `{"code":"internal","detail":"internal error"}`, "X-Left: "},
 	} {
 		err = c.err
@@ -182,7 +183,9 @@ func TestErrorsOfHuma(t *testing.T) {
 	for _, q := range recorder.List(web.Filter{}) {
 		kinds[q.Status] = q.Kind
 	}
-	require.Equal(t, map[int]string{401: web.Refused, 429: web.Failed, 500: web.Failed}, kinds)
+	require.Equal(t, map[int]string{401: web.Refused, 429: web.Failed, 500: web.Failed, 502: web.Failed}, kinds)
+	require.Contains(t, e.log.String(), "table books is locked")
+	require.Contains(t, e.log.String(), "key k1 is refused")
 
 	err = huma.Status304NotModified()
 	w := e.do(t, "GET", "/x", nil)

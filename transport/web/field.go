@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -15,13 +16,16 @@ import (
 type FieldError struct {
 	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
 	Message  string `json:"message" doc:"What is wrong with it."`
+
+	// original is the Message before the function of ErrorsAs could reword it.
+	original string
 }
 
 // Field returns the name of the field or parameter: "email" for the location body.user.email, and also when body.user lacks its required
 // email. It returns "body" for a fault of the whole body.
 func (f FieldError) Field() string {
 	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
-	if rest, ok := strings.CutPrefix(f.Message, before); ok {
+	if rest, ok := strings.CutPrefix(cmp.Or(f.original, f.Message), before); ok {
 		return strings.TrimSuffix(rest, after)
 	}
 	name, _, _ := strings.Cut(f.Location[strings.LastIndex(f.Location, ".")+1:], "[")
@@ -31,9 +35,10 @@ func (f FieldError) Field() string {
 // Rule returns the JSON Schema keyword that the field violates, such as required, minLength, maximum, pattern, format, enum or type. An
 // unknown field or query parameter violates additionalProperties. Rule returns "" for other faults, such as those that a module reports.
 func (f FieldError) Rule() string {
+	said := cmp.Or(f.original, f.Message)
 	for _, r := range rules {
 		for _, message := range r.messages {
-			if start, _, open := strings.Cut(message, "%"); f.Message == start || open && strings.HasPrefix(f.Message, start) {
+			if start, _, open := strings.Cut(message, "%"); said == start || open && strings.HasPrefix(said, start) {
 				return r.keyword
 			}
 		}

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -35,6 +36,8 @@ type Problem struct {
 	// members are those of a route's own error type, which are sent beside the problem's.
 	members map[string]json.RawMessage
 	cause   error
+	// hidden are the causes that a route has given to a 5xx error of huma. Only the log gets them.
+	hidden error
 	// denial says to the operator why a token was refused.
 	denial string
 	// fromHuma says that huma is about to write the problem, and not a route that has it as its body.
@@ -50,7 +53,10 @@ func (p *Problem) GetStatus() int { return p.Status }
 // Unwrap returns the error that the problem was made from, for errors.Is and errors.As. It may be nil.
 func (p *Problem) Unwrap() error { return p.cause }
 
-const problemType = "application/problem+json"
+const (
+	problemType = "application/problem+json"
+	blankType   = "about:blank"
+)
 
 // ContentType makes huma label the body as a problem.
 func (p *Problem) ContentType(string) string { return problemType }
@@ -115,7 +121,7 @@ const statusClientGone = 499
 
 // newProblem fills in what follows from the HTTP status.
 func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
-	p := &Problem{Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
+	p := &Problem{Type: blankType, Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
 	if httpStatus == statusClientGone {
 		p.Title = "Client Closed Request"
 	}
@@ -154,12 +160,14 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 	return p
 }
 
-// problemWith returns a problem that lists the errors.
+// problemWith returns a problem that lists the errors. For a failure of the server, it lists only those that are made for clients.
 func problemWith(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := newProblem(ctx, httpStatus, detail)
 	for _, err := range errs {
 		if d, ok := err.(huma.ErrorDetailer); ok {
 			p.Errors = append(p.Errors, fieldErrorOf(d))
+		} else if httpStatus >= http.StatusInternalServerError {
+			p.hidden = errors.Join(p.hidden, err)
 		} else if err != nil {
 			p.Errors = append(p.Errors, FieldError{Message: err.Error()})
 		}

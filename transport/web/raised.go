@@ -43,7 +43,7 @@ func problemOfRaised(ctx context.Context, own huma.StatusError) *Problem {
 		p.Errors = []FieldError{fieldErrorOf(detailed)}
 	}
 	if was, ok := own.(*Problem); ok {
-		p.Details = maps.Clone(was.Details)
+		p.Details, p.hidden = maps.Clone(was.Details), was.hidden
 	}
 	// Huma would send the error's JSON. Members that a problem has are taken over, and the others become extension members (RFC 9457).
 	raw, err := json.Marshal(own)

@@ -62,7 +62,7 @@ func (s *restater) finish(r *http.Request, d *dialect) {
 		return
 	}
 	var p Problem
-	if json.Unmarshal(s.held.Bytes(), &p) == nil && p.Code != "" { // else it is not one of WriteProblem's
+	if json.Unmarshal(s.held.Bytes(), &p) == nil && p.Type == blankType && p.Code != "" { // else it is not one of WriteProblem's
 		p.Status = s.status
 		if p.Status == http.StatusUnauthorized && s.Header().Get("WWW-Authenticate") == standard.challenge() {
 			p.GetHeaders().Set("WWW-Authenticate", d.challenge())
