@@ -1,4 +1,4 @@
-// Package docs holds no code: it tests that the links in the documentation lead somewhere.
+// Package docs holds no code: it tests the links, the recipes and the reference of the documentation.
 package docs
 
 import (

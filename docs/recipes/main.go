@@ -1,0 +1,39 @@
+// Command recipes is the program that docs/recipes.md takes its code from. Run it with: go run ./docs/recipes run
+package main
+
+import (
+	"context"
+	"os"
+
+	"holon/cmd"
+	"holon/docs/recipes/internal/note"
+	"holon/docs/recipes/internal/note/notefx"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+)
+
+func main() {
+	os.Exit(cmd.Program{Name: "notes", Modules: all(), Commands: []cmd.Command{purge}}.Main())
+}
+
+func all() []modules.Module {
+	return []modules.Module{
+		gatewayfx.Module(),
+		userfx.With(userfx.Options{Roles: []string{"editor"}, NoRoutes: true}).
+			Allow(user.Get, "note").Grant(user.Find, "note"),
+		notefx.Module(),
+	}
+}
+
+var purge = cmd.Command{
+	Name: "note purge", Args: "EMAIL", Help: "delete all notes of an account",
+	Run: func(ctx context.Context, in *cmd.Invocation) error {
+		notes, err := cmd.Client[note.Service](in)
+		if err == nil {
+			_, err = notes.Purge(ctx, note.PurgeRequest{Email: in.Args[0]})
+		}
+		return err
+	},
+}
