@@ -1,0 +1,71 @@
+package storage_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"testing/fstest"
+
+	"holon/modules/storage"
+)
+
+func ExampleTransact() {
+	db, closeDB := openAuthors() // in a module, a constructor takes the *storage.DB and calls storage.SQL
+	defer closeDB()
+	handle := storage.SQL(db)
+	ctx := context.Background()
+
+	add := func(names ...string) error {
+		return storage.Transact(ctx, handle, func(ctx context.Context) error {
+			for _, name := range names {
+				if _, err := handle.ExecContext(ctx, "INSERT INTO authors (name) VALUES ($1)", name); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	fmt.Println(add("Ada"))
+	fmt.Println(storage.UniqueKey(add("Bob", "Ada"))) // rolls back Bob too
+
+	var count int
+	err := handle.QueryRowContext(ctx, "SELECT count(*) FROM authors").Scan(&count)
+	fmt.Println(count, err)
+	// Output:
+	// <nil>
+	// authors(name)
+	// 1 <nil>
+}
+
+func ExampleAfterCommit() {
+	db, closeDB := openAuthors()
+	defer closeDB()
+
+	committed := make(chan string, 2) // the function must not block
+	for _, outcome := range []error{errors.New("roll back"), nil} {
+		_ = storage.Transact(context.Background(), storage.SQL(db), func(ctx context.Context) error {
+			return errors.Join(storage.AfterCommit(ctx, func() { committed <- fmt.Sprint("outcome: ", outcome) }), outcome)
+		})
+	}
+	fmt.Println(<-committed)
+	// Output: outcome: <nil>
+}
+
+// openAuthors opens a database in a temporary folder, as modules.Storage does in the data dir.
+func openAuthors() (db *storage.DB, closeDB func()) {
+	check := func(err error) {
+		if err != nil {
+			panic(err)
+		}
+	}
+	dir, err := os.MkdirTemp("", "example")
+	check(err)
+	db, err = storage.New(storage.Params{Module: "author", Dir: dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
+		"00001_authors.sql": {Data: []byte("-- +goose Up\nCREATE TABLE authors (name text PRIMARY KEY);\n")},
+	}})
+	check(err)
+	check(db.Open(context.Background()))
+	return db, func() { check(errors.Join(db.Close(context.Background()), os.RemoveAll(dir))) }
+}
