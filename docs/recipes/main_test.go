@@ -21,6 +21,7 @@ import (
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/user"
+	"holon/modules/user/userfx"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -28,7 +29,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestDrafts(t *testing.T) {
-	modulestest.Portable(t, notefx.Module(), all()[:2]...)
+	modulestest.Portable(t, notefx.Module(), userfx.Module())
 	modulestest.Each(t, all(), func(t *testing.T, n *modulestest.Node) {
 		users := modulestest.Client[user.Service](n, "user", contract.Gateway)
 		ada, err := users.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: modulestest.Password})
@@ -104,6 +105,7 @@ func TestRecipes(t *testing.T) {
 			Header: map[string]string{"Content-Type": form.FormDataContentType()}}).Status
 	}
 	require.Equal(t, http.StatusRequestEntityTooLarge, upload("long.txt", strings.Repeat("x", 64<<10)))
+	require.Equal(t, http.StatusUnprocessableEntity, upload("photo.txt", "\xff\xd8"))
 	require.Equal(t, http.StatusNoContent, upload("list.txt", "milk"))
 	for lines := bufio.NewScanner(stream.Body); ; {
 		require.True(t, lines.Scan())

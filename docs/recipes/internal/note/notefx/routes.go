@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"io"
 	"net/http"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -63,9 +64,13 @@ func uploadRoute(a *web.API, notes note.Service) {
 		func(ctx context.Context, in *uploadIn) (*struct{}, error) {
 			file := in.RawBody.Data().File
 			text, err := io.ReadAll(file)
-			if err == nil {
-				_, err = notes.Add(ctx, note.AddRequest{Title: file.Filename, Text: string(text)})
+			if err != nil {
+				return nil, err
 			}
+			if !utf8.Valid(text) { // the content type is only the client's claim
+				return nil, status.New(status.Invalid, "not_text", "the file is not UTF-8 text")
+			}
+			_, err = notes.Add(ctx, note.AddRequest{Title: file.Filename, Text: string(text)})
 			return nil, err
 		})
 }
