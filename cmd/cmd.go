@@ -1,8 +1,9 @@
-// Package cmd makes a program of modules: one binary with all commands, which runs them in one process or on many nodes.
+// Package cmd makes a program from a list of modules: one binary with all commands, which runs the modules in one process or on many nodes.
+// Begin with [Main], or with [Program] to add a name, middleware or a [Command] of your own:
 //
 //	func main() { os.Exit(cmd.Main(gatewayfx.Module(), userfx.Module(), invoicefx.Module())) }
 //
-// The modules that come with holon may be left out.
+// The modules that come with holon may be left out. docs/recipes.md shows how to write a module.
 package cmd
 
 import (
@@ -17,11 +18,11 @@ import (
 	"holon/transport/defaultmetrics"
 )
 
-// Program is a binary: its modules, and what it calls itself.
+// Program describes a binary: its name, version, modules and commands.
 type Program struct {
-	// Name stands in the texts that say what to type; empty means the name of the file that runs.
+	// Name is the program's name in help texts and hints; empty means the name of the executable.
 	Name string
-	// Version is that of the release; empty means the one that Go stamps into the binary.
+	// Version is the release's version; empty means the one that Go stamps into the binary.
 	Version string
 	Modules []modules.Module
 	// Middleware wraps the calls, events and routes of all modules but the gateway and the registry.

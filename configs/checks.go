@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// Invalid says that the setting named key, relative to the struct that is validated, breaks a rule. The text
-// continues the sentence that begins with the key: Invalid("retries", "must be even, not %d", n). A Validate method
-// may join several with errors.Join; Load finds out where each value was set. Do not repeat a secret in it.
+// Invalid returns the error for a setting that breaks a rule. key is relative to the struct that is validated, and the text continues a
+// sentence that begins with it: Invalid("retries", "must be even, not %d", n). A Validate method may join several with errors.Join; Load
+// adds where each value was set. Do not put a secret into the text.
 func Invalid(key, format string, args ...any) error {
 	return &invalid{key: key, message: fmt.Sprintf(format, args...)}
 }

@@ -1,7 +1,9 @@
-// Package configs is what a node is told before it starts: typed settings, their defaults, and a loader that takes
-// each setting from the strongest place that names it (flag, then HOLON_* variable, then file, then default) and
-// refuses whatever it does not understand. It names no module: a module declares a struct of its own settings, and
-// the caller hands it in as a Section under the module's name.
+// Package configs loads a node's settings. The author of a module needs only the tags below, [Invalid] for a Validate method, and [Bytes]:
+// see modules.Module.Settings. The other names are the kernel's.
+//
+// The loader takes each setting from the first place that has it (flag, HOLON_* variable, file, default), and refuses what it does not
+// understand. It knows no module: a module declares a struct of its settings, and the kernel passes it in as a Section under the module's
+// name.
 //
 // A setting is a field of a struct with two tags, yaml:"addr" for its name and help:"..." for the sentence that every
 // listing of settings shows. A third, secret:"true", keeps its value out of every output and lets a variable

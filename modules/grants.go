@@ -16,11 +16,11 @@ type Grant struct {
 	To     []string
 }
 
-// Grant returns the module with a method that further modules may call, as a program's list of modules says it:
+// Grant returns the module with a method that further modules may call with an admin's rights. Use it in a program's list of modules:
 //
 //	orderfx.Module().Grant(order.Confirm, "payment")
 //
-// They call as themselves, not for a user, and may do with this method what an admin may.
+// They call as themselves, not for a user.
 func (m Module) Grant(method contract.Described, to ...string) Module {
 	m.Grants = append(slices.Clone(m.Grants), Grant{method, to})
 	return m
@@ -30,7 +30,7 @@ func (m Module) Grant(method contract.Described, to ...string) Module {
 //
 //	userfx.Module().Allow(user.Get, "article")
 //
-// The method sees the principal of the caller's context, or nobody, and gives that user what it would give them over HTTP. Use
+// The method gets the principal of the caller's context, which may be anonymous, and gives that user the same rights as over HTTP. Use
 // [Module.Grant] for a call that needs an admin's rights.
 func (m Module) Allow(method contract.Described, to ...string) Module {
 	m.Allows = append(slices.Clone(m.Allows), Grant{method, to})

@@ -14,41 +14,41 @@ import (
 	"holon/transport/web"
 )
 
-// HTTP is code that answers HTTP requests and knows nothing of holon, on its way to being a module. Gateways send it the
-// requests whose paths begin with its Prefix: directly where it runs beside them, else to a node that runs it. Package
-// holon/transport/adapter says what its handler is given and what it may answer.
+// HTTP describes a plain http.Handler for [FromHTTP]. Gateways send it the requests whose paths begin with Prefix: directly if it runs on
+// their node, and otherwise to a node that runs it. Package holon/transport/adapter describes the requests that it gets and the responses
+// that it may send.
 type HTTP struct {
-	// Name is the module's, About a sentence that says what it is for.
+	// Name is the module's name. About says in a sentence what the module is for.
 	Name, About string
-	// Version is the application's own, as semver has it, such as 1.4.2. It is told of every instance.
+	// Version is the application's semantic version, such as 1.4.2. Every instance reports it.
 	Version string
-	// Prefix is what the paths begin with, such as /shop/; / takes what no other module does. The handler sees it, unless
-	// Strip cuts it off.
+	// Prefix is the beginning of the handler's paths, such as /shop/. With /, the handler gets all requests that no other module takes.
+	// Strip removes the prefix from the path before the handler sees it.
 	Prefix string
 	Strip  bool
-	// Health is a path of the handler, as the handler sees it, that answers GET with less than 400 while it can work; "" means
-	// that it always can. While it fails, the node is not ready and its instance of the module is chosen last.
+	// Health is a path, as the handler sees it, that answers GET with a status below 400 while the handler works. With "", the handler
+	// always counts as healthy. While the check fails, the node is not ready and its instance of the module is chosen last.
 	Health string
-	// Access is who may ask: web.SignedIn, which is the default, or web.Public. Who has signed in, headers say (X-Holon-Subject
-	// and others); of who asks a public handler nobody knows. ForwardToken leaves the client's Authorization header in the
-	// request, where the gateway has used it; a public handler gets it in any case.
+	// Access is web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and other headers identify the user. A public
+	// handler gets no identity headers. ForwardToken keeps the client's Authorization header after the gateway has checked it; a public
+	// handler always gets that header.
 	Access       web.Access
 	ForwardToken bool
-	// Timeout is how long the handler may be silent before and within an answer; 0 means gateway.request_timeout. MaxBody is the
-	// size of a request's body in bytes; 0 means gateway.max_upload.
+	// Timeout is how long the handler may send nothing, before and during a response; 0 means gateway.request_timeout. MaxBody limits the
+	// request body, in bytes; 0 means gateway.max_upload.
 	Timeout time.Duration
 	MaxBody int64
-	// Streams lets bodies go on as they come, without an end in sight; Upgrades lets clients change to another protocol, such as
-	// WebSocket.
+	// Streams allows bodies that are passed on piece by piece and need not end, such as server-sent events. Upgrades lets clients switch to
+	// another protocol, such as WebSocket.
 	Streams, Upgrades bool
-	// Needs are modules whose clients Handler takes.
+	// Needs are the modules whose clients Handler takes.
 	Needs []string
-	// Handler is a constructor in fx's form that returns an http.Handler, and may return an error beside: func() http.Handler,
-	// func(user.Service, *slog.Logger) (http.Handler, error).
+	// Handler is an fx constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
+	// *slog.Logger) (http.Handler, error).
 	Handler any
 }
 
-// FromHTTP makes a module of a handler. What else the module has, such as Storage or Run, can be added to its Offer.
+// FromHTTP makes a module from an http.Handler. You can add to its Offer afterwards, for example [Storage] or [Run].
 func FromHTTP(h HTTP) Module {
 	major := 0
 	if v, err := semver.StrictNewVersion(h.Version); err == nil {

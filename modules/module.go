@@ -22,28 +22,29 @@ import (
 	"holon/transport/web"
 )
 
-// Module is what a module declares, in three parts: the Client is installed wherever some part needs the module, the
-// Surface on gateway nodes, the Offer where the module is placed. Each part is a graph scope of its own, so that what
-// one part keeps to itself no other can reach.
+// Module declares a module. It has three parts: the Client is installed wherever the module is needed, the Surface on gateway nodes, and
+// the Offer on the nodes that run the module. Each part has a dependency scope of its own, so no other part can reach its private values.
 type Module struct {
+	// Name is unique in the program: up to 40 lower-case letters, digits, dashes and underscores, beginning with a letter.
 	Name string
 	// About says in a sentence what the module is for, without repeating its name.
-	About    string
+	About string
+	// Contract lists the module's methods and topics.
 	Contract contract.Contract
 	// Needs are the modules that the Offer calls.
 	Needs []string
-	// Uses are modules that the Offer calls where the binary has them, and does without: it takes their clients as optional. One
-	// that is in Needs too is needed where the binary has it.
+	// Uses are modules that the Offer calls if the program has them. Constructors take their clients as optional. A module that is also in
+	// Needs is required only if the program has it.
 	Uses []string
-	// Grants are what Grant has added, Allows what Allow has.
+	// Grants and Allows are set by [Module.Grant] and [Module.Allow].
 	Grants, Allows []Grant
-	// Subscribers are the module's interests in topics, of others and its own. Subscriptions in the Offer handles them.
+	// Subscribers consume topics of other modules or of this one. [Subscriptions] in the Offer gives them their handlers.
 	Subscribers []contract.Subscriber
 	// Watches are the topics that every instance of the module hears, with the watchers of [Watches] in the Offer. SurfaceWatches are
 	// those that the Surface hears on every gateway: its constructor then returns (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
-	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration.
-	// The Offer receives the pointer, filled in. Nil for a module without settings.
+	// Settings returns a pointer to a struct with the defaults of the module's section of the configuration. Constructors can take that
+	// pointer, filled in. Package holon/configs describes the struct's tags. Nil for a module without settings.
 	Settings func() any
 	// Client is a constructor func(rpc.Link) of the contract's service interface, such as the generated NewClient. Callers may take any
 	// interface of the contract's package that its result implements. Nil for a module nobody calls.
@@ -56,35 +57,35 @@ type Module struct {
 	Surface any
 	// around is the program's middleware, see Middleware.Wrap.
 	around Middleware
-	// HTTP says how gateways reach a handler that is no contract's, see FromHTTP; nil for a module without one.
+	// HTTP describes the module's plain handler. [FromHTTP] sets it; it is nil for other modules.
 	HTTP *HTTP
-	// Offer holds everything else: storage, rules, handlers.
+	// Offer holds everything else: storage, rules and handlers. It consists of fx options, such as fx.Provide, [Storage] and [Methods].
 	Offer fx.Option
 	// StopTimeout is how long the module's Runner and its OnStop hooks may take together when the module stops; 0 means 10 s.
 	StopTimeout time.Duration
 }
 
-// Node is what a module may know of the process it runs in.
+// Node describes the process in which a module runs. A constructor can take it.
 type Node struct {
 	Name, Version string
 	// Program is the name of the binary, such as holon.
 	Program string
 	// Boot is the UUIDv7 of this start.
 	Boot string
-	// DataDir holds the modules' databases; Dir, below it, is this node's alone.
+	// DataDir holds the modules' databases. Dir is this node's own folder below it.
 	DataDir, Dir string
-	// NewStores are modules whose data may be gone from the data dir, or another's: they start with what is there.
+	// NewStores are modules whose data may be missing from the data dir, or may be another store. They start with what is there.
 	NewStores []string
-	// Server returns where a module's data is when a server keeps it, nil for one that has a file. It may be nil.
+	// Server returns the database server that keeps a module's data, or nil if the module has a file. The function itself may be nil.
 	Server func(module string) *storage.Server
-	// Ports are where this process listens.
+	// Ports are the addresses on which this process listens.
 	Ports *Ports
-	// Roots are the authorities whose certificates services outside may have; nil is those of the system.
+	// Roots are the certificate authorities that are trusted for outside services; nil means those of the system.
 	Roots *x509.CertPool
 }
 
-// Runner is work that a module does by itself. Start returns within a second and leaves nothing behind when it fails;
-// its context ends with the start. Stop returns when the work has ended, within the module's StopTimeout.
+// Runner is a module's background worker. Start must return within a second, and clean up if it fails. Its context ends when the start is
+// over, so the work needs a context of its own. Stop must return when the work has ended, within the module's StopTimeout.
 type Runner interface {
 	Start(ctx context.Context) error
 	Stop()
@@ -92,8 +93,8 @@ type Runner interface {
 
 // Group tags stand only in this file: two spellings of a tag are a silently empty group.
 
-// Storage gives the part a database of its own with these goose migrations, and an *events.Outbox that announces what
-// happens in it.
+// Storage gives the module a database of its own, with these goose migrations. Constructors can then take a *storage.DB, and an
+// *events.Outbox to announce events.
 func Storage(migrations func() (fs.FS, error)) fx.Option {
 	return fx.Options(
 		announcing(),
@@ -115,8 +116,8 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 	)
 }
 
-// Subscriptions ties the module's declared Subscribers to their handlers. The module has Storage, where it remembers
-// what it has handled. The constructor returns []events.Subscription.
+// Subscriptions gives the module's Subscribers their handlers. The constructor returns []events.Subscription. The module needs [Storage],
+// where it records the events that it has handled.
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, newIntake, fx.Private),
@@ -135,8 +136,8 @@ func receiving(constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"receivers"`)))
 }
 
-// Presents has subscribers corrected that have heard of what the module's data does not have, as may be after one of both was put back
-// from a backup. The constructor returns an events.Present. The module has Storage.
+// Presents corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
+// restored from a backup. The constructor returns an events.Present. The module needs [Storage].
 func Presents(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -152,7 +153,7 @@ func announcing() fx.Option {
 	)
 }
 
-// Methods offers the handlers of the module's contract. The constructor returns []rpc.Handler.
+// Methods serves the methods of the module's contract. The constructor returns []rpc.Handler, as the generated function Methods does.
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -163,7 +164,7 @@ func Methods(constructor any) fx.Option {
 	)
 }
 
-// Run has work started with the module; a part has one Runner at most. The constructor returns a Runner.
+// Run starts a background worker with the module, on every node that runs it. The constructor returns a [Runner]. A module has at most one.
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -173,8 +174,8 @@ func Run(constructor any) fx.Option {
 	)
 }
 
-// Schedules has work done at times of the calendar, once for all nodes. The constructor returns []schedule.Schedule. The module has
-// Storage, where it is remembered what has run.
+// Schedules runs work at calendar times, each time on one node only. The constructor returns []schedule.Schedule. The module needs
+// [Storage], where it records the runs.
 func Schedules(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),

@@ -9,8 +9,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// Fake is a module with its real client, contract and routes and a test's handlers behind them. Methods without a handler
-// answer as if no node served them.
+// Fake returns a module with its real client, contract and routes, and with the test's handlers behind them. A method without a handler
+// fails as if no node served it.
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake := real
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil

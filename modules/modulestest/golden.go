@@ -22,9 +22,9 @@ var update = flag.Bool("update", false, "write golden files anew")
 // Updating reports whether the test was run with -update.
 func Updating() bool { return *update }
 
-// Golden holds a contract against testdata/contract.golden. Nodes of two releases run side by side, so within a major
-// a contract only grows: a line of the file that is no longer true fails the test until the major is raised, also
-// with -update. The schema of a topic may be raised.
+// Golden compares a contract with testdata/contract.golden. Nodes of two releases run side by side, so within a major a contract may only
+// grow. If a line of the file is no longer true, the test fails until the major is raised, even with -update. The schema of a topic may be
+// raised.
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
 	path := filepath.Join("testdata", "contract.golden")

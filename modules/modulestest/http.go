@@ -16,14 +16,14 @@ import (
 // Request is a request to a node's public API.
 type Request struct {
 	Method, Path string
-	// Token is sent in the Authorization header, with the gateway's scheme; Header beside it.
+	// Token is sent in the Authorization header, with the gateway's scheme. Header has further headers.
 	Token  string
 	Header map[string]string
-	// Body is sent as JSON; a string is sent as it is, nil not at all.
+	// Body is sent as JSON. A string is sent unchanged, and nil sends no body.
 	Body any
 }
 
-// Reply is what the public API answered.
+// Reply is a response of the public API.
 type Reply struct {
 	Status int
 	Header http.Header
@@ -62,7 +62,7 @@ func body(t *testing.T, b any) io.Reader {
 	return strings.NewReader(string(raw))
 }
 
-// OK requires a status and a JSON object with exactly these names, and returns it.
+// OK fails the test unless the response has this status and is a JSON object with exactly these member names. It returns the object.
 func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "%s", r.Body)
@@ -72,7 +72,7 @@ func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	return object
 }
 
-// Problem requires a problem of this status and code, and returns it.
+// Problem fails the test unless the response is a problem with this status and code. It returns the problem's members.
 func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "%s", r.Body)
@@ -100,10 +100,11 @@ func HasNames(t *testing.T, object any, names ...string) {
 	require.Equal(t, slices.Sorted(slices.Values(names)), slices.Sorted(maps.Keys(fields)))
 }
 
-// Password is that of every account that SignUp makes.
+// Password is the password of every account that SignUp makes.
 const Password = "correct horse battery"
 
-// SignUp makes an account through the API and signs it in. It needs the user module, and time for two hashes.
+// SignUp makes an account through the API and signs it in. It needs the user module with its routes, and takes the time of two password
+// hashes.
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
 	made := n.Do(t, Request{Method: http.MethodPost, Path: "/users",

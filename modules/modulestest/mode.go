@@ -34,8 +34,8 @@ func (m Mode) OnPostgres() Mode {
 	return m
 }
 
-// Each runs a test once in every mode, as parallel subtests, on a fresh node that runs the given modules. With -short it is
-// the last mode alone: calls that hold between nodes nearly always do in one.
+// Each runs a test once in every mode, as parallel subtests, each on a fresh node that runs the given modules. With -short it uses only the
+// last mode, since calls that work between nodes nearly always work in one process.
 func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	var c config

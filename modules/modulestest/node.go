@@ -21,11 +21,11 @@ import (
 	"holon/transport/web"
 )
 
-// Node is a node in the test's own process, with a data dir that is gone after the test.
+// Node is a node in the test's own process. Its data dir is deleted after the test.
 type Node struct {
-	// API is the public HTTP handler, nil where the gateway is not among the modules.
+	// API is the public HTTP handler, or nil if the gateway is not among the modules.
 	API *web.API
-	// Metrics is where the metrics of a node that has all its modules together are read.
+	// Metrics has the node's metrics, in the modes that run all modules on one node.
 	Metrics *prometheus.Registry
 	Dir     string
 	// Database is the address of the node's PostgreSQL database, "" in a mode with files.
@@ -54,11 +54,11 @@ type config struct {
 	database string
 }
 
-// Dir keeps the node's data in a folder of the test's, to start another node on it. On PostgreSQL, nodes with the same folder get the
-// same database, until the test that started the first one ends.
+// Dir keeps the node's data in the given folder, so that the test can start another node on it. On PostgreSQL, nodes with the same folder
+// get the same database, until the test that started the first one ends.
 func Dir(dir string) Option { return func(c *config) { c.dir = dir } }
 
-// Log shows the node's log, which is otherwise discarded.
+// Log sends the node's log to l. By default it is discarded.
 func Log(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 
 // Settings changes the settings of a module; S is the type its Settings function returns.
@@ -71,19 +71,18 @@ func Delivery(change func(*events.Settings)) Option {
 	return func(c *config) { c.delivery = append(c.delivery, change) }
 }
 
-// Together leaves out the modes that give each module a node of its own, for what a node says of itself.
+// Together leaves out the modes that give each module a node of its own. Use it for tests of what one node reports, such as its metrics.
 func Together() Option { return func(c *config) { c.together = true } }
 
 // AlsoOnPostgres has Each run the test once more, on PostgreSQL: see [Mode.OnPostgres]. -short leaves that run out.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
 
-// Elsewhere adds modules that the binary has and this node does not run: their clients and surfaces are there, and
-// nobody behind them.
+// Elsewhere adds modules that the program has but no node runs. Their clients and routes exist, and calls of them fail as unavailable.
 func Elsewhere(m ...modules.Module) Option {
 	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
 }
 
-// Start runs the modules until the test ends or Stop: on one node, or on one each where the mode says so.
+// Start runs the modules until the test ends or Stop is called. Depending on the mode, they share one node or each has its own.
 func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) *Node {
 	t.Helper()
 	c := config{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), settings: make(map[string]func(any))}
@@ -124,7 +123,7 @@ func (n *Node) start() {
 	}
 }
 
-// Stop ends the node; it may be called early and again.
+// Stop stops the node. A test may call it early, and more than once.
 func (n *Node) Stop() {
 	var errs []error
 	for _, u := range slices.Backward(n.inOrder()) {
@@ -159,14 +158,14 @@ func (n *Node) Restart(t *testing.T, module string) {
 	require.NoError(t, host.StartModules(t.Context(), module))
 }
 
-// Events is the desk of a node that has all its modules together.
+// Events lets a test inspect and control deliveries, in the modes that run all modules on one node.
 func (n *Node) Events() *events.Office {
 	n.t.Helper()
 	require.Len(n.t, n.units, 1, "each part has its own")
 	return n.units[0].host.Events()
 }
 
-// Settled waits until every event that was announced has had its effect and has been heard by its watchers; parked ones are not waited for.
+// Settled waits until every announced event has had its effect and has reached its watchers. It does not wait for parked events.
 func (n *Node) Settled(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -212,7 +211,7 @@ func (n *Node) unit(module string) *unit {
 	return n.units[0]
 }
 
-// Client returns a module's service as the caller sees it. S is any interface of the contract.
+// Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	for _, m := range n.placed {
@@ -226,7 +225,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	panic("unreachable")
 }
 
-// As is the test's context with a principal, which is what the gateway would have made of a token.
+// As returns the test's context with a principal, as the gateway would make it from a token.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})

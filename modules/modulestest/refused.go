@@ -8,7 +8,8 @@ import (
 	"holon/transport/status"
 )
 
-// Refused requires an error of this code, and of this name if one is given, and returns it as the caller saw it.
+// Refused fails the test unless err has this code and, if name is not empty, this name (see status.Error.Name). It returns the error as the
+// caller saw it.
 func Refused(t *testing.T, err error, code status.Code, name string) *status.Error {
 	t.Helper()
 	require.Error(t, err)

@@ -42,8 +42,11 @@ type Params struct {
 	Twice bool
 }
 
-// DB is one module's database. It is made with New, used between Open and Close, and safe for concurrent use. After Close a
-// new DB can open the same data, also in the same process.
+// DB is one module's database. A constructor can take it if the module has modules.Storage, and passes it to [SQL] or [Bind]. It is safe
+// for concurrent use.
+//
+// The kernel makes it with New, and calls its methods. It works between Open and Close. After Close a new DB can open the same data, also
+// in the same process.
 type DB struct {
 	module, dir, node, version string
 	newStore                   bool
@@ -130,7 +133,7 @@ func New(p Params) (*DB, error) {
 	return d, nil
 }
 
-// Shared reports whether several nodes may have the module's data at once, because a server keeps it.
+// Shared reports whether the data is on a database server, where several nodes may use it at once.
 func (d *DB) Shared() bool {
 	_, shared := d.engine.(*server)
 	return shared

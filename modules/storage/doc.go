@@ -1,7 +1,9 @@
-// Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. It keeps the promises that
-// every module leans on (committed means durable, one process a file, a full disk is an error and never a loss) and
-// knows nothing of what is stored. It is not a query builder: statements come from generated code, bound with Bind,
-// or from any library that takes the *sql.DB of SQL.
+// Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. Begin with [SQL], which returns a
+// *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/sql.md explains the column types, and docs/reference.md
+// lists the names that an author needs. The other names are the kernel's.
+//
+// A commit is durable, only one process opens a file, and a full disk causes an error and never a loss. The package knows nothing of what
+// is stored, and builds no queries.
 //
 // # Engines
 //
@@ -13,32 +15,28 @@
 //
 // # Writing
 //
-// All writes of a module pass through one goroutine. It takes the first that waits and whatever else waits behind it,
-// runs them in one transaction and makes them durable with one sync, so the price of the sync is shared and nobody
-// waits for company. Each function keeps its own outcome: one that fails or panics is undone alone. A write that
-// returned nil is on disk and visible to every read that starts afterwards.
+// All writes of a module pass through one goroutine. It takes all queued writes, runs them in one transaction and commits them with one
+// sync. So they share the cost of the sync, and no write waits for others to arrive. Each function keeps its own outcome: one that fails or
+// panics is rolled back alone. A write that returned nil is on disk, and visible to every read that starts afterwards.
 //
-// A write function holds up every other writer of its module. It must not wait for anything but its own statements,
-// must not keep the queries it was given, and must close the rows it opens. It runs on a goroutine of this package.
-// Constraints that are checked only at commit (DEFERRABLE INITIALLY DEFERRED) fail the neighbours too; do not
-// declare them.
+// A write function blocks every other writer of its module. It must wait for nothing but its own statements, must not keep the queries that
+// it was given, and must close the rows that it opens. It runs on a goroutine of this package. Do not declare constraints that are checked
+// only at the commit (DEFERRABLE INITIALLY DEFERRED): they also fail the other writes of the transaction.
 //
 // # Files
 //
-// In the data dir, for a module m: m.db and its journal m.db-wal, m.db-shm, m.store, and m.lock, held by the kernel for
-// the process that has the module open. tmp is for what does not fit into memory. Nothing may open m.db by itself while
-// the module is open: closing such a file would drop the database's own locks for the whole process. A file that is
-// damaged or belongs to another module is refused and left as it is; one that the last process did not close is looked at
-// for damage before it is used.
+// For a module m, the data dir has m.db with its journal m.db-wal and m.db-shm, m.store, and m.lock, which the operating system holds for
+// the process that has the module open. The folder tmp is for data that does not fit into memory. No other code may open m.db while the
+// module is open: closing that file would release the database's own locks for the whole process. A file that is damaged or belongs to
+// another module is refused and left unchanged. A file that the last process did not close is checked for damage before it is used.
 //
-// The writer keeps the files small between its transactions: the journal starts over when it has grown (journal.go), and
-// what the file has free at length goes back to the disk (space.go).
+// The writer keeps the files small between its transactions. It restarts the journal when that has grown (journal.go), and returns space
+// that has long been free to the disk (space.go).
 //
-// m.store, a JSON object with module, store_id and since, remembers which store m.db is, and with server where a database
-// server has it. A store whose file vanished, is
-// empty or is another's is refused and nothing is made in its place, unless Params.NewStore asks for it. The note is
-// written once the file is on disk, so a crash between the two leaves a store that the next Open notes. A note that
-// cannot be read keeps the module from opening; where the file is right it may be removed.
+// m.store is a JSON object with module, store_id and since. It records which store m.db is; its member server names the database server, if
+// one has the data. If the store's file is missing, empty or another store's, Open fails and creates nothing, unless Params.NewStore asks
+// for that. m.store is written after the file is on disk; after a crash between the two, the next Open writes it. If m.store cannot be
+// read, the module does not open. It may be removed if m.db is the right file.
 //
-// Copies are made of a Cut, by the database itself. Package backup makes and restores whole backups of them.
+// The database itself makes copies, from a Cut. Package backup uses them to make and restore whole backups.
 package storage

@@ -54,7 +54,7 @@ func (e *ForeignError) Error() string {
 	return fmt.Sprintf("%s is the store of module %s, not of module %s", e.Path, e.Owner, e.Module)
 }
 
-// IsUnique reports whether err comes from a primary key or a unique index that had the value already.
+// IsUnique reports whether err is a violation of a primary key or a unique index.
 func IsUnique(err error) bool {
 	if postgres.IsUnique(err) {
 		return true

@@ -13,9 +13,8 @@ import (
 // errOutside is the error of joining a transaction that is not there.
 var errOutside = errors.New("not inside a transaction of this database")
 
-// Within returns the queries of the transaction that ctx belongs to, so that parts of a module that know nothing of
-// each other can write together. ctx is what a write function was given, or comes from it. Whoever gets an error from
-// them returns it: only the whole write function is undone.
+// Within returns the queries of the transaction that ctx belongs to, so that independent parts of a module can write together. ctx is the
+// context of a write function, or derived from it. If a query fails, return its error: only the whole write function can be rolled back.
 func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	var none Q
 	r := joined(ctx)
@@ -31,8 +30,8 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	return q.writers[r.slot], nil
 }
 
-// AfterCommit has fn called once the transaction that ctx belongs to is on disk, and never when it is undone. Calls
-// are made in the order of the writes, on the writer's goroutine: fn must not wait for anything. A server gives no such order.
+// AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. With a file, the
+// calls come in the order of the writes, on the writer's goroutine. With a server they have no order.
 func AfterCommit(ctx context.Context, fn func()) error {
 	r := joined(ctx)
 	if r == nil {

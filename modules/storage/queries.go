@@ -63,20 +63,18 @@ func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Q
 	return q
 }
 
-// Write runs fn in a transaction and returns when its outcome is durable. Several writes share one transaction, each
-// with its own outcome: when fn returns an error or panics, what it wrote is undone and the others go on.
+// Write runs fn in a transaction, and returns when its outcome is durable. Several writes may share one transaction, each with its own
+// outcome: if fn returns an error or panics, only its own writes are rolled back.
 //
-// The context fn gets carries ctx's values and is never cancelled, because a statement that is interrupted would take
-// the neighbours' work with it. A ctx that ends while fn still waits for its turn makes Write return ctx's error, and
-// fn never runs; once fn has begun, Write waits for the outcome.
+// The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the other writes.
+// If ctx ends while fn is still queued, Write returns ctx's error and fn never runs. Once fn has begun, Write waits for the outcome.
 //
-// On a server with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read gives
-// no such promise: look for the result of an earlier request with Write, if the answer says that it was done.
+// On a server with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read does not
+// guarantee that. So use Write to look up the result of an earlier request, if your response will say that it was done.
 //
-// Errors: fn's own, as it is; ErrInTransaction from within a write function, StorageFull when there is no room,
-// Unavailable when the database is not open or another program holds it, ErrCorrupt, and Internal for a panic and for
-// a commit that failed. After any of them nothing of fn is visible; only after an Internal one may a crash of the
-// machine still bring it back.
+// Errors: fn's own, unchanged; ErrInTransaction inside a write function; StorageFull when there is no room; Unavailable when the database
+// is not open or another program holds it; ErrCorrupt; and Internal for a panic or a failed commit. After any of them, nothing that fn
+// wrote is visible. Only after Internal may it reappear, if the machine crashes.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	c := q.calls.Get().(*call[Q])
 	c.fn = fn
@@ -88,16 +86,14 @@ func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q
 	return err
 }
 
-// Read runs fn with queries that cannot write. Each query of fn sees all that was committed when it began, by itself:
-// there is no transaction around them. It waits for no writer, honours ctx in every statement, and sees what a Write
-// that has returned wrote.
+// Read runs fn with queries that cannot write. There is no transaction around them: each query sees all that was committed when it began,
+// including every Write that has returned. Read waits for no writer, and every statement honours ctx.
 //
-// It takes a function, where handing out the queries would do, so that Close can wait for those who read, a damaged
-// file is recognised here and not in every store, and a read from within a write function, which would not see what
-// that function wrote, is refused.
+// Read takes a function so that Close can wait for readers, and so that it can recognise a damaged file. It fails inside a write function,
+// whose writes it would not see.
 //
-// Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk has no room
-// even for what a read needs, ErrCorrupt.
+// Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk has no room even for what a read
+// needs, ErrCorrupt.
 func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
@@ -112,12 +108,12 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	return read(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.reads) })
 }
 
-// MayRepeat says that a write function of these queries may run more than once before its outcome counts, as it may on a server: it
-// leaves nothing behind outside of the database, or begins anew with it. Then writes that share a transaction cost less.
-// It must be called before Open.
+// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on a server. The
+// function must have no effect outside the database, or reset that effect each time. Writes that share a transaction then cost less.
+// MayRepeat must be called before Open.
 //
-// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the function
-// runs again with true results. This also goes for handlers of events, as long as they join only queries that may repeat.
+// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
+// function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	q.repeats = true
 	return q
@@ -169,21 +165,21 @@ func (c *call[Q]) invoke(ctx context.Context) error {
 	return c.fn(ctx, c.queries.writers[c.slot])
 }
 
-// Rows are a module's own words for its queries: what its core asks of a store, over what was generated from SQL.
+// Rows runs bound queries through a type R of the module's own, such as the store interface that its core declares.
 type Rows[Q, R any] struct {
 	queries *Queries[Q]
 	as      func(Q) R
 }
 
-// As puts a module's words over its queries.
+// As returns Rows that convert the queries with as before each use.
 func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] { return &Rows[Q, R]{queries: q, as: as} }
 
-// View is Read.
+// View is [Queries.Read] with an R.
 func (r *Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Read(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.as(q)) })
 }
 
-// Update is Write.
+// Update is [Queries.Write] with an R.
 func (r *Rows[Q, R]) Update(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Write(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.as(q)) })
 }

@@ -5,15 +5,14 @@ import (
 	"fmt"
 )
 
-// Tally is what the parts of a write function add up, to be written once at its end: a hundred events about one row change it
-// once and not a hundred times.
+// Tally gathers changes during a write function, and writes them once at its end. A hundred events about one row then update it once.
 type Tally[T any] struct {
 	begin func() T
 	write func(ctx context.Context, t T) error
 }
 
-// NewTally returns one that begin begins for each write function that asks for it. write is called at the end of the function,
-// in its transaction, when all of it went well; an error of write undoes the function. A savepoint of [SQL] begins a new one.
+// NewTally returns a Tally. begin makes the value for each write function that asks for one. If the function succeeds, write is called at
+// its end, in its transaction. An error of write rolls the function back. A savepoint of [SQL] begins a new value.
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{begin, write}
 }

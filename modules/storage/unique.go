@@ -9,9 +9,9 @@ import (
 	"modernc.org/sqlite"
 )
 
-// UniqueKey says which primary key or unique index had the value already, in the same words on both engines. It returns the table and
-// the columns in lower case, as in "users(email)" or "follows(follower, followed)". For an index on an expression it returns the name
-// of the index. It returns "" for an error that [IsUnique] does not report.
+// UniqueKey names the primary key or unique index that err has violated, in the same form on both engines. It returns the table and the
+// columns in lower case, as in "users(email)" or "follows(follower, followed)". For an index on an expression it returns the name of the
+// index. It returns "" if IsUnique(err) is false.
 func UniqueKey(err error) string {
 	if !IsUnique(err) {
 		return ""

@@ -34,26 +34,26 @@ const (
 // begin so, there is contract.ScopeAll.
 func ScopeKinds() []string { return []string{"module", "registry", "route", "service"} }
 
-// APIKeys is what the module answers about keys of programs.
+// APIKeys manages the API keys with which programs act for users.
 type APIKeys interface {
-	// CreateAPIKey makes a key for the account with this address, for the operator of a node. Invalid names what is wrong
-	// with name, scopes or TTL; NotFound "user_not_found"; Conflict "api_key_name_taken" and "too_many_api_keys";
-	// StorageFull. Not idempotent: when the reply is lost the key is there and its text is not; revoke it and make another.
+	// CreateAPIKey creates a key for the account with this address, for the operator of a node. It is not idempotent: if the reply is lost,
+	// the key exists but its text is gone, so revoke it and create another. Errors: Invalid for the name, scopes or TTL; NotFound
+	// "user_not_found"; Conflict "api_key_name_taken" and "too_many_api_keys"; StorageFull.
 	//holon:callers=node
 	CreateAPIKey(ctx context.Context, r CreateAPIKeyRequest) (CreateAPIKeyReply, error)
 
-	// ListAPIKeys returns the living keys of an account, or of all, for the operator of a node: by account, the oldest
-	// first, and by name. NotFound "user_not_found"; Invalid for a bad cursor or limit.
+	// ListAPIKeys returns the valid keys of one account or of all, for the operator of a node. They are sorted by account, oldest first,
+	// and then by name. Errors: NotFound "user_not_found"; Invalid for a bad cursor or limit.
 	//holon:idempotent callers=node
 	ListAPIKeys(ctx context.Context, r ListAPIKeysRequest) (APIKeyPage, error)
 
-	// RevokeAPIKey ends a key and returns it as it was, for the operator of a node. NotFound "api_key_not_found", also
-	// when it is repeated.
+	// RevokeAPIKey ends a key and returns it as it was, for the operator of a node. Errors: NotFound "api_key_not_found", also for a
+	// repeat.
 	//holon:callers=node
 	RevokeAPIKey(ctx context.Context, r RevokeAPIKeyRequest) (APIKey, error)
 
-	// CheckAPIKey tells a gateway whom a key stands for. Unauthenticated "invalid_api_key" for an unknown id, another
-	// digest, a revoked key and one whose owner is gone alike; "api_key_expired" only to who has the right digest.
+	// CheckAPIKey tells a gateway which user a key belongs to. Errors: Unauthenticated "invalid_api_key" for an unknown ID, a wrong digest,
+	// a revoked key or a deleted owner; "api_key_expired" only if the digest is right.
 	//holon:idempotent nomiddleware
 	CheckAPIKey(ctx context.Context, r CheckAPIKeyRequest) (CheckAPIKeyReply, error)
 }

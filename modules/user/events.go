@@ -6,17 +6,17 @@ import (
 	"holon/transport/contract"
 )
 
-// Changed says that an account was made, changed or deleted. It carries no personal data, because logs of events
-// outlive the account: whoever needs more asks for it.
+// Changed says that an account was created, changed or deleted. It has no personal data, because event logs outlive the account. A
+// subscriber that needs more must call the module.
 type Changed struct {
 	ID string `json:"id"`
-	// Version is the profile's that the change made; a deletion counts as one.
+	// Version is the profile's version after the change. A deletion counts as a change.
 	Version int64     `json:"version"`
 	At      time.Time `json:"at"`
 }
 
-// What the module announces, keyed by the account's id. What is no change of the profile is not announced: neither a
-// promotion nor what an account's orders come to.
+// The module's topics. Their key is the account's ID. Only changes of the profile are announced, not a promotion or a change of the
+// account's order totals.
 var (
 	WasCreated = topic("user.created")
 	WasUpdated = topic("user.updated")

@@ -2,7 +2,7 @@ package user
 
 import "context"
 
-// Census is what the module answers beside Service; its client has it too.
+// Census tells the registry which API keys and accounts no longer exist.
 type Census interface {
 	// Gone tells the registry which API keys and accounts are there no more, so that nobody goes on with what was done in their
 	// name. Invalid for more than MaxGone at once.

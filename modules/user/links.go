@@ -46,7 +46,7 @@ type MailAdmin interface {
 // LinkRequest asks for a link by mail.
 type LinkRequest struct {
 	Email string `json:"email"`
-	// Client is the IP address of who asks, or "" if it is not known. Requests are limited for each client.
+	// Client is the client's IP address, or "" if it is not known. Requests are limited for each client.
 	Client string `json:"client,omitempty"`
 }
 

@@ -1,5 +1,6 @@
-// Package user is the contract of the user module: who has an account, who may sign in, the keys by which others
-// recognise the tokens it issues, and the API keys of programs. It holds no rules; those are the module's own.
+// Package user is the contract of the user module: accounts, sign-in, the public keys of its tokens, and API keys. Begin with [Service];
+// [Sessions], [Passwords], [Roles] and [Links] have further methods. A constructor can take any of these interfaces if its module lists
+// "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and Grant. See docs/auth.md.
 package user
 
 import (
@@ -7,8 +8,8 @@ import (
 	"time"
 )
 
-// User is an account. Order counts and totals are projections: they follow the order module's events, within moments
-// while it is there, and are no part of the profile.
+// User is an account. Its order count and totals are not part of the profile. They follow the order module's events, within moments while
+// that module runs.
 type User struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -18,8 +19,8 @@ type User struct {
 	UpdatedAt time.Time `json:"updated_at"`
 	// Version counts the changes of the profile, from 1.
 	Version int64 `json:"version"`
-	// OrderCount and OrderTotals, in minor units by currency, count all orders but cancelled ones. A currency without
-	// such orders is not in it; a total over math.MaxInt64 is given as that.
+	// OrderCount and OrderTotals count all orders that are not cancelled. OrderTotals is in minor units by currency, and leaves out
+	// currencies without such orders. A total is capped at math.MaxInt64.
 	OrderCount  int64            `json:"order_count"`
 	OrderTotals map[string]int64 `json:"order_totals"`
 	// EmailVerified says that a link sent to Email was used, or that an operator has marked it. See Links.
@@ -34,57 +35,57 @@ const (
 	MaxPassword = 128
 )
 
-// Service is what the module answers. Every method may also fail with Unavailable (nothing was begun; trying again is
-// safe), DeadlineExceeded and Internal.
+// Service has the methods for accounts. Every method may also fail with Unavailable (nothing was begun, so a retry is safe),
+// DeadlineExceeded and Internal.
 type Service interface {
-	// Register makes an account. Invalid names the field at fault; Conflict "email_taken" when an account has the
-	// address, without regard to case; StorageFull. Not idempotent: a repeat answers "email_taken".
+	// Register creates an account. It is not idempotent: a repeat fails with "email_taken". Errors: Invalid, which names the field;
+	// Conflict "email_taken" if an account has the address, ignoring case; StorageFull.
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
-	// Login opens a session. Unauthenticated "wrong_credentials" for an unknown address and a wrong password
-	// alike, in equal time. PermissionDenied "email_not_verified" after a right password, if user.mail.verify is "require".
+	// Login opens a session. Errors: Unauthenticated "wrong_credentials" for an unknown address or a wrong password, which take equally
+	// long; PermissionDenied "email_not_verified" after a right password, if user.mail.verify is "require".
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
-	// Keys returns the public keys of tokens that are or will be good: current, previous and next.
+	// Keys returns the public keys that verify tokens: the current, the previous and the next one.
 	//holon:idempotent nomiddleware
 	Keys(ctx context.Context, r KeysRequest) (KeySet, error)
 
-	// Get returns an account to itself or to an admin. PermissionDenied for others, whether it exists or not; NotFound.
+	// Get returns an account to its owner or to an admin. Errors: PermissionDenied for others, whether it exists or not; NotFound.
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (User, error)
 
-	// Update changes the profile's given fields, for the account itself or an admin. PermissionDenied, NotFound,
-	// Invalid, Conflict "email_taken"; PreconditionFailed when IfVersion is given and is not the profile's version.
-	// PermissionDenied "wrong_password" and Exhausted for a CurrentPassword, as in ChangePassword. A new address is not verified.
+	// Update changes the given fields of a profile, for its owner or an admin. A new address is not verified. Errors: PermissionDenied;
+	// NotFound; Invalid; Conflict "email_taken"; PreconditionFailed if IfVersion is given and is not the profile's version;
+	// PermissionDenied "wrong_password" and Exhausted for a CurrentPassword, as in ChangePassword.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
-	// Delete removes an account, its sessions, its API keys and what is known of its orders, for itself or an admin. PermissionDenied,
+	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,
 	// NotFound, PreconditionFailed.
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
-	// List returns accounts to an admin, oldest first. PermissionDenied; Invalid for a bad cursor or limit.
+	// List returns accounts to an admin, oldest first. Errors: PermissionDenied; Invalid for a bad cursor or limit.
 	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
-	// Exists tells modules whether an account exists. An unknown id is no failure.
+	// Exists tells a module whether an account exists. An unknown ID is not an error.
 	//holon:idempotent callers=order
 	Exists(ctx context.Context, r ExistsRequest) (ExistsReply, error)
 
-	// Promote gives the account with this address the admin role, for the operator of a node. It holds from the next
-	// sign-in on. NotFound; repeating it does nothing more.
+	// Promote gives the admin role to the account with this address, for the operator of a node. It applies from the next sign-in on, and a
+	// repeat has no further effect. Errors: NotFound.
 	//holon:idempotent callers=node
 	Promote(ctx context.Context, r PromoteRequest) (User, error)
 
-	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens of the former one stay
-	// good until they expire. Conflict "next_key_too_young" while gateways may not know the next key yet.
+	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens of the former key stay valid until they
+	// expire. Errors: Conflict "next_key_too_young" while gateways may not know the next key yet.
 	//holon:callers=node
 	RotateKeys(ctx context.Context, r RotateKeysRequest) (KeySet, error)
 
 	APIKeys
 }
 
-// Demoter is what the module answers beside Service; its client has it too.
+// Demoter takes the admin role from accounts.
 type Demoter interface {
 	// Demote takes the admin role from the account with this address, for the operator of a node. It holds everywhere within five
 	// seconds, for tokens that were issued before as well. NotFound; repeating it does nothing more.
@@ -97,7 +98,7 @@ type RegisterRequest struct {
 	Name     string `json:"name"`
 	Email    string `json:"email"`
 	Password string `json:"password"`
-	// Client is the address of who asks, "" where it is not known.
+	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
 }
 
@@ -105,7 +106,7 @@ type RegisterRequest struct {
 type LoginRequest struct {
 	Email    string `json:"email"`
 	Password string `json:"password"`
-	// Client is the address of who asks, "" where it is not known.
+	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
 }
 

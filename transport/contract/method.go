@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// Caller names who asks: a module, or one of the two parts of a node that are not business.
+// Caller names the source of a call: a module, [Gateway] or [Node].
 type Caller string
 
 const (
 	// Gateway is the caller of every HTTP route.
 	Gateway Caller = "gateway"
-	// Node is the caller of an operator's verbs.
+	// Node is the caller of an operator's commands.
 	Node Caller = "node"
 )
 
-// Method describes one question a module answers. Req and Resp are plain values: exported fields of plain types,
-// nothing that means something only in one process.
+// Method describes one method of a module. Req and Resp must pass [Plain]: they have exported fields of plain types, and nothing that is
+// valid in only one process.
 type Method[Req, Resp any] struct {
 	// Name is "<module>.<verb>" in snake_case, unique in the binary.
 	Name string
-	// Idempotent says that asking twice does no more than asking once, so a lost reply may be asked for again.
+	// Idempotent says that a second call has no further effect, so a call whose reply was lost may be retried.
 	Idempotent bool
-	// Callers lists who may ask. Adding a name is the owner's consent.
+	// Callers lists who may call the method. A program can add more with modules.Module.Allow and Grant.
 	Callers []Caller
-	// Looks says that the method shows an operator only what all nodes may know: any node of the cluster may ask it as Node, also one
-	// that may not command others.
+	// Looks marks a method that only shows an operator what all nodes may know. Any node of the cluster may call it as [Node], even one
+	// that may not send commands to others.
 	Looks bool
 }
 
-// Info returns the description without its types' names in the way.
+// Info returns the description in a form without type parameters.
 func (m Method[Req, Resp]) Info() Info {
 	return Info{
 		Name: m.Name, Idempotent: m.Idempotent, Callers: slices.Clone(m.Callers), Looks: m.Looks,
@@ -60,16 +60,16 @@ func (i Info) Allows(c Caller) bool { return slices.Contains(i.Callers, c) }
 // Described is any Method.
 type Described interface{ Info() Info }
 
-// Contract is all that a module promises the others. Major grows only when a change is not additive; nodes route
-// calls only between equal majors.
+// Contract lists what a module offers to other modules. Raise Major only for a change that is not an addition: nodes route calls only
+// between equal majors.
 type Contract struct {
 	Module  string
 	Major   int
 	Methods []Described
-	// Topics are what the module announces.
+	// Topics are the kinds of events that the module announces.
 	Topics []AnyTopic
-	// Former are earlier majors that the module serves beside this one, for nodes that are not upgraded yet. They have methods
-	// only. Names of methods are unique over all majors: what changes its shape gets another name.
+	// Former are earlier majors that the module still serves, for nodes that are not upgraded yet. They have only methods. Method names are
+	// unique over all majors, so a method whose types change needs a new name.
 	Former []Contract
 }
 

@@ -23,14 +23,14 @@ const maxCursor = 512
 
 var errCursor = errors.New("not a cursor of this list")
 
-// EncodeCursor returns an opaque, URL-safe position in the named list: the key of the last item that was given. The
-// name has no "|", which ends it, and the key is printable text.
+// EncodeCursor returns an opaque, URL-safe position in the named list. key identifies the last item of the page, and must be printable
+// text. The list's name must not contain "|".
 func EncodeCursor(list, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(cursorVersion + "|" + list + "|" + key))
 }
 
-// DecodeCursor returns the key that EncodeCursor stored, "" for an empty cursor, which is the start of the list. It
-// refuses anything else, a cursor of another list too.
+// DecodeCursor returns the key that EncodeCursor has stored, or "" for an empty cursor, which is the start of the list. It returns an error
+// for anything else, including a cursor of another list.
 func DecodeCursor(list, cursor string) (key string, err error) {
 	if cursor == "" {
 		return "", nil
@@ -52,7 +52,8 @@ func DecodeCursor(list, cursor string) (key string, err error) {
 	return key, nil
 }
 
-// PageLimit returns how many items a page gets: the default for 0, an error outside 1 to MaxPageLimit.
+// PageLimit returns the number of items for a page: DefaultPageLimit for 0, and otherwise the given number. It returns an error for a
+// number outside 1 to MaxPageLimit.
 func PageLimit(asked int) (int, error) {
 	switch {
 	case asked == 0:

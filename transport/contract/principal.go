@@ -8,25 +8,26 @@ import (
 // RoleAdmin is the role that may see and change what belongs to others.
 const RoleAdmin = "admin"
 
-// Principal is who a request is made for, as the gateway asserts it. It travels unchanged over every hop; the zero
-// value is nobody.
+// Principal is the user for whom a request is made, as the gateway has authenticated them. It passes unchanged through every call. The zero
+// value is anonymous.
 type Principal struct {
-	// Subject is the user's id. A user of an outside issuer is "<issuer's name>|<subject there>", which no id of ours is.
+	// Subject is the user's ID. For a user of an outside issuer it is "<issuer's name>|<subject there>", which never equals the ID of an
+	// account.
 	Subject string `json:"subject"`
 	// Roles are the user's roles when the token was issued.
 	Roles []string `json:"roles,omitempty"`
 	// Scopes are what the token or the API key was issued for. A token without any may do what its user may.
 	Scopes []string `json:"scopes,omitempty"`
-	// Key is the id of the API key by which a program asks, "" for a user who signed in.
+	// Key is the ID of the request's API key, or "" for a user who signed in.
 	Key string `json:"key,omitempty"`
 	// word is there where the principal has come from another node. It is a pointer so that logs do not show it.
 	word *Word
 }
 
-// Word is what a gateway's node has signed of a principal, and the certificates that show who has. Nodes alone have a use for it.
+// Word is a gateway's signature of a principal, with the certificates of the node that has signed. Only the kernel uses it.
 type Word struct{ Text, By string }
 
-// Word returns what shows other nodes that a gateway has said who asks, the zero Word where the principal was made in this process.
+// Word returns the gateway's signature of the principal, or the zero Word if the principal was made in this process. It is for the kernel.
 func (p Principal) Word() Word {
 	if p.word == nil {
 		return Word{}
@@ -34,7 +35,7 @@ func (p Principal) Word() Word {
 	return *p.word
 }
 
-// WithWord returns the principal as it has come from another node.
+// WithWord returns the principal with the gateway's signature, as it has arrived from another node. It is for the kernel.
 func (p Principal) WithWord(w Word) Principal {
 	p.word = nil
 	if w != (Word{}) {
@@ -43,7 +44,7 @@ func (p Principal) WithWord(w Word) Principal {
 	return p
 }
 
-// Nobody reports whether it is not known who asks.
+// Nobody reports whether the request is anonymous.
 func (p Principal) Nobody() bool { return p.Subject == "" && p.Key == "" && len(p.Roles) == 0 }
 
 // Outside reports whether the principal is a user of an outside issuer, who has no account.
@@ -58,7 +59,8 @@ func ModuleItself(c Caller) Principal {
 // ofModule begins the subject of a module itself. An account's is a UUID, and that of an outside issuer has a "|".
 const ofModule = "module:"
 
-// Module reports whether this is a module itself, which holds for one call: the owner's node makes it, and no other believes it.
+// Module reports whether the principal is a module that calls with a grant. That holds for one call: the node of the called module makes
+// this principal, and no other node accepts it.
 func (p Principal) Module() bool { return strings.HasPrefix(p.Subject, ofModule) && !p.Outside() }
 
 // Admin reports whether the principal has the admin role.
@@ -67,13 +69,13 @@ func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }
 // ScopeAll is the scope of an API key that is for everything its user may do.
 const ScopeAll = "*"
 
-// Holds reports whether the principal is an API key with a scope of a kind, whatever its name.
+// Holds reports whether the principal is an API key with any scope of this kind.
 func (p Principal) Holds(kind string) bool {
 	return p.Key != "" && slices.ContainsFunc(p.Scopes, func(scope string) bool { return strings.HasPrefix(scope, kind+":") })
 }
 
-// Covers reports whether the principal was issued for something: for everything where it is no API key, else for what the
-// key's scopes say. A scope is "<kind>:<name>", such as "module:order", and its name may end in * for all that begin so.
+// Covers reports whether the principal may be used for the given kind and name. That is always true without an API key; with one, the key's
+// scopes decide. A scope is "<kind>:<name>", such as "module:order". A name that ends in * matches all names with that prefix.
 func (p Principal) Covers(kind, name string) bool {
 	if p.Key == "" {
 		return true

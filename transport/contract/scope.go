@@ -56,7 +56,7 @@ func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	return s
 }
 
-// PrincipalOf returns who the work is done for, the zero Principal for nobody.
+// PrincipalOf returns the user of the context's request, or the zero Principal if it is anonymous.
 func PrincipalOf(ctx context.Context) Principal { return scopeOf(ctx).principal }
 
 // WithinTransaction marks a context as that of an open transaction. A call made with it is refused: a transaction

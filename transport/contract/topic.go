@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Topic describes a kind of fact that a module announces once it has happened. E is a plain value, like a request. Its
-// shape only grows: who listens may be a release behind, and replays events that are days old.
+// Topic describes a kind of event that a module announces. E is a plain type, like a request. Only add to it: a subscriber may be a release
+// behind, and may get replays of events that are days old.
 type Topic[E any] struct {
 	// Name is "<module>.<past participle>" in snake_case, unique in the binary.
 	Name string
-	// Schema counts the shapes E has had, from 1.
+	// Schema is the version of E's structure, from 1.
 	Schema int
-	// Key names what the fact is about. A subscriber gets the facts of one key one after the other.
+	// Key returns what the event is about. A subscriber gets the events of one key in order.
 	Key func(E) string
-	// Version is the key's version that the change made. It grows with every fact of a key, whatever the topic, so a
-	// projection can tell an old fact from a new one.
+	// Version returns the key's version after the change. It must grow with every event of a key, over all topics, so that a subscriber can
+	// tell an old event from a new one.
 	Version func(E) int64
 }
 
-// Info returns the description without its types' names in the way.
+// Info returns the description in a form without type parameters.
 func (t Topic[E]) Info() TopicInfo {
 	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E]()}
 }
 
-// Fact returns what is announced when e has happened.
+// Fact returns e as an event of this topic, for events.Outbox.Announce.
 func (t Topic[E]) Fact(e E) Fact {
 	return Fact{Topic: t.Name, Schema: t.Schema, Key: t.Key(e), Version: t.Version(e), Event: e}
 }
@@ -43,10 +43,10 @@ func (i TopicInfo) Module() string {
 	return module
 }
 
-// AnyTopic is any Topic.
+// AnyTopic is a [Topic] of any event type.
 type AnyTopic interface{ Info() TopicInfo }
 
-// Fact is something that has happened, on its way into the log of the module where it did.
+// Fact is an event that a module is about to announce. [Topic.Fact] makes one.
 type Fact struct {
 	Topic   string
 	Schema  int
@@ -55,16 +55,16 @@ type Fact struct {
 	Event   any
 }
 
-// Subscriber is a module's named interest in topics, of other modules or its own. Every event of a topic is delivered
-// to each of its subscribers by itself.
+// Subscriber is a named consumer of topics, of other modules or of its own. Each subscriber of a topic gets its own delivery of every
+// event.
 type Subscriber struct {
-	// Name is "<module>.<what for>" in snake_case. Deliveries that wait carry it, so renaming it loses them.
+	// Name is "<module>.<purpose>" in snake_case. Waiting deliveries are stored under it, so a rename loses them.
 	Name   string
 	Topics []AnyTopic
-	// Replayable says that old events may be handed over again on an operator's demand.
+	// Replayable lets an operator deliver old events again.
 	Replayable bool
-	// Forgets says that it has a handler of events.Forget: it is put right by itself when a backup was put back, its own or that of
-	// the module that it listens to.
+	// Forgets says that the subscriber has an events.Forget handler. Its data is then corrected automatically when its own module, or the
+	// module that it subscribes to, was restored from a backup.
 	Forgets bool
 	// Timeout is how long the preparation of one event (events.OnPrepared) may take; 0 means the setting delivery.timeout.
 	// Concurrency is how many events a node prepares at once: up to 1024; 0 means 64 if there is a Timeout. They are divided among all

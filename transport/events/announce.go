@@ -14,10 +14,11 @@ import (
 	"holon/transport/status"
 )
 
-// Announce adds a fact to the transaction that ctx belongs to: it will be delivered exactly when the transaction is
-// kept. Outside a transaction it is refused, and so are topics that are not the module's own. Unavailable
-// "event_backlog_full" and StorageFull refuse what would fill the disk; handlers of events are not refused, because
-// what they announce is how a backlog goes down.
+// Announce adds an event to the transaction that ctx belongs to. The event is delivered if, and only if, the transaction commits. Announce
+// fails outside a transaction, and for a topic of another module.
+//
+// It fails with Unavailable "event_backlog_full" or with StorageFull if the event would fill the disk. Event handlers are exempt from that,
+// because a backlog shrinks only if they can finish.
 func (o *Outbox) Announce(ctx context.Context, f contract.Fact) error {
 	data, err := o.encode(ctx, f)
 	if err != nil {

@@ -94,7 +94,7 @@ type Inquired interface {
 	Ask(ctx context.Context, subscriber string, q Question) (Reply, error)
 }
 
-// Present returns what a module would announce of some keys today, nothing for a key that it does not have.
+// Present returns the current state of the keys as events, and none for a key that the module does not have. See modules.Presents.
 type Present func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
 // Presents has the outbox correct subscribers that have heard of what the module's data does not have. It is called before Start.

@@ -1,6 +1,9 @@
-// Package events delivers events from the module that committed them to their subscribers, with retries and dead letters. Events travel
-// as watermill messages. The package knows no module and no database: [Store] is what it needs of a database, and [Publisher] what it
-// needs to reach a subscriber.
+// Package events delivers events from the module that committed them to their subscribers, with retries and dead letters. Begin with
+// [Outbox.Announce] to send an event, [Subscribe] and [On] to handle one, and [Watch] and [Feed] to hear it on every instance.
+// docs/recipes.md shows them in use, and docs/reference.md lists the names that an author needs. The other names are the kernel's.
+//
+// Events travel as watermill messages. The package knows no module and no database: [Store] is what it needs of a database, and [Publisher]
+// what it needs to reach a subscriber.
 //
 // # The life of an event
 //

@@ -12,11 +12,11 @@ import (
 	"holon/transport/contract"
 )
 
-// Forget has a subscriber forget keys: what it keeps of them is gone afterwards, as if it had never heard of them. It then hears of each
-// as it is now, where it still is. With this its data is right again after the module that it listens to, or its own, was put back from
-// a backup. forget writes transactions of its own and may be repeated.
+// Forget lets holon correct a subscriber's data after its module, or the module that it subscribes to, was restored from a backup. forget
+// must delete all that the subscriber keeps about the keys. The subscriber then gets the current state of each key that still exists.
+// forget uses transactions of its own, and may be called again for the same keys.
 //
-// Only a Replayable subscriber that listens to one module can have it.
+// The subscriber must be Replayable, and all its topics must be of one module.
 func Forget(forget func(ctx context.Context, keys []string) error) Handler {
 	return Handler{forget: forget}
 }

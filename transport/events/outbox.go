@@ -17,8 +17,9 @@ import (
 	"holon/transport/wake"
 )
 
-// Outbox is the publishing side of one module: it puts what the module announces into its log, and its relay brings it
-// to the subscribers.
+// Outbox announces a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A
+// constructor can take it if the module has modules.Storage. A module needs only Announce, Later and Cancel; the other methods are for the
+// kernel.
 type Outbox struct {
 	module    string
 	release   string

@@ -9,7 +9,7 @@ import (
 	"holon/transport/contract"
 )
 
-// Handler is what a subscriber does about a topic.
+// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] make one.
 type Handler struct {
 	topic contract.TopicInfo
 	// prepare may be nil.
@@ -18,18 +18,19 @@ type Handler struct {
 	forget func(context.Context, []string) error
 }
 
-// On has handle called once for every event of a topic, in one transaction with the inbox: ctx is that of the
-// transaction, and what is written in it stays when handle returns nil. An error has the event tried again on the
-// schedule; one of code Unavailable or StorageFull means not now, and does not count as an attempt. handle waits for
-// nothing but its own statements: the module's writer waits for it. Its context ends after delivery.timeout.
+// On calls handle for every event of a topic, so that its effect happens once. ctx belongs to the transaction that also records the event
+// in the inbox, and that commits if handle returns nil. After an error the event is retried as delivery.retry says. An error with the code
+// Unavailable or StorageFull postpones the event, and does not count as an attempt.
+//
+// handle must wait for nothing but its own statements, because the module's other writes wait for it. Its context ends after
+// delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
 	return Handler{topic: t.Info(), handle: typed(handle)}
 }
 
-// OnPrepared is On with a step before the transaction, for what must not happen inside one: asking another module, or
-// work too long for it. prepare may run again for the same event, also after handle has, so it must be repeatable.
-// Its context ends after the subscriber's Timeout, or when the node stops. If it returns nil later than that, the event
-// still has its effect.
+// OnPrepared is [On] with a step before the transaction, for calls of other modules and for long work. prepare may run again for the same
+// event, even after handle has run, so it must be idempotent. Its context ends after the subscriber's Timeout, or when the node stops. If
+// it returns nil later than that, the event still has its effect.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
 	return Handler{topic: t.Info(), prepare: typed(prepare), handle: typed(handle)}
 }
@@ -54,7 +55,7 @@ type Subscription struct {
 	handlers []Handler
 }
 
-// Subscribe ties a subscriber to the handlers of its topics.
+// Subscribe gives a subscriber the handlers of its topics.
 func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription {
 	return Subscription{Subscriber: s, handlers: handlers}
 }

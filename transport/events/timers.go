@@ -58,9 +58,9 @@ type timers struct {
 	failing trouble
 }
 
-// Later has a fact announced at a time, in the transaction that ctx belongs to: it will be exactly when the transaction is kept. There is
-// one timer for each topic and key: saying it again moves it. A time that has passed is at once. The event's time is that of its
-// announcement, and it comes late when the module did not run then.
+// Later sets a timer that announces an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There is
+// one timer for each topic and key, so a second call moves it. A time in the past means at once. The event's time is that of its
+// announcement, which is late if the module did not run when the timer was due.
 func (o *Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error {
 	log := o.store.timed
 	if log == nil {
@@ -78,8 +78,8 @@ func (o *Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error
 	})
 }
 
-// Cancel has what Later said for a topic and key not announced, in the transaction that ctx belongs to. It reports whether that was still
-// to come.
+// Cancel removes the timer that Later has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer was
+// still waiting.
 func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
 	log := o.store.timed
 	if log == nil {

@@ -1,4 +1,4 @@
-// Package rpc carries calls from one module to another: a client bound to its caller on one side, the owner's handler
-// on the other, the same guards between them wherever the owner runs. It knows methods and nothing of any module, and
-// it is not for the public: that is transport/web.
+// Package rpc carries calls from one module to another. holon/cmd/generate writes the code that uses it, so an author needs only [Handle],
+// for fakes in tests. A client is bound to its caller, and the same checks apply between it and the handler wherever the module runs. The
+// package knows methods but no module. Public requests go through transport/web.
 package rpc

@@ -82,7 +82,7 @@ type Handler struct {
 	wrap func([]endpoint.Middleware) Handler
 }
 
-// Handle ties a method to the function that answers it.
+// Handle returns the handler that serves a method with fn.
 func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler {
 	return newHandler(m, false, fn)
 }

@@ -1,22 +1,22 @@
 package status
 
-// Code is the class of a failure. The set is closed and its numbers are frozen: they cross the wire, so a number is
-// never reused and a new code goes to the end.
+// Code is the class of an error. The set is closed, and its numbers travel between nodes: a number is never reused, and a new code goes to
+// the end.
 type Code uint8
 
 // The codes, with what a caller may conclude from each.
 const (
-	// Internal means a fault of ours. Its cause stays in the log of the node where it happened.
+	// Internal means a fault of the server. Its cause stays in the log of the node where it happened.
 	Internal Code = 1
 	// Malformed means the request could not be read at all.
 	Malformed Code = 2
 	// Invalid means the request was read and breaks a rule; the message says which.
 	Invalid Code = 3
-	// Unauthenticated means nobody is known to be asking.
+	// Unauthenticated means the request has no valid credentials.
 	Unauthenticated Code = 4
-	// PermissionDenied means the one who asks is known and may not.
+	// PermissionDenied means the caller is known, and lacks the permission.
 	PermissionDenied Code = 5
-	// NotFound means the thing does not exist, or not for the one who asks.
+	// NotFound means the thing does not exist, or is hidden from the caller.
 	NotFound Code = 6
 	// Conflict means the present state of the thing forbids the change.
 	Conflict Code = 7
@@ -26,7 +26,7 @@ const (
 	TooLarge Code = 9
 	// Exhausted means the caller used up its share; it may try again later.
 	Exhausted Code = 10
-	// Unavailable means the work was not begun because nobody could take it now. Trying again is safe.
+	// Unavailable means the work was not begun, because no instance could take it. A retry is safe.
 	Unavailable Code = 11
 	// DeadlineExceeded means time ran out; the work may or may not have been done.
 	DeadlineExceeded Code = 12

@@ -1,4 +1,5 @@
-// Package status is the closed set of failures that modules tell each other and their users: codes, the error that
-// carries one, and the table to and from HTTP. It is not for errors inside a module; those are wrapped as usual and
-// become Internal where they cross a module's boundary.
+// Package status has the errors that modules return to each other and to HTTP clients. Begin with [New] and the list of [Code] values;
+// [CodeOf] and [From] inspect an error. The set of codes is closed, and each maps to an HTTP status.
+//
+// Inside a module, wrap errors as usual. An error without a code becomes Internal when it leaves the module.
 package status

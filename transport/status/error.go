@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// Error is a failure in the form that crosses from one module to another. Its exported fields are the wire form:
-// they are all that a caller ever sees, in one process as between two.
+// Error is an error that passes from one module to another. A caller sees only its exported fields, in one process as between nodes.
 type Error struct {
 	// Code is the class of the failure.
 	Code Code `json:"code"`
@@ -18,22 +17,21 @@ type Error struct {
 	Reason string `json:"reason,omitempty"`
 	// Message is one sentence for a person.
 	Message string `json:"message"`
-	// Details are further facts by name; see the Detail constants for those with a meaning of their own.
+	// Details are further facts by name. The Detail constants name those that the gateway understands.
 	Details map[string]string `json:"details,omitempty"`
 
 	cause error
 }
 
-// The details that the edge understands.
+// The details that the gateway turns into headers or members of a response.
 const (
 	// DetailHint says what to do next, in a sentence.
 	DetailHint = "hint"
-	// DetailRetryAfter is a number of whole seconds after which trying again makes sense.
+	// DetailRetryAfter is the number of whole seconds to wait before a retry.
 	DetailRetryAfter = "retry_after"
-	// DetailTokenFault is what is wrong with the caller's bearer token, in the words of RFC 6750: invalid_request, invalid_token or
-	// insufficient_scope.
+	// DetailTokenFault is the RFC 6750 error code for the caller's bearer token: invalid_request, invalid_token or insufficient_scope.
 	DetailTokenFault = "token_fault"
-	// DetailScope has the scopes that a token needs, with blanks between.
+	// DetailScope lists the scopes that a token needs, separated by spaces.
 	DetailScope = "scope"
 )
 
@@ -50,7 +48,7 @@ func Wrap(cause error) *Error {
 	return &Error{Code: Internal, Message: "internal error", cause: cause}
 }
 
-// With returns a copy of e that carries one detail more.
+// With returns a copy of e with one more detail.
 func (e *Error) With(detail, value string) *Error {
 	c := *e
 	c.Details = maps.Clone(e.Details)
@@ -87,7 +85,7 @@ func (e *Error) Fields() (fields map[string][]string) {
 	return fields
 }
 
-// Because returns a copy of e that keeps cause for the log of this node; the cause does not cross.
+// Because returns a copy of e that keeps cause for the log of this node. Callers do not get the cause.
 func (e *Error) Because(cause error) *Error {
 	c := *e
 	c.cause = cause
@@ -116,15 +114,15 @@ func (e *Error) Error() string {
 // Unwrap returns the cause, nil on the caller's side of a call.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Is makes errors.Is(err, target) true when target is an Error of the same code and, where target names one, the
-// same reason. It holds alike for errors of this process and those that crossed the wire.
+// Is makes errors.Is(err, target) true if target is an *Error with the same code and, if target has a reason, the same reason. It also
+// works for errors from other nodes.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && (t.Reason == "" || t.Reason == e.Reason)
 }
 
-// From turns any error into the closed set: an Error in the chain as it is, the two context errors as their codes,
-// everything else as Internal with the error as its cause. It returns nil for nil.
+// From converts any error. It returns an *Error in the chain as it is, gives the two context errors their codes, and makes any other
+// Internal, with the error as its cause. It returns nil for nil.
 func From(err error) *Error {
 	if err == nil {
 		return nil
@@ -159,7 +157,7 @@ func Reduce(err error) *Error {
 	return &c
 }
 
-// CodeOf returns the code of err, Internal for an error outside the set and 0 for nil.
+// CodeOf returns the code of err as [From] finds it: Internal for an error without a code, and 0 for nil.
 func CodeOf(err error) Code {
 	if err == nil {
 		return 0

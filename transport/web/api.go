@@ -61,7 +61,7 @@ type Params struct {
 	Prefixes []string
 }
 
-// API is every route of a node behind one handler.
+// API is the http.Handler of all routes of a node. A module passes it to [Add] and [AddStream]; its methods are for the gateway.
 type API struct {
 	mux     *http.ServeMux
 	huma    huma.API

@@ -10,7 +10,7 @@ import (
 
 type clientKey struct{}
 
-// ClientOf returns the address of who sent the request, for surfaces of routes with NeedsClient; the zero Addr where it is not known.
+// ClientOf returns the client's IP address, on a route with NeedsClient. It returns the zero Addr if the address is not known.
 func ClientOf(ctx context.Context) netip.Addr {
 	a, _ := ctx.Value(clientKey{}).(netip.Addr)
 	return a

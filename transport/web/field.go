@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// FieldError is one fault of a request. It never repeats the value, which may be a password.
+// FieldError describes one invalid field or parameter of a request. It never repeats the value, which may be a password.
 type FieldError struct {
 	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
 	Message  string `json:"message" doc:"What is wrong with it."`

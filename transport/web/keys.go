@@ -23,9 +23,8 @@ type asked struct {
 	taken bool
 }
 
-// OnceOf returns what the request's Idempotency-Key asks for, the zero Once without one. It is for surfaces, which
-// put it into the request of the call; a surface that leaves it on a keyed route breaks the route's promise, and the
-// request fails for it.
+// OnceOf returns the request's Idempotency-Key, or the zero Once if there is none. The handler puts it into the request of its call. If the
+// handler of a Keyed route does not take it, the request fails.
 func OnceOf(ctx context.Context) contract.Once {
 	a, ok := ctx.Value(onceKey{}).(*asked)
 	if !ok {

@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// Problem is an error as the public sees it: RFC 9457 with a code for programs, a hint for people and the trace id
-// under which the logs have the rest.
+// Problem is an error as HTTP clients get it: an RFC 9457 document with a code for programs, a hint for people, and the trace ID under
+// which the logs have the details.
 type Problem struct {
 	Type    string       `json:"type" doc:"Always about:blank; the code tells problems apart." example:"about:blank"`
 	Title   string       `json:"title" doc:"The HTTP status in words."`
@@ -47,7 +47,7 @@ type Problem struct {
 // Error returns the detail.
 func (p *Problem) Error() string { return p.Detail }
 
-// GetStatus returns the HTTP status; huma asks for it.
+// GetStatus returns the HTTP status, for huma.
 func (p *Problem) GetStatus() int { return p.Status }
 
 // Unwrap returns the error that the problem was made from, for errors.Is and errors.As. It may be nil.

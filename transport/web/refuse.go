@@ -11,7 +11,7 @@ import (
 	"holon/transport/contract"
 )
 
-// WriteProblem answers a request with an error of any kind, for handlers that stand outside of an API.
+// WriteProblem answers a request with an error of any kind. It is for plain handlers and middleware; a typed route returns its error.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
 	writeProblem(w, r, ProblemOf(r.Context(), err))
 }

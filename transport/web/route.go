@@ -16,41 +16,43 @@ import (
 	"holon/transport/status"
 )
 
-// Access says who may use a route. What belongs to whom is not the edge's business but the owner's.
+// Access says whether a route needs a token. The module itself must check what the user may do with its data.
 type Access uint8
 
 const (
 	// SignedIn routes need a token.
 	SignedIn Access = iota
-	// Public routes need nothing; a token is not even looked at, unless the route Knows.
+	// Public routes need no token, and ignore one unless [Route.Knows] is set.
 	Public
 )
 
-// Route is an HTTP operation and what the edge must know of it.
+// Route describes an HTTP operation for the gateway and the OpenAPI document.
 type Route struct {
+	// Method and Path select the requests, such as GET and /notes/{id}.
 	Method, Path string
-	// ID is unique in the binary, kebab-case, and names the operation in clients generated from the document.
+	// ID is unique in the program and in kebab-case. It names the operation in clients that are generated from the OpenAPI document.
 	ID      string
 	Summary string
-	// About says more than the summary, in sentences.
+	// About is a longer description than Summary, in sentences.
 	About  string
 	Access Access
-	// Knows says that a Public route tells more to some: it looks at a token that is sent. One that is not good, or that nobody can
-	// check just now, counts for nothing.
+	// Knows makes authentication optional on a Public route: a valid token sets the principal. A token that is invalid, or that cannot be
+	// checked at the moment, is ignored.
 	Knows bool
-	// Alone says that the route asks no other module and so cannot find one missing or late.
+	// Alone says that the route calls no module, so it cannot fail because one is unavailable or slow. The gateway serves it even under
+	// overload, if its path has no parameters.
 	Alone bool
-	// Scope is a kind of scope that lets an API key in besides module: and route:, for owners who look at its names themselves.
+	// Scope is a kind of scope that admits an API key, besides module: and route:. The module must check the scope's name itself.
 	Scope string
-	// NeedsClient says that the surface asks for the client's address.
+	// NeedsClient makes the client's address available to the handler, through [ClientOf].
 	NeedsClient bool
-	// Keyed routes take an Idempotency-Key.
+	// Keyed routes accept an Idempotency-Key header. The handler must pass it on: see [OnceOf].
 	Keyed bool
-	// Status is the status of success, 200 by default.
+	// Status is the HTTP status of a successful response, 200 by default.
 	Status int
-	// Codes are the failures that the owner may answer with; those of the edge are added by themselves.
+	// Codes are the errors that the module may return, for the OpenAPI document. The gateway adds its own.
 	Codes []status.Code
-	// Timeout bounds the work, the server's setting by default.
+	// Timeout limits the handler's time. The default is gateway.request_timeout.
 	Timeout time.Duration
 	// MaxBody limits the request body, in bytes. It may be above or below gateway.max_body, which is the default.
 	MaxBody int64
@@ -73,7 +75,7 @@ type Route struct {
 	streams string
 }
 
-// Surface is a module's public face: its name and a function that adds its routes to an API.
+// Surface is a module's HTTP interface: the module's name, and a function that adds its routes to an API.
 type Surface struct {
 	Module string
 	Routes func(*API)
@@ -82,7 +84,7 @@ type Surface struct {
 	Middleware []func(http.Handler) http.Handler
 }
 
-// Add puts a route on the API. In and Out are huma's input and output structs; fn returns a status.Error, or an error of huma such as
+// Add adds a route to the API. In and Out are huma's input and output structs. fn may return a status.Error, or an error of huma such as
 // huma.Error404NotFound. Any other error is logged and answered with 500.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if r.Yields {

@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// Stream is an answer without an end in sight. It ends when its client goes or may not any more, or the server wants to.
+// Stream is a response that need not end. It ends when the client disconnects or loses its access, or when the server ends it.
 type Stream struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
@@ -22,8 +22,7 @@ type Stream struct {
 	leaving <-chan struct{}
 }
 
-// OpenStream begins a stream in answer to a request that a plain handler of a Server got. It ends with the request, or when the server
-// stops.
+// OpenStream begins a stream as the response of a plain handler. It ends with the request, or when the server stops.
 func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Stream {
 	streamHeaders(w.Header(), mediaType)
 	return &Stream{w: w, control: http.NewResponseController(w), gone: r.Context().Done(), leaving: leaving(r.Context())}
@@ -41,7 +40,7 @@ const streamWrite = 10 * time.Second
 // ErrStreamOver says that a stream has ended.
 var ErrStreamOver = errors.New("the stream has ended")
 
-// Write sends a piece at once.
+// Write sends p to the client at once, without buffering.
 func (s *Stream) Write(p []byte) (int, error) {
 	select {
 	case <-s.gone: // who has much to write may never wait
@@ -56,7 +55,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Wait returns nil when there is news, ErrStreamOver when the stream is to end, and after d in any case.
+// Wait returns nil when it receives from news or when d has passed, and ErrStreamOver when the stream must end.
 func (s *Stream) Wait(news <-chan struct{}, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -71,8 +70,8 @@ func (s *Stream) Wait(news <-chan struct{}, d time.Duration) error {
 	return nil
 }
 
-// AddStream puts a route on the API whose answer is a stream of the given media type. fn says what writes it, or returns an
-// error of the closed set, in the route's time. What streams then has no deadline and takes nobody's place.
+// AddStream adds a route whose response is a stream of the given media type. Within the route's Timeout, fn returns the function that
+// writes the stream, or a status.Error. That function has no deadline, and does not count towards the limits on concurrent requests.
 func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Context, *In) (func(*Stream), error)) {
 	r.streams = mediaType
 	timeout := r.Timeout

@@ -12,8 +12,8 @@ import (
 	"holon/transport/status"
 )
 
-// Authenticator tells who a bearer token speaks for. It answers Unauthenticated for a token that is not good and
-// Unavailable when it cannot tell.
+// Authenticator returns the principal of a token. Its error is Unauthenticated for an invalid token, and Unavailable if it cannot check the
+// token.
 type Authenticator interface {
 	Authenticate(ctx context.Context, token string) (contract.Principal, error)
 }

@@ -1,4 +1,5 @@
-// Package gatewayfx declares the gateway module to the kernel, and its settings. It holds no logic.
+// Package gatewayfx declares the gateway module and its settings. Put [Module] into a program's list of modules, or [With] to fit the
+// gateway to your own API: see docs/own-api.md. The other names are the operator's settings, and what the kernel shows of a gateway.
 package gatewayfx
 
 import (
@@ -27,16 +28,17 @@ import (
 	"holon/transport/web"
 )
 
-// Module is the gateway module. Its graph also gives the node a *web.API to serve, the web.Limits to serve it in, the *tls.Config
-// to serve it with, nil for none, and the *web.Recorder that keeps what failed and what was slow. It takes a
-// trace.TracerProvider where there is one.
+// Module returns the gateway module, which serves the HTTP routes of all modules.
+//
+// It also provides the node with the *web.API to serve, its web.Limits, its *tls.Config (nil without TLS), and the *web.Recorder of failed
+// and slow requests. It takes a trace.TracerProvider if there is one.
 func Module() modules.Module { return With(Options{}) }
 
 // With is Module for a program that has its own token scheme, cookie, authenticator, error bodies or title.
 func With(o Options) modules.Module {
 	return modules.Module{
 		Name:     "gateway",
-		About:    "the public HTTP door to every module",
+		About:    "the public HTTP API of all modules",
 		Contract: gateway.Contract,
 		Needs:    slices.Compact(slices.Sorted(slices.Values(append([]string{"user"}, o.Needs...)))),
 		Uses:     []string{"registry", "user"},

@@ -18,15 +18,15 @@ import (
 	"holon/modules/storage/internal/upkeep"
 )
 
-// Schedule is work at times of the calendar.
+// Schedule describes work that runs at calendar times. modules.Schedules takes a list of them.
 type Schedule struct {
-	// Name is "<module>.<what for>" in snake_case, by which operators know it.
+	// Name is "<module>.<purpose>" in snake_case. Operators use it in commands.
 	Name string
-	// Cron has five fields: minute, hour, day of the month, month, day of the week; or it is @daily, or @every 10m. Zone is that of its
-	// hours, such as Europe/Berlin; empty means UTC.
+	// Cron has five fields: minute, hour, day of the month, month, day of the week. It can also be @daily, or @every 10m. Zone is its time
+	// zone, such as Europe/Berlin; empty means UTC.
 	Cron, Zone string
-	// Run does the work. Its context ends when the node stops, or has not reached its database server for 7 s; the run is begun again
-	// then, at the next start or on another node. Run has 3 s to return, or it may overlap with that one.
+	// Run does the work. Its context ends when the node stops, or has not reached its database server for 7 s. The run then starts again,
+	// at the next start or on another node. Run has 3 s to return, or it may overlap with the new run.
 	Run func(ctx context.Context) error
 }
 

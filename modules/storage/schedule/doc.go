@@ -1,7 +1,8 @@
-// Package schedule runs a module's work at times of the calendar, and remembers in the module's database when it ran.
+// Package schedule runs a module's work at calendar times, and records the runs in the module's database. An author needs only [Schedule],
+// for modules.Schedules. The other names are the kernel's.
 //
-// A run happens once for all nodes: on the one that has the module's data, or on one of those that share it. Runs of one schedule do not
-// overlap if they return when their context ends, but for a moment after a node was frozen that others took for dead. Times that pass while
-// the module does not run, or while a run is still at work, are made up for by one run. A run that is interrupted is begun again, so it must be
-// able to find what it has done already.
+// Each run happens on one node: the one that has the module's data, or one of those that share it. Runs of one schedule do not overlap if
+// they return when their context ends. The exception is a short overlap after a node was frozen and the others took it for dead. One run
+// makes up for all times that passed while the module did not run, or while the previous run was still working. An interrupted run starts
+// again, so it must recognise the work that it has already done.
 package schedule

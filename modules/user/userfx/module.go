@@ -1,4 +1,5 @@
-// Package userfx declares the user module to the kernel. It holds no logic.
+// Package userfx declares the user module and its settings. Put [Module] into a program's list of modules, or [With] for your own roles,
+// routes or mail. Other modules call it through its contract, package holon/modules/user. See docs/auth.md.
 package userfx
 
 import (
