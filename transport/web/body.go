@@ -36,7 +36,7 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 			}
 			defer removeForm(form)
 			r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
-			if once.Key != "" {
+			if err = misplacedFile(form, c.Operation().RequestBody); err == nil && once.Key != "" {
 				body, err = digestOf(form)
 			}
 		default:

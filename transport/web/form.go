@@ -50,11 +50,29 @@ func describeForm(body *huma.RequestBody, t reflect.Type) {
 	}
 	body.Required = true
 	for _, field := range form.Schema.Properties {
-		if field.Format == "binary" || field.Items != nil && field.Items.Format == "binary" {
+		if isFile(field) {
 			return
 		}
 	}
 	body.Content[urlencodedType] = &huma.MediaType{Schema: form.Schema}
+}
+
+func isFile(field *huma.Schema) bool {
+	return field.Format == "binary" || field.Items != nil && field.Items.Format == "binary"
+}
+
+// misplacedFile refuses a file in a field that takes text. Huma would count the field as given, leave it empty and not validate it.
+func misplacedFile(form *multipart.Form, body *huma.RequestBody) error {
+	described := body.Content[multipartType]
+	if described == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(form.File)) {
+		if field := described.Schema.Properties[name]; field != nil && !isFile(field) {
+			return status.New(status.Invalid, "", "validation failed").WithField("form."+name, "expected text, not a file")
+		}
+	}
+	return nil
 }
 
 // readForm reads a whole form, of either media type, within the limit. The caller passes it to removeForm.

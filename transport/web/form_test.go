@@ -125,6 +125,8 @@ func TestFormsAndRawBodies(t *testing.T) {
 	e.refused(t, 400, "POST", "/files", text(body), "Content-Type", "multipart/form-data")
 	e.refused(t, 400, "POST", "/files", text(body[:len(body)-20]), "Content-Type", contentType)
 	require.Equal(t, "not_utf8", e.refused(t, 400, "POST", "/files", text(strings.Replace(body, "a.bin", "\xe4.bin", 1)), "Content-Type", contentType).Code)
+	asFile := strings.Replace(body, `name="title"`, `name="title"; filename="t"`, 1)
+	require.Equal(t, "form.title", e.refused(t, 422, "POST", "/files", text(asFile), "Content-Type", contentType).Errors[0].Location)
 
 	require.JSONEq(t, `"2097152"`, e.do(t, "PUT", "/raw", bytes.NewReader(make([]byte, 2<<20))).Body.String())
 	e.refused(t, 413, "PUT", "/raw", bytes.NewReader(make([]byte, 2<<20+1)))
