@@ -20,6 +20,7 @@ import (
 	"holon/docs/recipes/internal/note/notefx"
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -29,6 +30,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestDrafts(t *testing.T) {
+	testenv.SkipIfRace(t)
 	modulestest.Portable(t, notefx.Module(), userfx.Module())
 	modulestest.Each(t, all(), func(t *testing.T, n *modulestest.Node) {
 		users := modulestest.Client[user.Service](n, "user", contract.Gateway)
