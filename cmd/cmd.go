@@ -15,7 +15,6 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
 	"holon/modules"
-	"holon/transport/defaultmetrics"
 )
 
 // Program describes a binary: its name, version, modules and commands.
@@ -42,7 +41,6 @@ func (p Program) Main() int {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
-	defaultmetrics.AllowRepeats()
 	own := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...)}
 	for _, c := range p.Commands {
 		own.Commands = append(own.Commands, c.internal())

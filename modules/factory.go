@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/runmetrics"
 	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
@@ -82,8 +83,11 @@ func (f *factory) first(shared placed) (all instances, err error) {
 }
 
 // next makes a later run. The node has other modules to serve, so a constructor's panic is an error here.
-func (f *factory) next(p *part) (*instance, error) {
-	i, err := f.wire(p, fx.RecoverFromPanics())
+func (f *factory) next(p *part) (i *instance, err error) {
+	err = defaultmetrics.Construct(func() error {
+		i, err = f.wire(p, fx.RecoverFromPanics())
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
 	"holon/transport/contract"
@@ -37,7 +38,13 @@ type Placement struct {
 // Wire makes the graph of a node, and runs no hook. The options are the node's own: they supply a Node and a prometheus.Registerer, and take
 // the *Host, which gives each run of a module an fx.App of its own. If they do not take it, a module's constructors run only as far as its
 // fx.Invoke needs them. Errors name the module and the remedy.
+//
+// Wire starts over once if a constructor repeats a metric with promauto, so provide a new Registerer each time rather than supply one.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
+	return defaultmetrics.Construct(func() error { return p.wire(log, node) })
+}
+
+func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	l, err := p.layout()
 	if err != nil {
 		return err

@@ -6,16 +6,42 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/modulestest"
 )
 
-// TestPromautoRunsTwice does what a constructor does in two tests of its module.
-func TestPromautoRunsTwice(t *testing.T) {
-	t.Parallel()
-	opts := prometheus.CounterOpts{Name: "made_twice_total"}
-	promauto.NewCounter(opts)
-	later := promauto.NewCounter(opts)
-	var again prometheus.AlreadyRegisteredError
-	require.ErrorAs(t, prometheus.Register(prometheus.NewCounter(opts)), &again)
-	require.Same(t, later, again.ExistingCollector)
+// TestDefaultRegistry changes a global, so it runs before the parallel tests.
+func TestDefaultRegistry(t *testing.T) {
+	original := prometheus.DefaultRegisterer
+	t.Cleanup(func() { prometheus.DefaultRegisterer = original })
+	opts, modes := prometheus.CounterOpts{Name: "made_twice_total"}, modulestest.Modes()
+	start := func(mode modulestest.Mode, constructor func()) *modulestest.Node {
+		prometheus.DefaultRegisterer = original
+		return modulestest.Start(t, mode, []modules.Module{{Name: "a", Offer: fx.Invoke(constructor)}, {Name: "b", Offer: fx.Options()}})
+	}
+
+	asserts := func() { _ = prometheus.DefaultRegisterer.(*prometheus.Registry).Register(prometheus.NewCounter(opts)) }
+	start(modes[0], asserts)
+	start(modes[0], asserts).Restart(t, "a")
+
+	var latest prometheus.Counter
+	counts := func() { latest = promauto.NewCounter(opts) }
+	requireExported := func() {
+		t.Helper()
+		var again prometheus.AlreadyRegisteredError
+		require.ErrorAs(t, prometheus.Register(prometheus.NewCounter(opts)), &again)
+		require.Same(t, latest, again.ExistingCollector)
+	}
+	for _, mode := range modes {
+		start(mode, counts)
+		requireExported()
+	}
+	prometheus.Unregister(latest)
+	n := start(modes[0], counts)
+	require.Same(t, original, prometheus.DefaultRegisterer)
+	n.Restart(t, "a")
+	requireExported()
 	require.Panics(t, func() { promauto.NewCounterVec(opts, []string{"label"}) }, "a different metric of the same name is still a mistake")
 }

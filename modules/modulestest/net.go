@@ -89,22 +89,23 @@ func callers(placed []modules.Module) []string {
 }
 
 // option gives the graph its way to other parts. A part by itself has none.
-func (w *net) option(t *testing.T, c *config, all []modules.Module, r prometheus.Registerer) fx.Option {
-	t.Helper()
+func (w *net) option(c *config, all []modules.Module) fx.Option {
 	if w == nil {
 		return fx.Options()
 	}
-	var err error
-	w.mesh, err = mesh.New(mesh.Params{
-		Name: w.name, Boot: boot, Contracts: modules.Contracts(all), Trust: w.door, Wait: patience, Log: c.log, Metrics: r,
+	p := mesh.Params{
+		Name: w.name, Boot: boot, Contracts: modules.Contracts(all), Trust: w.door, Wait: patience, Log: c.log,
 		Cluster:   func() string { return "test" },
 		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(w.where[module]) },
 		Version: func(module string, _ balance.Instance) string {
 			return all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })].HTTP.Version
 		},
-	})
-	require.NoError(t, err)
-	return fx.Supply(w.mesh, w.mesh.Remote(), w.door)
+	}
+	return fx.Options(fx.Supply(w.door), fx.Provide((*mesh.Node).Remote, func(r prometheus.Registerer) (_ *mesh.Node, err error) {
+		p.Metrics = r
+		w.mesh, err = mesh.New(p)
+		return w.mesh, err
+	}))
 }
 
 // attach has the part answer the others.

@@ -53,15 +53,18 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		}
 		p.Settings[m.Name] = s
 	}
-	u := &unit{placed: placed, net: n, metrics: prometheus.NewRegistry(), stop: func() error { return nil }}
+	u := &unit{placed: placed, net: n, stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
 		API *web.API `optional:"true"`
 	}
-	require.NoError(t, p.Wire(c.log, n.option(t, c, p.All, u.metrics), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
-		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)},
-			fx.Annotate(u.metrics, fx.As(new(prometheus.Registerer))))))
+	require.NoError(t, p.Wire(c.log, n.option(c, p.All), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
+		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)}),
+		fx.Provide(func() prometheus.Registerer {
+			u.metrics = prometheus.NewRegistry()
+			return u.metrics
+		})))
 	u.api = out.API
 	n.attach(t, u)
 	return u
