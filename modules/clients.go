@@ -2,8 +2,8 @@ package modules
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
-	"strings"
 
 	"go.uber.org/fx"
 
@@ -45,13 +45,15 @@ func (p Placement) surfaceClients(m Module) (names []string) {
 	return names
 }
 
-// checkClient refuses a client that would fail at a request.
-func checkClient(m Module) error {
-	if unbound := m.clients().Unbound(); unbound != nil {
-		return fmt.Errorf("the Client of module %s does not bind %s: add rpc.Bind to its constructor, or generate it with holon/cmd/generate",
-			m.Name, strings.Join(unbound, " and "))
+// warnOfUnbound names the methods of hand-written clients that would fail at a request. The node starts all the same: a program may
+// leave out a method that it never calls, or set its function later.
+func warnOfUnbound(log *slog.Logger, all []Module) {
+	for _, m := range all {
+		if unbound := m.clients().Unbound(); unbound != nil {
+			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
+				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
+		}
 	}
-	return nil
 }
 
 // missingClient says why a part does not get a type of another module's contract. It returns "" for any other type.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 
@@ -123,13 +124,23 @@ func TestInterfaceThatTheClientLacks(t *testing.T) {
 	started(t, bell(newBellClient, nil), provides)
 }
 
+func TestUnboundMethodIsAWarning(t *testing.T) {
+	t.Parallel()
+	warnings := func(client any) string {
+		var log strings.Builder
+		_, _, err := hosted(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client, nil))
+		require.NoError(t, err)
+		return log.String()
+	}
+	require.Contains(t, warnings(func(l rpc.Link) ringer { return bellClient{rpc.Bind(l, ringMethod), &muteClient{}} }), "module=bell methods=[Mute]")
+	require.Empty(t, warnings(newOwnRinger))
+}
+
 func TestForgottenStepsFailTheStart(t *testing.T) {
 	t.Parallel()
-	unbound := func(l rpc.Link) ringer { return bellClient{rpc.Bind(l, ringMethod), &muteClient{}} }
 	unhandled := bell(newBellClient, nil)
 	unhandled.Offer = fx.Options()
 	for want, all := range map[string][]modules.Module{
-		"the Client of module bell does not bind Mute: add rpc.Bind": {bell(unbound, nil)},
 		`"bell.mute" and handles it nowhere: add its handler`:        {unhandled},
 		`module a takes modules_test.muter: add "bell" to its Needs`: {bell(newBellClient, nil), {Name: "a", Offer: fx.Invoke(func(muter) {})}},
 		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {

@@ -60,6 +60,7 @@ func newHost(
 	h.all, h.office = all, events.NewOffice(all.outboxes(), l.place.subscribers())
 	b.watch(h.faults)
 	l.warn(log)
+	warnOfUnbound(log, l.place.All)
 	return h, nil
 }
 

@@ -1,7 +1,6 @@
 package modules
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -231,7 +230,7 @@ func check(all []Module) error {
 		if !contract.IsModuleName(m.Name) {
 			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
 		}
-		if err := errors.Join(checkHTTP(all, m), checkClient(m)); err != nil {
+		if err := checkHTTP(all, m); err != nil {
 			return err
 		}
 		seen[m.Name] = true
