@@ -80,9 +80,6 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 	}
 	id := folder.ClusterID{DataDir: dataDir}
 	name, err := id.Get()
-	if err == nil && name == "" && !joins {
-		name, err = id.Adopt(newClusterID())
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +97,10 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 	if _, err := folder.KeepFirst(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
 		return nil, fmt.Errorf("the authority of this data dir's nodes: %w", err)
 	}
-	return ReadAuthority(dataDir)
+	if a, err = ReadAuthority(dataDir); err == nil && a != nil && !joins {
+		_, err = id.Adopt(a.Cluster()) // only now, because the authority may be that of another node
+	}
+	return a, err
 }
 
 // newClusterID returns 16 letters and digits, as those that nodes make when they meet.
