@@ -67,7 +67,7 @@ func TestConsoleKey(t *testing.T) {
 	page.ask(400, "POST", "/console/key", "{")
 	require.Equal(t, "foreign_site", page.ask(403, "POST", "/console/key", string(ask), "Sec-Fetch-Site", "cross-site").field(t, "code"))
 
-	// The key is for every command, and for payloads.
+	// The key is for every built-in command, and for payloads.
 	client := &person{t: t, url: node.URL}
 	client.register("ada@example.com")
 	var list admin.EventPage
@@ -80,7 +80,8 @@ func TestConsoleKey(t *testing.T) {
 	page.ask(200, "POST", "/log-level", level, sameSite...)
 	require.Contains(t, node.output.String(), `by="console of `+admin.UserName())
 
-	// It opens no other console, and ends with the process.
+	// It calls no method, opens no other console, and ends with the process.
+	page.ask(403, "POST", "/call", `{"method":"user.rotate_keys","request":"oA=="}`, sameSite...)
 	page.ask(401, "POST", "/console/code", `{"user":"eve"}`, sameSite...)
 	node.stop()
 	page.url = "http://" + start(t, dir).Admin

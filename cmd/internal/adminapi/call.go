@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/telemetry"
@@ -31,6 +32,11 @@ const maxCallBody = admin.MaxCall/3*4 + maxOrder
 func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	by, ok := h.Auth.admit(w, r, "call")
 	if !ok {
+		return
+	}
+	if strings.HasPrefix(bearer(r), consoleKeyPrefix) { // it lies in a browser, and no page needs what a program's commands can do
+		web.WriteProblem(w, r, status.New(status.PermissionDenied, "", "a console cannot call the methods of modules").
+			With(status.DetailHint, "type the program's command in a terminal"))
 		return
 	}
 	var in admin.CallRequest
