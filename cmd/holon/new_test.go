@@ -44,7 +44,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 	in(source, "git", "tag", "v1.2.3")
 
 	out := in(home, binary, "new", "program", "shop", "--from", host+"/team/holon.git@v1.2.3", "--path", "example.com/shop")
-	require.Contains(t, out, "cd shop && go run . run")
+	require.Contains(t, out, "cd shop && go run . dev")
 	shop := filepath.Join(home, "shop")
 	require.DirExists(t, filepath.Join(shop, ".git"))
 	in(shop, binary, "new", "module", "gift-card")

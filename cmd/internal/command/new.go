@@ -47,7 +47,8 @@ func newNewProgram() *cobra.Command {
 			if err := fresh.Require(c.Context(), p.Dir, p.From, c.ErrOrStderr()); err != nil {
 				return exit.Errorf("fix that, and type in "+args[0]+": go mod tidy", "the program is written, but Go did not find all that it needs: %v", err)
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it (the first build takes a few minutes):\n  cd %s && go run . run\nThen, in another terminal:\n"+
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it, and restart it whenever you save (the first build takes a few minutes):\n"+
+				"  cd %s && go run . dev\nThen, in another terminal:\n"+
 				"  curl -d '{\"name\":\"first\"}' http://localhost:8080/%ss/\nTo add a module: go run . new module NAME\n", args[0], args[0], p.Module)
 			return err
 		},
