@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +27,7 @@ func journey(t *testing.T, send sender, suffix string) {
 	require.Regexp(t, `^/articles/ça-va-\d+$`, path)
 	author.do(422, "POST /articles", `{"article":{"title":" ","description":"d","body":"b"}}`).has("errors", `{"title":["can't be blank"]}`)
 	author.do(422, "POST /articles", `{"article":{"title":"t","description":"d"}}`).has("errors", `{"body":["can't be blank"]}`)
+	author.do(422, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["`+strings.Repeat("x", 101)+`"]}}`)
 
 	page := reader.do(200, "GET /articles/feed?limit=1").has("articlesCount", "2", "articles.0.slug", second, "articles.0.author.following", "true")
 	require.NotContains(t, page.at("articles.0"), "body")

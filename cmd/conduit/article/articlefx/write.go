@@ -60,6 +60,9 @@ func (s *service) save(ctx context.Context, r article.Draft, find func(context.C
 
 // tag replaces the tags of an article.
 func (s *service) tag(ctx context.Context, id int64, tags []string) error {
+	if slices.ContainsFunc(tags, func(tag string) bool { return tag == "" || len(tag) > 100 }) { // an index of PostgreSQL takes no long values
+		return api.Fault(status.Invalid, "tagList", "must have tags of 1 to 100 bytes")
+	}
 	tags = slices.Compact(slices.Sorted(slices.Values(tags)))
 	list, err := json.Marshal(append([]string{}, tags...))
 	if err == nil {
