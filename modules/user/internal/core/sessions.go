@@ -97,9 +97,7 @@ func addressOf(client string) string {
 // attach makes the grant one of a session, and stores the session. The access token does not outlive it.
 func (c *Core) attach(ctx context.Context, rows Rows, g *grant, s Session, t refreshToken) error {
 	g.session, g.refresh, g.expires = s.ID, t.text(), earlier(g.expires, c.expiry(s))
-	if g.expires.After(s.TokenUntil) {
-		s.TokenUntil = g.expires
-	}
+	s.TokenUntil = later(s.TokenUntil, g.expires)
 	return rows.PutSession(ctx, s)
 }
 
@@ -113,6 +111,13 @@ func (c *Core) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit
 
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
 		return b
 	}
 	return a
@@ -198,7 +203,9 @@ func (c *Core) endSession(ctx context.Context, rows Rows, s Session) error {
 	if err := rows.RemoveSession(ctx, s.ID); err != nil {
 		return err
 	}
-	return c.revoke(ctx, rows, user.Revocation{User: s.UserID, Session: s.ID, Until: s.TokenUntil})
+	// The last access token may have expired long ago. The row must stay for a while all the same: a gateway that has read up to it,
+	// and does not find it again, loads the whole list.
+	return c.revoke(ctx, rows, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.stamp())})
 }
 
 // endSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.
