@@ -57,6 +57,8 @@ type LinkReply struct{}
 type ResetPasswordRequest struct {
 	Token    string `json:"token"`
 	Password string `json:"password"`
+	// Client is the client's IP address, or "" if it is not known. It can then sign in, whatever wrong passwords others send.
+	Client string `json:"client,omitempty"`
 }
 
 // VerifyEmailRequest verifies an address. Token is the value after "token=" in the link.

@@ -58,6 +58,7 @@ type Service interface {
 	// Update changes the given fields of a profile, for its owner or an admin. A new address is not verified. Errors: PermissionDenied;
 	// NotFound; Invalid; Conflict "email_taken"; PreconditionFailed if IfVersion is given and is not the profile's version;
 	// PermissionDenied "wrong_password" and Exhausted for a CurrentPassword, as in ChangePassword.
+	// Exhausted also follows too many addresses that were taken.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,

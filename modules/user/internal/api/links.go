@@ -28,9 +28,9 @@ func addLinks(a *web.API, links user.Links) {
 
 	web.Add(a, web.Route{Method: http.MethodPost, Path: ResetPath, ID: "reset-password", Summary: "Set a password with a reset link",
 		About:  "Uses up the link, and ends all sessions of the account.",
-		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.StorageFull}},
+		Access: web.Public, Status: http.StatusNoContent, NeedsClient: true, Yields: true, Codes: []status.Code{status.StorageFull}},
 		func(ctx context.Context, in *resetIn) (*struct{}, error) {
-			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password})
+			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password, Client: clientOf(ctx)})
 			return nil, err
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",

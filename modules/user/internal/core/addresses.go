@@ -82,6 +82,11 @@ func (s Addresses) Reset(ctx context.Context, a Account, hash string) (user.User
 	})
 }
 
+// Forgive follows the commit of a Reset: the client may sign in, however many wrong passwords the address has had.
+func (s Addresses) Forgive(ctx context.Context, email, client string) {
+	s.c.guesses.forgive(ctx, EmailKey(email), addressOf(client))
+}
+
 // Verify saves the account with its address verified, in the transaction of ctx.
 func (s Addresses) Verify(ctx context.Context, a Account) (user.User, error) {
 	return s.verified(ctx, a, func(ctx context.Context, rows Rows, a Account) error { return rows.Save(ctx, a) })

@@ -36,19 +36,10 @@ const (
 	countTimeout = 5 * time.Second
 )
 
-// limit allows most wrong guesses, and gives one back every so often. Its mark is the time at which it has all of them back.
+// limit is an allowance of wrong guesses, with the name of the mark that holds its state.
 type limit struct {
-	mark  string
-	most  int
-	every time.Duration
-}
-
-// owed returns how long it takes until the limit has all guesses back. A mark that only a wrong clock can have set counts for nothing.
-func (l limit) owed(at Marks, now time.Time) time.Duration {
-	if owed := at[l.mark].Sub(now); owed > 0 && owed <= time.Duration(l.most)*l.every+guessAgain {
-		return owed
-	}
-	return 0
+	mark string
+	Allowance
 }
 
 // attempt is one guess.
@@ -68,8 +59,8 @@ func (g *guesses) begin(ctx context.Context, account, client string) (attempt, e
 	if g.perAccount == 0 || account == "" && network == "" {
 		return a, nil
 	}
-	from := cmp.Or(network, client)
-	pair, ofPair, ofAccount, ofClient := markOf("known", account, from), markOf("pair", account, from), markOf("account", account, ""), markOf("client", "", from)
+	pair, ofPair, ofAccount := marksOf(account, client)
+	ofClient := markOf("client", "", network)
 	at, err := g.marks.read(ctx, []string{pair, ofPair, ofAccount, ofClient})
 	if err != nil {
 		return a, err
@@ -79,14 +70,22 @@ func (g *guesses) begin(ctx context.Context, account, client string) (attempt, e
 	}
 	switch {
 	case a.known:
-		a.limits = append(a.limits, limit{ofPair, g.perAccount, guessAgain})
+		a.limits = append(a.limits, limit{ofPair, Allowance{g.perAccount, guessAgain}})
 	case account != "":
-		a.limits = append(a.limits, limit{ofAccount, g.perAccount, guessAgain})
+		a.limits = append(a.limits, limit{ofAccount, Allowance{g.perAccount, guessAgain}})
 	}
 	if network != "" {
-		a.limits = append(a.limits, limit{ofClient, g.perAccount * addressFactor, guessAgain / addressFactor})
+		a.limits = append(a.limits, limit{ofClient, Allowance{g.perAccount * addressFactor, guessAgain / addressFactor}})
 	}
 	return a, a.refusal(at, g.now())
+}
+
+// against also counts the guess against the password itself, named by its hash. Otherwise whoever has stolen a token would get new
+// guesses with each change of the address. begin cannot do this: its refusal must not take longer for an address that has an account.
+func (a *attempt) against(password string) {
+	if a.perAccount > 0 && !a.known && password != "" {
+		a.limits = append(a.limits, limit{markOf("password", password, ""), Allowance{a.perAccount, guessAgain}})
+	}
 }
 
 // end counts a wrong guess, or remembers the client of a right one. It answers Exhausted when others have used up a limit meanwhile:
@@ -108,7 +107,7 @@ func (a attempt) end(ctx context.Context, right bool) error {
 		}
 		if !right {
 			for _, l := range a.limits {
-				set[l.mark] = now.Add(l.owed(at, now) + l.every)
+				set[l.mark] = l.Take(at[l.mark], now)
 			}
 		} else if a.pair != "" && at[a.pair].Sub(now) < knownFor-renewKnown {
 			set[a.pair] = now.Add(knownFor)
@@ -119,12 +118,36 @@ func (a attempt) end(ctx context.Context, right bool) error {
 
 func (a attempt) refusal(at Marks, now time.Time) error {
 	for _, l := range a.limits {
-		if wait := l.owed(at, now) - time.Duration(l.most-1)*l.every; wait > 0 {
+		if wait := l.Wait(at[l.mark], now); wait > 0 {
 			return status.New(status.Exhausted, "too_many_attempts", "there were too many wrong attempts").
 				With(status.DetailRetryAfter, strconv.Itoa(int(wait.Round(time.Millisecond)/time.Second)+1))
 		}
 	}
 	return nil
+}
+
+// forgive lets the owner of an account in, after a new password was set without the old one. The client, if it is not "", becomes known,
+// so that a stranger who goes on guessing cannot lock it out again.
+func (g *guesses) forgive(ctx context.Context, account, client string) {
+	if g.perAccount == 0 {
+		return
+	}
+	pair, ofPair, ofAccount := marksOf(account, client)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
+	defer cancel()
+	_ = g.marks.change(ctx, nil, func(Marks) (Marks, error) { // the error would be this function's
+		set := Marks{ofAccount: g.now()}
+		if client != "" {
+			set[ofPair], set[pair] = g.now(), g.now().Add(knownFor)
+		}
+		return set, nil
+	})
+}
+
+// marksOf names the mark that makes a client known at an account, the limit of that pair, and the limit of all other clients.
+func marksOf(account, client string) (pair, ofPair, ofAccount string) {
+	from := cmp.Or(countable(client), client)
+	return markOf("known", account, from), markOf("pair", account, from), markOf("account", account, "")
 }
 
 // markOf names a mark by a hash, because what somebody typed as an address may be a password.

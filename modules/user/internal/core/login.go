@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"unicode/utf8"
@@ -60,6 +61,7 @@ func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
+	try.against(cmp.Or(a.PasswordHash, account)) // the same work without an account
 	ok, err := c.hasher.matches(ctx, r.Password, a.PasswordHash,
 		asker{names: []string{"account " + account, "client " + countable(r.Client)}, known: try.known})
 	if err != nil {

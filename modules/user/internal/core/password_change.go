@@ -93,6 +93,7 @@ func (c *Core) setPassword(ctx context.Context, r user.SetPasswordRequest) (user
 	if err != nil {
 		return user.User{}, failure(err)
 	}
+	c.guesses.forgive(ctx, EmailKey(a.Email), "")
 	return a.public(), nil
 }
 

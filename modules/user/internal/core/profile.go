@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -34,8 +35,13 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 			return user.User{}, err
 		}
 	}
+	var try attempt
 	if r.Email != nil {
-		if err := checkEmail(*r.Email); err != nil {
+		err := checkEmail(*r.Email)
+		if err == nil {
+			try, err = c.guesses.begin(ctx, "", r.Client) // as in Register, the answer may reveal that the address is taken
+		}
+		if err != nil {
 			return user.User{}, err
 		}
 	}
@@ -74,6 +80,9 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 		}
 		return c.announce(ctx, user.WasUpdated, after.ID, after.Version, after.UpdatedAt)
 	})
+	if errors.Is(err, ErrEmailTaken) {
+		err = cmp.Or(try.end(ctx, false), err)
+	}
 	if err != nil {
 		return user.User{}, failure(err)
 	}

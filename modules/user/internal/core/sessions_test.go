@@ -343,6 +343,49 @@ func TestWrongCurrentPasswordIsAGuess(t *testing.T) {
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 }
 
+// TestAnotherAddressGivesNoNewGuesses has a thief with a token, who may change the address as often as he likes.
+func TestAnotherAddressGivesNoNewGuesses(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	u.Core = start(t, u.store, u.clock, core.Settings{Guesses: 1})
+	move := func(email, client string) error {
+		_, err := u.Update(self(t, "ada"), user.UpdateRequest{ID: "ada", Email: &email, Client: client})
+		return err
+	}
+	guess := func(email, password string) error {
+		require.NoError(t, move(email, ""))
+		_, err := u.Login(t.Context(), user.LoginRequest{Email: email, Password: password})
+		return err
+	}
+	modulestest.Refused(t, guess("1@example.com", "guess"), status.Unauthenticated, "wrong_credentials")
+	modulestest.Refused(t, guess("2@example.com", "correct horse"), status.Exhausted, "too_many_attempts")
+	u.clock.pass(time.Minute)
+	require.NoError(t, guess("3@example.com", "correct horse"))
+
+	for range 20 { // nor may he try which addresses have an account
+		modulestest.Refused(t, move("bob@example.com", "198.51.100.1"), status.Conflict, "email_taken")
+	}
+	for _, email := range []string{"bob@example.com", "free@example.com"} {
+		modulestest.Refused(t, move(email, "198.51.100.1"), status.Exhausted, "too_many_attempts")
+	}
+}
+
+// TestEndOfAnIdleSession leaves gateways their place in the list, so that they need not load all of it again.
+func TestEndOfAnIdleSession(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	idle := []user.Session{u.signIn("ada"), u.signIn("ada")}
+	u.clock.pass(day)
+	var place int64
+	for _, s := range idle {
+		_, err := u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: s.SessionID})
+		require.NoError(t, err)
+		page := u.revocations(place)
+		require.False(t, page.Reset)
+		place = page.Items[0].Seq
+	}
+}
+
 func TestSignInOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))

@@ -12,22 +12,21 @@ import (
 	"holon/modules/user/internal/links/db"
 )
 
-// limit allows a burst of mails, and then one in each interval. Its state is in the database, so it holds over all replicas.
+// limit is an allowance of mails. Its state is in the database, so it holds over all replicas.
 type limit struct {
-	name     string
-	burst    int64
-	interval time.Duration
+	name string
+	core.Allowance
 }
 
 // requestsFor limits the links that anyone can ask for. Only requests count here: if other mails did, the limit would show that
 // the address has an account.
 func requestsFor(kind user.MailKind, address string) limit {
-	return limit{"request " + string(kind) + " " + core.EmailKey(address), 3, 20 * time.Minute}
+	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Most: 3, Every: 20 * time.Minute}}
 }
 
 // changesFor limits the mails that changes of accounts cause. subject is an address, or the id of an account.
 func changesFor(kind user.MailKind, subject string) limit {
-	return limit{"change " + string(kind) + " " + core.EmailKey(subject), 5, 20 * time.Minute}
+	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Most: 5, Every: 20 * time.Minute}}
 }
 
 // fromClient limits one client over all addresses. A client that may be a proxy has no limit.
@@ -35,7 +34,7 @@ func fromClient(client string) []limit {
 	if client = core.ClientKey(client); client == "" {
 		return nil
 	}
-	return []limit{{"client " + client, 30, 2 * time.Minute}}
+	return []limit{{"client " + client, core.Allowance{Most: 30, Every: 2 * time.Minute}}}
 }
 
 // take counts one mail against all limits. If one is used up, it counts nothing and returns how long to wait.
@@ -47,13 +46,8 @@ func take(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wa
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return 0, err
 		}
-		allowance := time.Duration(l.burst) * l.interval
-		used := max(time.UnixMicro(fullAt).Sub(now), 0) + l.interval
-		if used > 2*allowance { // only a clock that was wrong can have written this
-			used = l.interval
-		}
-		wait = max(wait, used-allowance)
-		rows[i] = db.PutFullAtParams{Digest: key, FullAt: now.Add(used).UnixMicro()}
+		wait = max(wait, l.Wait(time.UnixMicro(fullAt), now))
+		rows[i] = db.PutFullAtParams{Digest: key, FullAt: l.Take(time.UnixMicro(fullAt), now).UnixMicro()}
 	}
 	if wait > 0 {
 		return wait, nil

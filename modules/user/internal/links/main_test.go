@@ -80,7 +80,7 @@ func (w *world) replica(s links.Settings, server *storage.Server) *replica {
 	s.ResetTTL, s.VerifyTTL = 10*time.Minute, 24*time.Hour
 	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
 	require.NoError(t, err)
-	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, Hashes: 4, Guesses: 10, Mails: queue}, w.now)
+	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, Hashes: 4, Guesses: 2, Mails: queue}, w.now)
 	require.NoError(t, err)
 	r.Service = links.NewService(queue, core.NewAddresses(r.core))
 	r.courier = links.NewCourier(queue, core.NewAddresses(r.core), links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)

@@ -97,9 +97,13 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 	if err != nil {
 		return user.User{}, err
 	}
-	return s.use(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
+	u, err := s.use(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
 		return s.accounts.Reset(ctx, a, hash)
 	})
+	if err == nil {
+		s.accounts.Forgive(ctx, u.Email, r.Client)
+	}
+	return u, err
 }
 
 // VerifyEmail uses up a verification link.

@@ -102,6 +102,31 @@ func TestLimitsOfClientAndQueue(t *testing.T) {
 	refused(t, "mail_queue_full", ask(0, ""))
 }
 
+func TestNewPasswordLetsALockedOutOwnerIn(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("kim@example.com")
+	const owner, stranger = "192.0.2.1", "198.51.100.1"
+	login := func(password, client string) error {
+		_, err := r.core.Login(t.Context(), user.LoginRequest{Email: "kim@example.com", Password: password, Client: client})
+		return err
+	}
+	lockOut := func() {
+		for _, reason := range []string{"wrong_credentials", "wrong_credentials", "too_many_attempts"} {
+			refused(t, reason, login("guess", stranger))
+		}
+	}
+	lockOut()
+	_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: r.link(r.RequestReset, "kim@example.com"), Password: password, Client: owner})
+	require.NoError(t, err)
+	lockOut() // the stranger is faster than the owner
+	require.NoError(t, login(password, owner))
+
+	_, err = r.core.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: "kim@example.com", Password: password})
+	require.NoError(t, err)
+	require.NoError(t, login(password, "203.0.113.1"))
+}
+
 func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{Notify: true})
