@@ -12,6 +12,8 @@ type Entry struct {
 	// Help is the sentence of the help tag.
 	Help   string
 	Secret bool
+	// Optional marks a secret that most deployments do without: it is tagged secret:"optional".
+	Optional bool
 }
 
 // hidden stands for a secret in every output.
@@ -23,7 +25,7 @@ func (l *Loaded) Entries() []Entry {
 	for _, leaf := range l.settings.leaves {
 		e := Entry{
 			Key: leaf.key, Value: HideSecrets(render(leaf.value)), Source: leaf.origin.String(),
-			Env: leaf.env, Help: leaf.help, Secret: leaf.secret,
+			Env: leaf.env, Help: leaf.help, Secret: leaf.secret, Optional: leaf.optional,
 		}
 		if leaf.flag != "" {
 			e.Flag = "--" + leaf.flag

@@ -11,14 +11,14 @@ type leaf struct {
 	key string // http.addr
 	env string // HOLON_HTTP_ADDR
 	// fileEnv is HOLON_DATABASE_FILE; only secrets have one.
-	fileEnv string
-	flag    string // http-addr; empty for the settings of a section
-	short   string // the one-letter flag, usually empty
-	help    string
-	secret  bool
-	value   reflect.Value
-	origin  Origin
-	items   []Origin // of a list that a file gives item by item
+	fileEnv          string
+	flag             string // http-addr; empty for the settings of a section
+	short            string // the one-letter flag, usually empty
+	help             string
+	secret, optional bool
+	value            reflect.Value
+	origin           Origin
+	items            []Origin // of a list that a file gives item by item
 }
 
 // take sets the leaf from text. A text that does not fit leaves the value as it is and comes back as an error.

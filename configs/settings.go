@@ -96,9 +96,10 @@ func (st *settings) walk(group string, v reflect.Value) error {
 			if field.Tag.Get("help") == "" {
 				return fmt.Errorf("configs: %s: the field has no help tag", key)
 			}
+			secret := field.Tag.Get("secret")
 			st.add(&leaf{
 				key: key, env: envName(key), short: field.Tag.Get("short"), help: field.Tag.Get("help"),
-				secret: field.Tag.Get("secret") == "true", value: v.Field(i),
+				secret: secret == "true" || secret == "optional", optional: secret == "optional", value: v.Field(i),
 			})
 			if isGroups(field.Type) && !inItem(group) {
 				if err := st.tryItem(key, field.Type); err != nil {

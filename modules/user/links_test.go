@@ -122,7 +122,7 @@ func TestLinksOverSMTP(t *testing.T) {
 	}))
 	require.True(t, strings.Contains(written, "user.updated") && strings.Contains(written, "spam: https://shop.test"), "the search sees events and failures")
 	for _, secret := range []string{verification, reset, unused, "sesame"} {
-		require.False(t, strings.Contains(written, secret), "%s is in the log or in a file", secret)
+		require.Equal(t, -1, strings.Index(written, secret), "%s is in the log or in a file", secret)
 	}
 	require.NotRegexp(t, `(ada|new)@example.com`, log.String())
 }

@@ -243,7 +243,7 @@ func TestLenientRoutes(t *testing.T) {
 	w := e.do(t, "POST", "/hook?utm=1", text(body), "Content-Type", "application/json")
 	require.Equal(t, http.StatusNoContent, w.Code, "%s", w.Body)
 	require.Equal(t, "{ok [{9007199254740993}] map[a:<]}", fmt.Sprint(got.Body), "an unknown member reaches no field")
-	require.Equal(t, body, string(got.RawBody), "as it was signed")
+	require.Equal(t, body, string(got.RawBody), "as it was signed") //nolint:testifylint // the bytes count
 	e.refused(t, 422, "POST", "/hook", text(`{"title":"far too long","x":1}`))
 	e.refused(t, 400, "POST", "/hook", text(`{"title":"ok","x":1} {}`))
 	e.refused(t, 422, "POST", "/strict", text(body))

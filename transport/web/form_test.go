@@ -135,7 +135,8 @@ func TestFormsAndRawBodies(t *testing.T) {
 		body, contentType := formOf(t, title, content)
 		return e.do(t, "POST", "/files", text(body), "Content-Type", contentType, "Idempotency-Key", "k").Body.String()
 	}
-	require.Equal(t, fingerprint("a", "x"), fingerprint("a", "x"), "a retry has another boundary")
+	first := fingerprint("a", "x")
+	require.Equal(t, first, fingerprint("a", "x"), "a retry has another boundary")
 	require.NotEqual(t, fingerprint("a", "x"), fingerprint("a", "y"))
 	require.NotEqual(t, fingerprint("a", "x"), fingerprint("b", "x"))
 }

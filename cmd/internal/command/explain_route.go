@@ -71,7 +71,7 @@ func route(method, path string, routes []web.RouteInfo) routed {
 	return out
 }
 
-// nearRoutes are those with a path like this one, else those that begin alike.
+// nearRoutes are those with a path like this one, else those that begin alike, the shortest first.
 func nearRoutes(path string, routes []web.RouteInfo) []string {
 	var paths []string
 	for _, r := range routes {
@@ -88,7 +88,7 @@ func nearRoutes(path string, routes []web.RouteInfo) []string {
 	}
 	like := configs.Nearest(first(path), heads)
 	var near []string
-	for _, r := range routes {
+	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
 		if r.Path == nearest || like != "" && first(r.Path) == like {
 			near = append(near, r.Method+" "+r.Path)
 		}

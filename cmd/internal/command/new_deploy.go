@@ -68,7 +68,7 @@ func deployed(e program.Environment) ([]fresh.Deployed, error) {
 	for _, m := range e.Program.Modules {
 		d := fresh.Deployed{Name: m.Name, Data: slices.Contains(storing, m.Name), Secrets: make(map[string]string)}
 		for _, entry := range s.Entries() {
-			if entry.Secret && entry.Env != "" && strings.HasPrefix(entry.Key, m.Name+".") {
+			if entry.Secret && !entry.Optional && entry.Env != "" && strings.HasPrefix(entry.Key, m.Name+".") {
 				d.Secrets[entry.Key] = entry.Env
 			}
 		}

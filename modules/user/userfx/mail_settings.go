@@ -19,7 +19,7 @@ type MailSettings struct {
 	SMTP       string        `yaml:"smtp" help:"SMTP server as host:port; if empty, a node on loopback writes mails into its data dir, and any other sends none"`
 	TLS        string        `yaml:"tls" help:"starttls, implicit or none; auto means implicit for port 465, none for a server on loopback, and else starttls"`
 	Username   string        `yaml:"username" help:"user name at the SMTP server; empty means no authentication"`
-	Password   string        `yaml:"password" secret:"true" help:"password at the SMTP server"`
+	Password   string        `yaml:"password" secret:"optional" help:"password at the SMTP server"`
 	From       string        `yaml:"from" help:"sender of mails, such as Shop <shop@example.com>"`
 	URL        string        `yaml:"url" help:"public address of the gateway, such as https://shop.example.com; links in mails begin with it"`
 	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for reset links; empty means the built-in page below url"`

@@ -32,7 +32,7 @@ func (c *call) on(ctx context.Context, conn Conn, limit int) error {
 		}
 		return err
 	}
-	found, err := conn.QueryContext(ctx, c.text, c.args...) //nolint:rowserrcheck // readRows does
+	found, err := conn.QueryContext(ctx, c.text, c.args...)
 	if err == nil {
 		c.rows, err = readRows(found, limit)
 	}
