@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/storage/internal/interruptible"
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
 )
@@ -52,6 +53,14 @@ func (s sqlStore) Explain(err error) error { return s.db.engine.explain(err) }
 
 func (s sqlStore) Again(ctx context.Context, work func() error) error {
 	return s.db.engine.(*server).again(ctx, work)
+}
+
+func (s sqlStore) Stream() (done func(), ok bool) {
+	if !s.db.Shared() {
+		return func() {}, true
+	}
+	_, pool := s.db.engine.sqlReaders()
+	return pgdriver.Stream(pool)
 }
 
 func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {

@@ -76,12 +76,14 @@ var errRefused = errors.New("refused")
 // TestSQL runs its cases one after the other on one store, and each leaves it empty. Write functions run twice in the file.
 func TestSQL(t *testing.T) {
 	onBoth(t, func(t *testing.T, p storage.Params) {
-		p.Twice = true
+		if p.Twice = true; p.Server != nil {
+			p.Server.Database = p.Server.Database.WithConnections(4) // the least that a node takes by itself
+		}
 		h := openHandled(t, p)
 		for name, test := range map[string]func(*testing.T, handled){
 			"statements by themselves": sqlAlone, "joins a write": sqlJoins, "savepoints": sqlSavepoints, "begin": sqlBegin,
 			"read-only": sqlReadOnly, "misuse": sqlMisuse, "cancelled": sqlCancelled, "large results": sqlLarge, "concurrent": sqlConcurrent,
-			"conflicts": sqlConflicts,
+			"conflicts": sqlConflicts, "replayed arguments": sqlReplayedArguments,
 		} {
 			t.Run(name, func(t *testing.T) {
 				test(t, h)
@@ -302,7 +304,7 @@ const large = `WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n
 
 var filler = strings.Repeat("x", 100_000)
 
-// sqlLarge keeps more large results open than a file has readers.
+// sqlLarge keeps more large results open than there are connections.
 func sqlLarge(t *testing.T, h handled) {
 	var open []*sql.Rows
 	for range 9 {
@@ -488,4 +490,25 @@ func TestUniqueKey(t *testing.T) {
 			require.Equal(t, want, storage.UniqueKey(fmt.Errorf("wrapped: %w", err)), "%v", err)
 		}
 	})
+}
+
+// shout is written as JSON in upper case, but only through a pointer.
+type shout int
+
+func (*shout) MarshalJSON() ([]byte, error) { return []byte(`"HEY"`), nil }
+
+func sqlReplayedArguments(t *testing.T, h handled) {
+	if !h.Shared() {
+		t.Skip("a file has one writer")
+	}
+	ctx := t.Context()
+	require.NoError(t, add(ctx, h.sql, "a"))
+	tx := h.begin(t, ctx)
+	_, err := tx.ExecContext(ctx, `INSERT INTO notes VALUES ('b', $1::jsonb::text)`, new(shout))
+	require.NoError(t, err)
+	run(t, ctx, h.sql, `UPDATE notes SET body = 'theirs' WHERE id = 'a'`)
+	run(t, ctx, tx, `DELETE FROM notes WHERE id = 'a'`)
+	require.NoError(t, tx.Commit())
+	require.Equal(t, map[string]string{"b": `"HEY"`}, h.all(t, ctx))
+	h.take(t)
 }

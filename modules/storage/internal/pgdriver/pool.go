@@ -43,6 +43,9 @@ type Pool struct {
 	host   atomic.Int32
 	direct atomic.Bool
 
+	// streams is how many connections are kept by results that their callers read at their own pace: see Stream.
+	streams atomic.Int32
+
 	// life is held while the first user comes or the last one leaves.
 	life    sync.Mutex
 	users   int

@@ -28,6 +28,19 @@ func SessionOf(on *sql.Conn, work func(*Session) error) error {
 	})
 }
 
+// Stream reports whether one more result of such a sql.DB may keep its connection until done is called. Half of the pool is kept from
+// that, for all other work of the node.
+func Stream(db *sql.DB) (done func(), ok bool) {
+	p := db.Driver().(*connector).pool
+	_, limit := p.Use()
+	done = func() { p.streams.Add(-1) }
+	if int(p.streams.Add(1)) > limit/2 {
+		done()
+		return nil, false
+	}
+	return done, true
+}
+
 type connector struct {
 	pool *Pool
 	role Role

@@ -25,6 +25,8 @@ type Store interface {
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce runs fn once, with the pool of the readers.
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
+	// Stream reports whether a result may keep its reader until done is called. On PostgreSQL the modules of a node share connections.
+	Stream() (done func(), ok bool)
 	// Again runs work, and again after a pause as long as it fails with a conflict. Only PostgreSQL has it.
 	Again(ctx context.Context, work func() error) error
 	// Explain gives an error of the database its meaning for callers.
@@ -172,13 +174,19 @@ func (h *Handle) stream(r *rows) bool {
 	default:
 		return false
 	}
-	if !h.enter() {
+	done, ok := h.store.Stream()
+	if ok && !h.enter() {
+		done()
+		ok = false
+	}
+	if !ok {
 		<-h.streams
 		return false
 	}
 	rest := r.rest
 	end := func() {
 		_ = rest.Close() // the reader of the rows gets the error
+		done()
 		<-h.streams
 		h.busy.Done()
 	}

@@ -143,7 +143,13 @@ func frozen(arg any) (_ any, fixed bool) {
 	}
 	switch k := v.Kind(); {
 	case k == reflect.Pointer:
-		return frozen(v.Elem().Interface())
+		value, fixed := frozen(v.Elem().Interface())
+		if reflect.TypeOf(value) != v.Type().Elem() {
+			return value, fixed
+		}
+		p := reflect.New(v.Type().Elem()) // a method of the pointer, such as MarshalJSON, may decide what is written
+		p.Elem().Set(reflect.ValueOf(value))
+		return p.Interface(), fixed
 	case k == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():
 		return reflect.ValueOf(bytes.Clone(v.Bytes())).Convert(v.Type()).Interface(), true
 	default:

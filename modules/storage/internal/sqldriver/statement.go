@@ -38,17 +38,19 @@ func parse(text string) statement {
 		room                            [6]string
 		head                            = room[:0] // the first tokens
 		changes, ended, isScript, hides bool
-		question, dollar                bool
+		question, dollar, hasBody       bool
 	)
 	for _, token := range tokens(text) {
 		if token == ";" {
 			ended = len(head) > 0
 			continue
 		}
-		if ended { // END may be that of a trigger
-			ended, isScript = false, true
-			hides = hides || isOneOf(token, "BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")
+		if ended { // END closes the body of a trigger or a function, and otherwise commits
+			closes := hasBody && isOneOf(token, "END")
+			ended, isScript, hasBody = false, true, hasBody && !closes
+			hides = hides || !closes && isControl(token)
 		}
+		hasBody = hasBody || isOneOf(token, "BEGIN")
 		if len(head) < cap(head) && (len(head) > 0 || token != "(") {
 			head = append(head, token)
 		}
@@ -65,12 +67,16 @@ func parse(text string) statement {
 		if !changes && !isScript {
 			st.kind = reads
 		}
-	case isOneOf(head[0], "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE"):
+	case isControl(head[0]):
 		if st.kind = controls; !isScript {
 			st.kind, st.savepoint = savepointIn(head)
 		}
 	}
 	return st
+}
+
+func isControl(first string) bool {
+	return isOneOf(first, "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE")
 }
 
 // savepointIn reads SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a.
@@ -109,12 +115,18 @@ func (st statement) numbered() string {
 		if token[0] != '?' {
 			continue
 		}
-		out, copied = append(append(out, st.text[copied:at]...), '$'), at+1
-		if token == "?" {
-			next++
-			out = strconv.AppendInt(out, int64(next), 10)
-		} else if n, err := strconv.Atoi(token[1:]); err == nil {
-			next = max(next, n) // as SQLite counts
+		n, err := strconv.Atoi(token[1:])
+		if err != nil {
+			n = next + 1
+		}
+		next = max(next, n) // as SQLite counts
+		out, copied = append(out, st.text[copied:at]...), at+len(token)
+		if at > 0 && isWord(st.text[at-1]) { // LIMIT$1 would be one word
+			out = append(out, ' ')
+		}
+		out = strconv.AppendInt(append(out, '$'), int64(n), 10)
+		if copied < len(st.text) && isWord(st.text[copied]) {
+			out = append(out, ' ')
 		}
 	}
 	return string(append(out, st.text[copied:]...))

@@ -16,6 +16,7 @@ var kinds = map[string]kind{
 
 	"BEGIN": controls, "commit;": controls, "END": controls, "ROLLBACK": controls, "ROLLBACK TRANSACTION": controls, "ROLLBACK WORK a": controls,
 	"SAVEPOINT": controls, "SAVEPOINT a; DELETE FROM t": controls, "; COMMIT": controls, "DELETE FROM t; COMMIT": controls,
+	"DELETE FROM t; END": controls, "DELETE FROM t; ABORT": controls, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END; END": controls,
 
 	"SAVEPOINT A": setsSavepoint, "RELEASE a": releasesSavepoint, `RELEASE SAVEPOINT "a";`: releasesSavepoint,
 	"ROLLBACK TO a": rollsBackToSavepoint, "rollback transaction to savepoint `a`": rollsBackToSavepoint,
@@ -35,6 +36,7 @@ func TestNumbered(t *testing.T) {
 	st := parse(`SELECT ?, '?''?', "?", $$?$$, ?5, ? -- ?`)
 	require.True(t, st.questions)
 	require.Equal(t, `SELECT $1, '?''?', "?", $$?$$, $5, $6 -- ?`, st.numbered())
+	require.Equal(t, `SELECT 1 LIMIT $1 OFFSET $7`, parse(`SELECT 1 LIMIT?OFFSET?7`).numbered())
 	require.False(t, parse(`SELECT data ? $1`).questions)
 }
 
