@@ -107,6 +107,7 @@ func New(p Params) (*DB, error) {
 	case p.Log == nil:
 		return nil, errors.New("storage of " + p.Module + ": no logger is given")
 	}
+	p.Migrations = portable.InUTF8(p.Migrations)
 	d := &DB{
 		module:     p.Module,
 		dir:        p.Dir,

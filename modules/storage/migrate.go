@@ -34,7 +34,7 @@ const namesake = "part "
 // Parts are migrated in the order they were attached, and before the module: a module knows its parts and may build
 // on their tables, a part knows no module.
 func (d *DB) Attach(name string, migrations fs.FS) {
-	p := part{name, name + versionSuffix, migrations}
+	p := part{name, name + versionSuffix, portable.InUTF8(migrations)}
 	if name == d.module {
 		p.name = namesake + name
 	}

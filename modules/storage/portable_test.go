@@ -3,10 +3,12 @@ package storage_test
 import (
 	"context"
 	"database/sql"
+	"encoding/binary"
 	"encoding/json"
 	"testing"
 	"testing/fstest"
 	"time"
+	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,7 +45,8 @@ func TestPortableColumns(t *testing.T) {
 			price numeric(20, 2) NOT NULL DEFAULT 123456789012345678.91 CHECK (price >= 0),
 			extra jsonb NOT NULL DEFAULT '{"a": 1}'::jsonb
 		);
-		CREATE INDEX sales_by_price ON sales (price);`)}
+		CREATE INDEX sales_by_price ON sales (price);
+		CREATE TABLE defaults (id uuid DEFAULT gen_random_uuid(), ok boolean DEFAULT 'true', raw bytea DEFAULT '\x00ff', day date DEFAULT now());`)}
 		db, run, err := opened(t, p)
 		require.NoError(t, err)
 		require.Empty(t, db.Problems())
@@ -83,6 +86,12 @@ func TestPortableColumns(t *testing.T) {
 			require.EqualValues(t, 2, get("SELECT id FROM sales WHERE price = $1", "9.500"))
 			require.EqualValues(t, 0, get("SELECT count(*) FROM sales WHERE price = $1", "123456789012345678.90"))
 			require.Equal(t, "b", get("SELECT extra ->> 'a' FROM sales WHERE id = 2"))
+			require.Equal(t, noon, get("SELECT CAST(min(at) AS timestamptz) FROM sales"))
+			require.EqualValues(t, 2, get("SELECT count(*) FROM sales WHERE at > cast(CAST($1 AS timestamptz)AS timestamp with time zone)", noon))
+			require.EqualValues(t, 3, get("SELECT count(*) FROM sales WHERE day = CAST('2026-01-31' AS date)"))
+			require.Equal(t, []byte("[1]"), get("SELECT CAST('[1]' AS jsonb)"))
+			require.Equal(t, []byte{0, 255}, get("INSERT INTO defaults DEFAULT VALUES RETURNING raw"))
+			require.Regexp(t, `^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`, get("SELECT CAST(id AS uuid) FROM defaults WHERE ok"))
 			require.Equal(t, []byte("1.50"), get("DELETE FROM sales WHERE id = 3 RETURNING extra"))
 			require.EqualValues(t, 4, get("INSERT INTO sales DEFAULT VALUES RETURNING id"))
 		})
@@ -93,7 +102,8 @@ func TestPortableColumns(t *testing.T) {
 func TestPortableColumnsRefuse(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
-	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), day date, extra jsonb);`)}
+	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), day date,
+		extra jsonb NOT NULL DEFAULT '1' CONSTRAINT short CHECK (length(extra) < 9), price numeric, CHECK (price <> 13));`)}
 	_, run, err := opened(t, p)
 	require.NoError(t, err)
 	run(func(ctx context.Context, c storage.DBTX) {
@@ -102,11 +112,17 @@ func TestPortableColumnsRefuse(t *testing.T) {
 			value  any
 			says   string
 		}{
-			{"at", "2026-01-01T00:00:00Z", "at takes a time.Time, now() or timestamptz(text)"},
+			{"at", "2026-01-01T00:00:00Z", "write a time.Time, now() or timestamptz(text)"},
 			{"at", time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), "years 0 to 9999"},
-			{"at", time.Time{}, "CHECK constraint failed: at ("},
-			{"day", time.Unix(1, 0), "day takes a time.Time at midnight in UTC"},
-			{"extra", "{", "extra takes JSON"},
+			{"at", time.Time{}, "CHECK constraint failed: at > '2000'"},
+			{"day", time.Unix(1, 0), "write a time.Time at midnight in UTC */ day"},
+			{"extra", "{", "write JSON */ extra"},
+			{"extra", "123456789", "CHECK constraint failed: short"},
+			{"price", 13, "CHECK constraint failed: price <> 13"},
+			{"price", "", "write a number"},
+			{"price", "1,50", "write a number"},
+			{"price", "1.000.000", "write a number"},
+			{"price", []byte("1"), "write a number"},
 		} {
 			_, err := c.ExecContext(ctx, "INSERT INTO a ("+row.column+") VALUES ($1)", row.value)
 			require.ErrorContains(t, err, row.says)
@@ -117,6 +133,33 @@ func TestPortableColumnsRefuse(t *testing.T) {
 	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (n serial);`)}
 	_, _, err = opened(t, p)
 	require.ErrorContains(t, err, "00001_a.sql: column n of table a counts up")
+}
+
+// TestMigrationsAsEditorsSaveThem also has a Down part, which is never run and so is not refused.
+func TestMigrationsAsEditorsSaveThem(t *testing.T) {
+	onBoth(t, func(t *testing.T, p storage.Params) {
+		saved := func(table string) string {
+			return "\uFEFF--+holon portable\r\n-- +goose Up\r\nCREATE TABLE " + table + " (at timestamptz DEFAULT now(), s text DEFAULT 'é😀');\r\n" +
+				"-- +goose down\r\nALTER TABLE " + table + " ADD old timestamp;\r\n"
+		}
+		wide := func(order binary.ByteOrder, text string) []byte {
+			data, err := binary.Append(nil, order, utf16.Encode([]rune(text)))
+			require.NoError(t, err)
+			return data
+		}
+		p.Migrations = fstest.MapFS{
+			"00001_a.sql": {Data: []byte(saved("a"))},
+			"00002_b.sql": {Data: wide(binary.LittleEndian, saved("b"))},
+			"00003_c.sql": {Data: wide(binary.BigEndian, saved("c"))},
+		}
+		db, _, err := opened(t, p)
+		require.NoError(t, err)
+		for _, table := range []string{"a", "b", "c"} {
+			var text string
+			require.NoError(t, storage.SQL(db).QueryRowContext(t.Context(), "INSERT INTO "+table+" DEFAULT VALUES RETURNING *").Scan(new(time.Time), &text))
+			require.Equal(t, "é😀", text)
+		}
+	})
 }
 
 // TestChangeToPortableColumns follows docs/sql.md, with rows that were written before.

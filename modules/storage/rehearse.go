@@ -6,9 +6,10 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/pressly/goose/v3"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // Rehearse runs all migrations that a server gets in a transaction on an empty schema, so that the caller can see which tables they make.
@@ -30,7 +31,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 			if err != nil {
 				return err
 			}
-			up, _, _ := strings.Cut(string(text), "-- +goose Down")
+			up := portable.Up(string(text))
 			if _, err := tx.ExecContext(ctx, concurrently.ReplaceAllString(up, "$1")+"\n;SELECT"); err != nil {
 				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
 			}

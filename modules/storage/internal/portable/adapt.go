@@ -24,6 +24,10 @@ func Adapt(sql string) (string, error) {
 	if len(errs) > 0 {
 		return "", errors.Join(errs...)
 	}
+	return apply(sql, edits), nil
+}
+
+func apply(sql string, edits []edit) string {
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.start, b.start) })
 	var out strings.Builder
 	done := 0
@@ -31,7 +35,7 @@ func Adapt(sql string) (string, error) {
 		out.WriteString(sql[done:max(done, e.start)] + e.text)
 		done = max(done, e.end)
 	}
-	return out.String() + sql[done:], nil
+	return out.String() + sql[done:]
 }
 
 // edit replaces a part of the SQL.
@@ -101,7 +105,8 @@ func (c *column) adapt() error {
 		inner, after, _ := c.typ[at:].group()
 		name, arguments = slices.Concat(c.typ[:at], after), "("+inner.join("")+")"
 	}
-	of := families[strings.ToLower(name.join(" "))]
+	typ := strings.ToLower(name.join(" "))
+	of := families[typ]
 	switch identity := c.identity(); {
 	case of == serials, of == integers && identity != nil:
 		return c.countUp(identity)
@@ -112,25 +117,22 @@ func (c *column) adapt() error {
 	case of == decimals && strings.Contains(arguments, "-"):
 		return errors.New("has a negative scale, which a file cannot keep: use a scale of 0")
 	case of == times:
-		c.declare(timeType, "takes a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
+		c.declare(timeType, "a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
 	case of == dates:
-		c.declare(dateType, "takes a time.Time at midnight in UTC", c.name+" GLOB '????-??-?? 00:00:00.000000Z'")
+		c.declare(dateType, "a time.Time at midnight in UTC", c.name+" GLOB '????-??-?? 00:00:00.000000Z'")
 	case of == documents:
-		c.declare(jsonType, "takes JSON", c.name+" IS NULL OR json_valid(CAST("+c.name+" AS text))")
+		c.declare(jsonType, "JSON", c.name+" IS NULL OR json_valid(CAST("+c.name+" AS text))")
 	case of == decimals:
-		c.replace(c.typ, decimalType+arguments+" COLLATE "+decimalCollation)
+		c.declare(decimalType+arguments+" COLLATE "+decimalCollation, "a number such as 12.50",
+			c.name+" GLOB '*[0-9]*' AND "+c.name+" NOT GLOB '*[^0-9.eE+-]*' AND "+c.name+" NOT GLOB '*.*.*'")
 	}
-	return c.adaptDefault(of)
+	return c.adaptDefault(typ)
 }
 
-// declare gives the column a type and a check. SQLite's error has the name of the check, so that says what to write.
+// declare gives the column a type and a check. SQLite's error quotes the check, so a comment in it says what to write. It has no name,
+// because SQLite would give that to the next checks too.
 func (c *column) declare(typ, takes, check string) {
-	name := strings.ReplaceAll(c.name, `"`, "") + " " + takes
-	c.replace(c.typ, typ+` CONSTRAINT "`+name+`" CHECK (`+check+`)`)
-	if len(c.rest) > 0 && !c.rest[0].is("CONSTRAINT") && c.rest.find("CHECK") >= 0 { // SQLite would give it the same name
-		at := c.rest[c.rest.find("CHECK")]
-		c.edits = append(c.edits, edit{at.start, at.start, "CONSTRAINT " + c.name + " "})
-	}
+	c.replace(c.typ, typ+" CHECK (/* write "+takes+" */ "+check+")")
 }
 
 // identity returns the words GENERATED … AS IDENTITY, nil if the column has none.
@@ -158,56 +160,4 @@ func (c *column) countUp(identity tokens) error {
 		c.replace(identity, "")
 	}
 	return nil
-}
-
-// adaptDefault drops a cast, and has times written as a file keeps them.
-func (c *column) adaptDefault(of family) error {
-	at := c.rest.find("DEFAULT")
-	if at < 0 || at == c.rest.find("SET DEFAULT")+1 && at > 0 { // of a foreign key
-		return nil
-	}
-	whole := c.rest[at+1:]
-	if whole = whole[:endOfClause(whole)]; len(whole) == 0 {
-		return nil
-	}
-	value := whole
-	if inner, rest, ok := value.group(); ok && len(rest) == 0 && len(inner) > 0 {
-		value = inner
-	}
-	if len(value) > 2 && value[1].is("::") && value[0].text[0] == '\'' {
-		value = value[:1]
-	}
-	text := value.join("")
-	switch word := strings.ToLower(text); {
-	case of == times && (word == "now()" || word == "current_timestamp"):
-		return c.computedDefault(whole, "(now())")
-	case of == dates && word == "current_date":
-		return c.computedDefault(whole, "(date('now') || ' 00:00:00.000000Z')")
-	case (of == times || of == dates) && len(value) == 1 && text[0] == '\'':
-		stored, err := normalTime(strings.Trim(text, "'"))
-		if err != nil {
-			return fmt.Errorf("has a default that a file cannot keep: %w", err)
-		}
-		c.replace(whole, "'"+stored+"'")
-	case of == decimals && isDecimal(text): // SQLite would read it as a floating-point number
-		c.replace(whole, "'"+text+"'")
-	case len(value) == 1 && len(whole) > 1:
-		c.replace(whole, text)
-	}
-	return nil
-}
-
-// computedDefault refuses what SQLite does only to an empty table: the migration would pass its tests and fail in production.
-func (c *column) computedDefault(ts tokens, text string) error {
-	if c.added {
-		return errors.New("has a default that SQLite cannot add to a table with rows: " +
-			"give it none or a fixed one such as '1970-01-01 00:00:00Z', and set the rows with UPDATE")
-	}
-	c.replace(ts, text)
-	return nil
-}
-
-func isDecimal(text string) bool {
-	_, ok := ParseDecimal(text)
-	return ok
 }

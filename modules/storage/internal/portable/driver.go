@@ -72,7 +72,7 @@ func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 }
 
 func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	inner, err := as[sqliteStmt](c.sqliteConn.PrepareContext(ctx, query))
+	inner, err := as[sqliteStmt](c.sqliteConn.PrepareContext(ctx, adaptCasts(query)))
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,11 @@ func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, er
 }
 
 func (c conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return wrapRows(c.sqliteConn.QueryContext(ctx, query, args))
+	return wrapRows(c.sqliteConn.QueryContext(ctx, adaptCasts(query), args))
+}
+
+func (c conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return c.sqliteConn.ExecContext(ctx, adaptCasts(query), args)
 }
 
 type stmt struct{ sqliteStmt }

@@ -1,10 +1,9 @@
 package portable
 
 import (
-	"fmt"
-	"io"
 	"io/fs"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,14 +11,8 @@ import (
 // Directive is the line by which a migration has its columns adapted.
 const Directive = "-- +holon portable"
 
-func asks(migration string) bool {
-	for line := range strings.Lines(migration) {
-		if strings.TrimSpace(line) == Directive {
-			return true
-		}
-	}
-	return false
-}
+// asks allows the blanks that goose allows in its lines.
+var asks = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
 // Asked reports whether one of the migrations has the directive. Those that cannot be read fail when they are run.
 func Asked(migrations fs.FS) bool {
@@ -33,40 +26,22 @@ func Asked(migrations fs.FS) bool {
 }
 
 // ForFile returns the migrations as SQLite gets them. Opening one fails if Adapt refuses it.
-func ForFile(migrations fs.FS) fs.FS { return adaptedFS{migrations} }
-
-type adaptedFS struct{ fs.FS }
-
-func (a adaptedFS) Open(name string) (fs.File, error) {
-	if !strings.HasSuffix(name, ".sql") {
-		return a.FS.Open(name)
-	}
-	text, err := fs.ReadFile(a.FS, name)
-	if err != nil {
-		return nil, err
-	}
-	sql := string(text)
-	if asks(sql) {
-		if sql, err = Adapt(sql); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+func ForFile(migrations fs.FS) fs.FS {
+	return rewritten{migrations, func(name, text string) (string, error) {
+		if !strings.HasSuffix(name, ".sql") || !asks(text) {
+			return text, nil
 		}
-	}
-	f, err := a.FS.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	return adaptedFile{f, strings.NewReader(sql)}, nil
+		up := Up(text)
+		adapted, err := Adapt(up)
+		return adapted + text[len(up):], err
+	}}
 }
 
-// Stat does not adapt: goose passes over a file whose Stat fails.
-func (a adaptedFS) Stat(name string) (fs.FileInfo, error) { return fs.Stat(a.FS, name) }
+// down matches the line as goose reads it.
+var down = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 
-type adaptedFile struct {
-	fs.File
-	text io.Reader
-}
-
-func (f adaptedFile) Read(p []byte) (int, error) { return f.text.Read(p) }
+// Up returns a migration without the part that undoes it, which holon never runs.
+func Up(migration string) string { return down.Split(migration, 2)[0] }
 
 // Tables returns the names of the tables that the migrations in some folders leave, in lower case.
 func Tables(migrations fs.FS, folders ...string) (tables []string) {
@@ -74,8 +49,7 @@ func Tables(migrations fs.FS, folders ...string) (tables []string) {
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {
 			text, _ := fs.ReadFile(migrations, name) // as in Asked
-			up, _, _ := strings.Cut(string(text), "-- +goose Down")
-			for _, statement := range scan(up).split(";") {
+			for _, statement := range scan(Up(string(text))).split(";") {
 				tables = afterStatement(tables, statement)
 			}
 		}
