@@ -57,7 +57,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetErr(&text.Visible{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		newRun(e), newDev(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(), newVersion(e.Program),
+		newRun(e), newDev(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(e.Program.Name), newVersion(e.Program),
 	)
 	// Cobra adds these two when it runs; added now, their arguments are checked like everybody's.
 	root.InitDefaultCompletionCmd()
