@@ -62,12 +62,12 @@ func TestOutputThatIsNoStructIsRefused(t *testing.T) {
 
 func TestRoutesAreSorted(t *testing.T) {
 	t.Parallel()
-	keyed := web.Route{Method: "POST", Path: "/books", ID: "add-book", Keyed: true}
+	keyed := web.Route{Method: "POST", Path: "/books", ID: "add-book", Keyed: true, Roles: []string{"editor", "admin"}}
 	a, err := mounting(surface("films", public("GET", "/a")), surface("books", keyed, public("GET", "/books")))
 	require.NoError(t, err)
 	require.Equal(t, []web.RouteInfo{
 		{Module: "films", Method: "GET", Path: "/a", ID: "get-a", Access: web.Public},
 		{Module: "books", Method: "GET", Path: "/books", ID: "get-books", Access: web.Public},
-		{Module: "books", Method: "POST", Path: "/books", ID: "add-book", Access: web.SignedIn, Keyed: true},
+		{Module: "books", Method: "POST", Path: "/books", ID: "add-book", Access: web.SignedIn, Keyed: true, Roles: "editor,admin"},
 	}, a.Routes())
 }

@@ -115,7 +115,8 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	r.takesRaw, r.takesForm, r.Lenient = takesRaw, takesRaw && isForm(raw.Type), r.Lenient || a.lenient
 	a.lenientOps[r.ID] = r.Lenient
 	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
-	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope, Yields: r.Yields}
+	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope,
+		Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ",")}
 	op := huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
 		Tags: []string{a.module}, DefaultStatus: r.Status, Responses: a.answersOf(r),
@@ -162,8 +163,10 @@ type RouteInfo struct {
 	Alone bool
 	// Scope is the route's.
 	Scope string
-	// Yields is the route's too.
-	Yields bool
+	// Yields and Knows are the route's too.
+	Yields, Knows bool
+	// Roles are the route's, separated by commas.
+	Roles string
 }
 
 // edgeCodes are the failures that the edge itself may answer with, whatever the owner does.

@@ -58,6 +58,9 @@ type routeDescription struct {
 	Path   string `json:"path"`
 	Public bool   `json:"public"`
 	Keyed  bool   `json:"keyed"`
+	// Knows says that sign-in is optional on a public route. A caller needs one of Roles, if there are any.
+	Knows bool     `json:"knows,omitempty"`
+	Roles []string `json:"roles,omitempty"`
 }
 
 type topicDescription struct {
@@ -138,7 +141,7 @@ func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []descr
 		if api != nil {
 			for _, r := range api.Routes() {
 				if r.Module == m.Name {
-					d.Routes = append(d.Routes, routeDescription{r.Method, r.Path, r.Access == web.Public, r.Keyed})
+					d.Routes = append(d.Routes, routeOf(r))
 				}
 			}
 		}
@@ -146,6 +149,14 @@ func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []descr
 	}
 	slices.SortFunc(list, func(x, y description) int { return strings.Compare(x.Name, y.Name) })
 	return list
+}
+
+func routeOf(r web.RouteInfo) routeDescription {
+	d := routeDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, Keyed: r.Keyed, Knows: r.Knows}
+	if r.Roles != "" {
+		d.Roles = strings.Split(r.Roles, ",")
+	}
+	return d
 }
 
 func methods(m modules.Module) []methodDescription {
@@ -172,7 +183,7 @@ func addedCallers(list []modules.Grant, method string) (callers []string) {
 
 // callersInWords lists who may call a method.
 func callersInWords(m methodDescription) string {
-	return strings.Join(m.Callers, ", ") + when(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
+	return cmp.Or(strings.Join(m.Callers, ", "), "nobody") + when(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
 		when(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
 }
 
@@ -250,7 +261,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 			fmt.Fprintf(t, "  method\t%s\tfor %s\t%s\n", m.Name, callersInWords(m), when(m.Idempotent, "idempotent"))
 		}
 		for _, r := range d.Routes {
-			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r.Public), when(r.Keyed, "Idempotency-Key"))
+			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r), when(r.Keyed, "Idempotency-Key"))
 		}
 		for _, topic := range d.Topics {
 			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s\n", topic.Name, topic.Schema, to(topic))
@@ -304,11 +315,18 @@ func plural(l *admin.LaterStatus) string {
 	}
 }
 
-func access(public bool) string {
-	if public {
+// access says who may use a route.
+func access(r routeDescription) string {
+	switch {
+	case r.Public && r.Knows:
+		return "sign-in optional"
+	case r.Public:
 		return "public"
+	case len(r.Roles) > 0:
+		return "role " + strings.Join(r.Roles, " or ")
+	default:
+		return "signed in"
 	}
-	return "signed in"
 }
 
 // to says who gets the events of a topic.

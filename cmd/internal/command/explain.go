@@ -171,7 +171,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run fun
 	}
 	fmt.Fprintf(w, "%s %s is taken by %s %s of module %s\n", x.Method, text.Printable(x.Path), x.Route.Method, x.Route.Path, x.Module)
 	t := text.NewTable()
-	t.Row("  who may", strings.Join(slices.DeleteFunc([]string{access(x.Route.Public), when(x.Route.Keyed, "Idempotency-Key")}, func(s string) bool { return s == "" }), ", "))
+	t.Row("  who may", strings.Join(slices.DeleteFunc([]string{access(*x.Route), when(x.Route.Keyed, "Idempotency-Key")}, func(s string) bool { return s == "" }), ", "))
 	if len(x.Calls) > 0 {
 		t.Row("  may call", strings.Join(x.Calls, ", "))
 	}

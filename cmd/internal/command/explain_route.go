@@ -50,7 +50,7 @@ func route(method, path string, routes []web.RouteInfo) routed {
 	}
 	if r, ok := match(method); ok {
 		out.Module = r.Module
-		out.Route = &routeDescription{r.Method, r.Path, r.Access == web.Public, r.Keyed}
+		out.Route = new(routeOf(r))
 		return out
 	}
 	var allow []string

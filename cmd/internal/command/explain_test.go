@@ -46,7 +46,7 @@ func TestRouteOfARequest(t *testing.T) {
 func TestExplanationInWords(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	x := explanation{routed: routed{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{"POST", "/orders", false, true}}}
+	x := explanation{routed: routed{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", Keyed: true}}}
 	x.describe(tested)
 	x.To = &admin.CandidateList{Node: "g", Gateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
 		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.TakenFirst},
