@@ -80,6 +80,8 @@ type Node struct {
 	Server func(module string) *storage.Server
 	// Ports are the addresses on which this process listens.
 	Ports *Ports
+	// HTTPAddr is the setting http.addr, also on a node that runs no gateway and does not listen there.
+	HTTPAddr string
 	// Roots are the certificate authorities that are trusted for outside services; nil means those of the system.
 	Roots *x509.CertPool
 }

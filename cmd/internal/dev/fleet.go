@@ -49,8 +49,11 @@ func (f *fleet) start(ctx context.Context, p Plan, s *socket) (err error) {
 		f.waves = append(f.waves, nil)
 		for _, flags := range wave {
 			var public *os.File
-			if i == len(waves)-1 && s.file != nil {
-				public, flags["http-addr"] = s.file, s.addr
+			if s.file != nil {
+				flags["http-addr"] = s.addr // a node without the gateway needs it for links in mails
+				if i == len(waves)-1 {
+					public = s.file
+				}
 			}
 			n, err := f.launch(p, flags, public)
 			if err != nil {

@@ -90,6 +90,6 @@ func identity(s *settings.Settings, f *folder.Folder) (modules.Node, error) {
 	return modules.Node{
 		Server: server,
 		Name:   f.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
-		Ports: new(modules.Ports), Roots: roots,
+		Ports: new(modules.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
 	}, nil
 }

@@ -94,11 +94,22 @@ func (d delivery) courier() (*links.Courier, error) {
 	default:
 		return nil, nil
 	}
-	// A node without a gateway assumes one at the default address.
-	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], "127.0.0.1:8080")), "/")
+	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], gatewayAt(d.Node.HTTPAddr))), "/")
 	return links.NewCourier(d.Queue, d.Accounts, links.Texts{
 		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: d.Options.Texts,
 	}, sender), nil
+}
+
+// gatewayAt returns the address at which a node without a gateway assumes one: on this machine, at the port of http.addr.
+func gatewayAt(httpAddr string) string {
+	host, port, err := net.SplitHostPort(httpAddr)
+	if err != nil || port == "0" {
+		host, port = "", "8080"
+	}
+	if !isLoopback(host) {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, port)
 }
 
 // onLoopback reports whether no other machine can connect to the node. A Unix socket has no host.

@@ -84,3 +84,13 @@ func TestWhoSendsMail(t *testing.T) {
 	_, err = links.NewService(queue, core.Addresses{}).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
 	require.ErrorContains(t, err, "not set up to send mail")
 }
+
+func TestGatewayAt(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		"localhost:9000": "localhost:9000", "[::1]:9000": "[::1]:9000", ":9000": "127.0.0.1:9000", "[::]:9000": "127.0.0.1:9000",
+		"127.0.0.1:0": "127.0.0.1:8080", "": "127.0.0.1:8080",
+	} {
+		require.Equal(t, want, gatewayAt(setting), setting)
+	}
+}
