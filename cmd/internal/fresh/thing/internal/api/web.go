@@ -21,7 +21,7 @@ type listQuery struct {
 // is for those who have signed in, and contract.PrincipalOf(ctx) tells the rules who that is.
 func NewSurface(s thing.Service) web.Surface {
 	return web.Surface{Module: "thing", Routes: func(a *web.API) {
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a thing", Access: web.Public,
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a new thing", Access: web.Public,
 			Status: http.StatusCreated, Codes: []status.Code{status.StorageFull}},
 			func(ctx context.Context, in *body[thing.AddRequest]) (*body[thing.Thing], error) {
 				return respond(s.Add(ctx, in.Body))

@@ -68,7 +68,7 @@ func (c *Core) List(ctx context.Context, r thing.ListRequest) (out thing.Things,
 	return out, err
 }
 
-// Added handles the event that a thing was added, which may come late or twice. Its steps are kept together or not at all. One that asks another
+// Added handles the event of a new thing, which may come late or twice. Its steps are kept together or not at all. One that asks another
 // module or a service belongs before them: give events.OnPrepared a function for that, which runs again from the top after a crash.
 func (c *Core) Added(ctx context.Context, t thing.Thing) error {
 	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error {

@@ -26,7 +26,7 @@ func New(d *storage.DB) core.Store {
 	return storage.As(storage.Bind(d, prepare), func(q *db.Queries) core.Rows { return rows{q} })
 }
 
-// rows are core.Rows over the generated queries. A row converts to a Thing as long as both have the same fields.
+// rows are core.Rows over the generated queries. A row converts to the type Thing as long as both have the same fields.
 type rows struct{ q *db.Queries }
 
 func (r rows) Insert(ctx context.Context, name string) (thing.Thing, error) {
