@@ -73,10 +73,12 @@ func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 }
 
 // Problem fails the test unless the response is a problem with this status and code. It returns the problem's members.
+// In a program with its own error body, use [Reply.OK] with the error's status instead.
 func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "%s", r.Body)
-	require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"))
+	require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"),
+		"not a problem document: %s\nIf the program has its own error body, check it with Reply.OK", r.Body)
 	object := decode(t, r.Body)
 	require.Equal(t, code, object["code"], "%s", r.Body)
 	require.EqualValues(t, status, object["status"])
@@ -103,13 +105,16 @@ func HasNames(t *testing.T, object any, names ...string) {
 // Password is the password of every account that SignUp makes.
 const Password = "correct horse battery"
 
+const needsUserRoutes = `SignUp and SignIn need the routes of the user module. With NoRoutes, call Register and Login of ` +
+	`modulestest.Client[user.Service](n, "user", contract.Gateway)`
+
 // SignUp makes an account through the API and signs it in. It needs the user module with its routes, and takes the time of two password
-// hashes.
+// hashes. In a program without those routes, call Register and Login of the user module's [Client] instead.
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
 	made := n.Do(t, Request{Method: http.MethodPost, Path: "/users",
 		Body: map[string]string{"name": "Ada", "email": email, "password": Password}})
-	require.Equal(t, http.StatusCreated, made.Status, "%s", made.Body)
+	require.Equal(t, http.StatusCreated, made.Status, "POST /users: %s\n%s", made.Body, needsUserRoutes)
 	id, ok := decode(t, made.Body)["id"].(string)
 	require.True(t, ok)
 	return id, n.SignIn(t, email)
@@ -120,7 +125,7 @@ func (n *Node) SignIn(t *testing.T, email string) (token string) {
 	t.Helper()
 	session := n.Do(t, Request{Method: http.MethodPost, Path: "/sessions",
 		Body: map[string]string{"email": email, "password": Password}})
-	require.Equal(t, http.StatusCreated, session.Status, "%s", session.Body)
+	require.Equal(t, http.StatusCreated, session.Status, "POST /sessions: %s\n%s", session.Body, needsUserRoutes)
 	token, ok := decode(t, session.Body)["access_token"].(string)
 	require.True(t, ok)
 	return token
