@@ -47,6 +47,7 @@ type Config struct {
 	DatabaseModules     []string
 	DatabaseConnections int
 	DatabasePrefix      string
+	DatabaseTimeout     time.Duration
 	Data                Data
 	Delivery            Delivery
 	Log                 Log
@@ -70,13 +71,14 @@ type Delivery struct {
 }
 
 type Entry struct {
-	Key    string
-	Value  string
-	Source string
-	Env    string
-	Flag   string
-	Help   string
-	Secret bool
+	Key      string
+	Value    string
+	Source   string
+	Env      string
+	Flag     string
+	Help     string
+	Secret   bool
+	Optional bool
 }
 
 type Error struct {

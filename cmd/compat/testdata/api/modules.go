@@ -104,21 +104,26 @@ type Middleware struct {
 func (Middleware) Wrap(all ...Module) []Module
 
 type Module struct {
-	Name        string
-	About       string
-	Contract    contract.Contract
-	Needs       []string
-	Uses        []string
-	Grants      []Grant
-	Subscribers []contract.Subscriber
-	Settings    func() any
-	Client      any
-	Surface     any
-	HTTP        *HTTP
-	Offer       fx.Option
-	StopTimeout time.Duration
+	Name           string
+	About          string
+	Contract       contract.Contract
+	Needs          []string
+	Uses           []string
+	Grants         []Grant
+	Allows         []Grant
+	Subscribers    []contract.Subscriber
+	Watches        []contract.AnyTopic
+	SurfaceWatches []contract.AnyTopic
+	Settings       func() any
+	Client         any
+	BaseClient     any
+	Surface        any
+	HTTP           *HTTP
+	Offer          fx.Option
+	StopTimeout    time.Duration
 }
 
+func (Module) Allow(method contract.Described, to ...string) Module
 func (Module) Grant(method contract.Described, to ...string) Module
 
 func Names(all []Module) []string
@@ -128,6 +133,7 @@ func NewBoard() *Board
 type Node struct {
 	Name      string
 	Version   string
+	Program   string
 	Boot      string
 	DataDir   string
 	Dir       string
@@ -205,3 +211,5 @@ type Surfaces struct {
 	fx.In
 	All []web.Surface
 }
+
+func Watches(constructor any) fx.Option

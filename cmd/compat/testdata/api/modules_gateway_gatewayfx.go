@@ -3,10 +3,12 @@ package gatewayfx
 import "holon/configs"
 import "holon/modules/gateway/internal/core"
 import "holon/modules/gateway/internal/edge"
+import "net/http"
 import "holon/modules"
 import "holon/modules/gateway/internal/proxy"
 import "holon/modules/gateway/internal/routes"
 import "time"
+import "holon/transport/web"
 
 type ACME struct {
 	Hosts       []string
@@ -30,6 +32,19 @@ type Issuer = core.Issuer
 type IssuerState = edge.IssuerState
 
 func Module() modules.Module
+
+type Options struct {
+	Title         string
+	Description   string
+	License       string
+	Schemes       []string
+	Cookie        web.Cookie
+	Authenticator any
+	Needs         []string
+	Errors        web.ErrorFormat
+	Lenient       bool
+	Middleware    []func(http.Handler) http.Handler
+}
 
 type RateLimit struct {
 	Name     string
@@ -87,3 +102,5 @@ type TLS struct {
 	CertFile string
 	KeyFile  string
 }
+
+func With(o Options) modules.Module

@@ -12,6 +12,8 @@ import "holon/transport/status"
 import "testing"
 import "holon/transport/web"
 
+func AlsoOnPostgres() Option
+
 func As(t *testing.T, subject string, roles ...string) context.Context
 
 func Client[S any](n *Node, module string, caller contract.Caller) S
@@ -26,6 +28,8 @@ func Elsewhere(m ...modules.Module) Option
 
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module
 
+func Generated(t *testing.T)
+
 func Golden(t *testing.T, c contract.Contract)
 
 func HasNames(t *testing.T, object any, names ...string)
@@ -36,13 +40,16 @@ type Mode struct {
 	Name string
 }
 
+func (Mode) OnPostgres() Mode
+
 func Modes() []Mode
 
 type Node struct {
-	API     *web.API
-	Metrics *prometheus.Registry
-	Dir     string
-	_       [0]func() // no ==
+	API      *web.API
+	Metrics  *prometheus.Registry
+	Dir      string
+	Database string
+	_        [0]func() // no ==
 }
 
 func (*Node) Do(t *testing.T, r Request) Reply
@@ -58,6 +65,8 @@ func (*Node) Withdraw(module string)
 type Option func(*config)
 
 const Password = "correct horse battery"
+
+func Portable(t *testing.T, module modules.Module, needs ...modules.Module)
 
 func Refused(t *testing.T, err error, code status.Code, name string) *status.Error
 

@@ -64,6 +64,7 @@ type DB struct {
 func (*DB) Accepted()
 func (*DB) Admit(ctx context.Context, shared bool) error
 func (*DB) Attach(name string, migrations fs.FS)
+func (*DB) Behind(ctx context.Context, db DBTX) (bool, error)
 func (*DB) Check(ctx context.Context) error
 func (*DB) CheckSchema(ctx context.Context) error
 func (*DB) Claim(ctx context.Context) error
@@ -75,7 +76,9 @@ func (*DB) LimitCache(bytes int64)
 func (*DB) Module() string
 func (*DB) Open(ctx context.Context) error
 func (*DB) Placed() bool
+func (*DB) Problems() []Problem
 func (*DB) Progress() string
+func (*DB) Rehearse(ctx context.Context, tx DBTX) error
 func (*DB) Reusable() int64
 func (*DB) Settle(ctx context.Context, since time.Time, mark string) error
 func (*DB) Shared() bool
@@ -144,6 +147,10 @@ type InFileError struct {
 }
 
 func (*InFileError) Error() string
+
+func InTx(ctx context.Context, tx interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}, fn func(ctx context.Context) error) error
 
 func IsModule(name string) bool
 
@@ -273,6 +280,16 @@ type Params struct {
 
 func Peek(ctx context.Context, dataDir string, module string, fn func(context.Context, DBTX) error) error
 
+type Problem struct {
+	Table  string
+	Column string
+	Type   string
+	Effect string
+	Remedy string
+}
+
+func (Problem) String() string
+
 type Queries[Q any] struct {
 	_ [0]func() // no ==
 }
@@ -303,6 +320,8 @@ type Rows[Q any, R any] struct {
 func (*Rows[Q, R]) Join(ctx context.Context, fn func(context.Context, R) error) error
 func (*Rows[Q, R]) Update(ctx context.Context, fn func(context.Context, R) error) error
 func (*Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) error
+
+func SQL(db *DB) *sql.DB
 
 type Server struct {
 	Database postgres.Config
@@ -382,6 +401,8 @@ type Tenure struct {
 
 func ThisProcess(node string) Owner
 
+func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) error) error
+
 type UnfinishedCopyError struct {
 	Module string
 	Where  string
@@ -395,6 +416,8 @@ type UnfinishedRestoreError struct {
 }
 
 func (*UnfinishedRestoreError) Error() string
+
+func UniqueKey(err error) string
 
 func View(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) error
 

@@ -15,6 +15,8 @@ type DifferError struct {
 
 func (*DifferError) Error() string
 
+var ErrBehind error
+
 type ExistsError struct {
 	Module  string
 	Where   string
@@ -28,6 +30,8 @@ type Mover struct {
 	Params
 }
 
+func (*Mover) CheckToFiles(ctx context.Context, module string) (r Result, err error)
+func (*Mover) CheckToServer(ctx context.Context, module string) (r Result, err error)
 func (*Mover) Close() error
 func (*Mover) ToFiles(ctx context.Context, module string) (r Result, err error)
 func (*Mover) ToServer(ctx context.Context, module string) (r Result, err error)

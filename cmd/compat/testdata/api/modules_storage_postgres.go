@@ -23,6 +23,7 @@ func (Config) Open(r Role, size int) *sql.DB
 func (Config) Unproved() bool
 func (Config) Where() string
 func (Config) WithConnections(n int) Config
+func (Config) WithStatementTimeout(d time.Duration) Config
 
 func CopyInto(ctx context.Context, on *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error
 
@@ -79,6 +80,7 @@ type Role struct {
 	LockTimeout time.Duration
 	Shared      bool
 	OnlySchema  bool
+	UTC         bool
 }
 
 type Seen struct {

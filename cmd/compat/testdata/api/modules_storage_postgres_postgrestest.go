@@ -28,7 +28,6 @@ func (*Pair) FailOver(t testing.TB)
 func Pooler(t testing.TB, address string, mode string, settings ...string) string
 
 type Server struct {
-	_ [0]func() // no ==
 }
 
 func (*Server) Close() error

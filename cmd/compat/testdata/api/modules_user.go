@@ -40,10 +40,38 @@ type APIKeys interface {
 	RevokeAPIKey(ctx context.Context, r RevokeAPIKeyRequest) (APIKey, error)
 }
 
+type AddressRequest struct {
+	Email string
+}
+
+var AssignPassword contract.Method[AssignPasswordRequest, User]
+
+type AssignPasswordRequest struct {
+	Email    string
+	Password string
+}
+
+var AssignRoles contract.Method[AssignRolesRequest, User]
+
+type AssignRolesRequest struct {
+	Email  string
+	Add    []string
+	Remove []string
+}
+
 const Audience = "holon"
 
 type Census interface {
 	Gone(ctx context.Context, r GoneRequest) (GoneReply, error)
+}
+
+var ChangePassword contract.Method[ChangePasswordRequest, Session]
+
+type ChangePasswordRequest struct {
+	ID       string
+	Current  string
+	Password string
+	Client   string
 }
 
 type Changed struct {
@@ -104,6 +132,18 @@ type Demoter interface {
 	Demote(ctx context.Context, r DemoteRequest) (User, error)
 }
 
+var EndSessions contract.Method[EndSessionsRequest, EndSessionsReply]
+
+type EndSessionsReply struct {
+}
+
+type EndSessionsRequest struct {
+	ID      string
+	Session string
+}
+
+var ErrUndeliverable error
+
 var Exists contract.Method[ExistsRequest, ExistsReply]
 
 type ExistsReply struct {
@@ -113,6 +153,14 @@ type ExistsReply struct {
 type ExistsRequest struct {
 	ID string
 }
+
+var Find contract.Method[FindRequest, User]
+
+type FindRequest struct {
+	Email string
+}
+
+var FindSessions contract.Method[FindRequest, SessionList]
 
 var Get contract.Method[GetRequest, User]
 
@@ -134,6 +182,13 @@ type GoneRequest struct {
 
 func IsAPIKeyID(text string) bool
 
+var IssueSession contract.Method[IssueSessionRequest, Session]
+
+type IssueSessionRequest struct {
+	ID     string
+	Client string
+}
+
 const Issuer = "holon"
 
 type Key struct {
@@ -152,6 +207,21 @@ var Keys contract.Method[KeysRequest, KeySet]
 type KeysRequest struct {
 }
 
+type LinkReply struct {
+}
+
+type LinkRequest struct {
+	Email  string
+	Client string
+}
+
+type Links interface {
+	RequestReset(ctx context.Context, r LinkRequest) (LinkReply, error)
+	RequestVerification(ctx context.Context, r LinkRequest) (LinkReply, error)
+	ResetPassword(ctx context.Context, r ResetPasswordRequest) (User, error)
+	VerifyEmail(ctx context.Context, r VerifyEmailRequest) (User, error)
+}
+
 var List contract.Method[ListRequest, Page]
 
 var ListAPIKeys contract.Method[ListAPIKeysRequest, APIKeyPage]
@@ -162,9 +232,26 @@ type ListAPIKeysRequest struct {
 	Limit  int
 }
 
+var ListMail contract.Method[ListMailRequest, MailQueue]
+
+type ListMailRequest struct {
+}
+
 type ListRequest struct {
 	Cursor string
 	Limit  int
+}
+
+var ListRevocations contract.Method[ListRevocationsRequest, RevocationPage]
+
+type ListRevocationsRequest struct {
+	After int64
+}
+
+var ListSessions contract.Method[ListSessionsRequest, SessionList]
+
+type ListSessionsRequest struct {
+	ID string
 }
 
 var Login contract.Method[LoginRequest, Session]
@@ -174,6 +261,42 @@ type LoginRequest struct {
 	Password string
 	Client   string
 }
+
+type Mail struct {
+	Kind     MailKind
+	To       string
+	UserID   string
+	Name     string
+	Link     string
+	ValidFor time.Duration
+	Subject  string
+	Text     string
+	HTML     string
+}
+
+type MailAdmin interface {
+	ListMail(ctx context.Context, r ListMailRequest) (MailQueue, error)
+	MarkVerified(ctx context.Context, r AddressRequest) (User, error)
+	SendReset(ctx context.Context, r AddressRequest) (User, error)
+}
+
+const MailEmailChanged MailKind = "email_changed"
+
+type MailKind string
+
+const MailPasswordChanged MailKind = "password_changed"
+
+type MailQueue struct {
+	Waiting int64
+	GivenUp int64
+	Items   []QueuedMail
+}
+
+const MailReset MailKind = "reset"
+
+const MailVerification MailKind = "verification"
+
+var MarkVerified contract.Method[AddressRequest, User]
 
 const MaxAPIKeyName = 64
 
@@ -193,9 +316,19 @@ const MaxScope = 64
 
 const MaxScopes = 32
 
+const MaxSessions = 100
+
 const MinAPIKeyTTL time.Duration = 1000000000
 
 const MinPassword = 8
+
+type Operators interface {
+	AssignPassword(ctx context.Context, r AssignPasswordRequest) (User, error)
+	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
+	Find(ctx context.Context, r FindRequest) (User, error)
+	FindSessions(ctx context.Context, r FindRequest) (SessionList, error)
+	SignOut(ctx context.Context, r SignOutRequest) (EndSessionsReply, error)
+}
 
 type Page struct {
 	Items      []User
@@ -204,10 +337,31 @@ type Page struct {
 
 func ParseAPIKey(text string) (id string, digest []byte, ok bool)
 
+type Passwords interface {
+	ChangePassword(ctx context.Context, r ChangePasswordRequest) (Session, error)
+	SetPassword(ctx context.Context, r SetPasswordRequest) (User, error)
+}
+
 var Promote contract.Method[PromoteRequest, User]
 
 type PromoteRequest struct {
 	Email string
+}
+
+type QueuedMail struct {
+	Kind     MailKind
+	To       string
+	QueuedAt time.Time
+	Attempts int64
+	NextAt   time.Time
+	Error    string
+}
+
+var Refresh contract.Method[RefreshRequest, Session]
+
+type RefreshRequest struct {
+	RefreshToken string
+	Client       string
 }
 
 var Register contract.Method[RegisterRequest, User]
@@ -219,10 +373,45 @@ type RegisterRequest struct {
 	Client   string
 }
 
+var RequestReset contract.Method[LinkRequest, LinkReply]
+
+var RequestVerification contract.Method[LinkRequest, LinkReply]
+
+var ResetPassword contract.Method[ResetPasswordRequest, User]
+
+type ResetPasswordRequest struct {
+	Token    string
+	Password string
+	Client   string
+}
+
+type Revocation struct {
+	Seq     int64
+	User    string
+	Session string
+	Except  string
+	Role    string
+	Until   time.Time
+}
+
+type RevocationPage struct {
+	Items []Revocation
+	More  bool
+	Reset bool
+}
+
+type Revocations interface {
+	ListRevocations(ctx context.Context, r ListRevocationsRequest) (RevocationPage, error)
+}
+
 var RevokeAPIKey contract.Method[RevokeAPIKeyRequest, APIKey]
 
 type RevokeAPIKeyRequest struct {
 	ID string
+}
+
+type Roles interface {
+	SetRoles(ctx context.Context, r SetRolesRequest) (User, error)
 }
 
 var RotateKeys contract.Method[RotateKeysRequest, KeySet]
@@ -231,6 +420,12 @@ type RotateKeysRequest struct {
 }
 
 func ScopeKinds() []string
+
+var SendReset contract.Method[AddressRequest, User]
+
+type Sender interface {
+	Send(ctx context.Context, m Mail) error
+}
 
 type Service interface {
 	CheckAPIKey(ctx context.Context, r CheckAPIKeyRequest) (CheckAPIKeyReply, error)
@@ -250,30 +445,86 @@ type Service interface {
 }
 
 type Session struct {
-	AccessToken string
-	TokenType   string
-	ExpiresIn   int64
+	AccessToken  string
+	TokenType    string
+	ExpiresIn    int64
+	RefreshToken string
+	SessionID    string
+	UserID       string
+}
+
+func SessionID(accessToken string) string
+
+type SessionInfo struct {
+	ID        string
+	CreatedAt time.Time
+	UsedAt    time.Time
+	Client    string
+	ExpiresAt time.Time
+}
+
+type SessionList struct {
+	Items []SessionInfo
+}
+
+type Sessions interface {
+	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
+	IssueSession(ctx context.Context, r IssueSessionRequest) (Session, error)
+	ListSessions(ctx context.Context, r ListSessionsRequest) (SessionList, error)
+	Refresh(ctx context.Context, r RefreshRequest) (Session, error)
+}
+
+var SetPassword contract.Method[SetPasswordRequest, User]
+
+type SetPasswordRequest struct {
+	ID       string
+	Password string
+	Keep     string
+}
+
+var SetRoles contract.Method[SetRolesRequest, User]
+
+type SetRolesRequest struct {
+	ID    string
+	Roles []string
+}
+
+var SignOut contract.Method[SignOutRequest, EndSessionsReply]
+
+type SignOutRequest struct {
+	Email     string
+	Session   string
+	Everybody bool
 }
 
 var Update contract.Method[UpdateRequest, User]
 
 type UpdateRequest struct {
-	ID        string
-	Name      *string
-	Email     *string
-	IfVersion int64
+	ID              string
+	Name            *string
+	Email           *string
+	IfVersion       int64
+	CurrentPassword string
+	Client          string
 }
 
 type User struct {
-	ID          string
-	Name        string
-	Email       string
-	Roles       []string
-	CreatedAt   time.Time
-	UpdatedAt   time.Time
-	Version     int64
-	OrderCount  int64
-	OrderTotals map[string]int64
+	ID            string
+	Name          string
+	Email         string
+	Roles         []string
+	CreatedAt     time.Time
+	UpdatedAt     time.Time
+	Version       int64
+	OrderCount    int64
+	OrderTotals   map[string]int64
+	EmailVerified bool
+}
+
+var VerifyEmail contract.Method[VerifyEmailRequest, User]
+
+type VerifyEmailRequest struct {
+	Token string
 }
 
 var WasCreated contract.Topic[Changed]

@@ -31,6 +31,8 @@ type Contract struct {
 func (Contract) Infos() []Info
 func (Contract) Majors() []Contract
 
+func CrossesAsText(t reflect.Type) bool
+
 func DecodeCursor(list string, cursor string) (key string, err error)
 
 const DefaultPageLimit = 50

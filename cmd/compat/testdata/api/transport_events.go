@@ -3,6 +3,7 @@ package events
 import "bytes"
 import "context"
 import "holon/transport/contract"
+import "iter"
 import "github.com/ThreeDotsLabs/watermill/message"
 import "github.com/prometheus/client_golang/prometheus"
 import "holon/transport/rpc"
@@ -124,6 +125,8 @@ type Entry struct {
 
 var ErrFirstRelease error
 
+var ErrMissed error
+
 var ErrNobody error
 
 type Event struct {
@@ -140,6 +143,16 @@ type Event struct {
 }
 
 func (*Event) Module() string
+
+type Feed[E any] struct {
+	_ [0]func() // no ==
+}
+
+func (*Feed[E]) Disconnect(context.Context)
+func (*Feed[E]) Follow(ctx context.Context) iter.Seq[E]
+func (*Feed[E]) Send(_ context.Context, e E)
+func (*Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error
+func (*Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher
 
 type Filter struct {
 	ID         string
@@ -276,6 +289,8 @@ type Metrics struct {
 func (*Metrics) Collect(ch chan<- prometheus.Metric)
 func (*Metrics) Describe(ch chan<- *prometheus.Desc)
 
+func Missed(fn func(ctx context.Context)) Watcher
+
 type ModuleBacklog struct {
 	Module string
 	Backlog
@@ -356,6 +371,7 @@ type OutboxParams struct {
 	Clock       *Clock
 	Release     string
 	Boot        string
+	Watched     map[string]func(*Event)
 }
 
 type Outcome struct {
@@ -530,6 +546,11 @@ type Store interface {
 	Unknown(ctx context.Context, events []string) ([]string, error)
 }
 
+type Stream interface {
+	Wait(news <-chan struct{}, d time.Duration) error
+	Write(p []byte) (n int, err error)
+}
+
 func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription
 
 type Subscription struct {
@@ -572,3 +593,12 @@ type Traffic struct {
 }
 
 const Waiting State = "waiting"
+
+func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher
+
+type Watcher struct {
+	_ [0]func() // no ==
+}
+
+func (Watcher) Hear(ctx context.Context, e *Event) error
+func (Watcher) Topic() contract.TopicInfo

@@ -16,6 +16,8 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 
 func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error)
 
+func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error)
+
 type Call struct {
 	Method string
 	Caller contract.Caller
@@ -29,11 +31,13 @@ type Dispatcher struct {
 
 func (*Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error
 func (*Dispatcher) For(caller contract.Caller) Link
+func (*Dispatcher) Forward(send func(ctx context.Context, method string, request []byte) (reply []byte, err error))
 func (*Dispatcher) HandleRaw(name string, h wire.Handler) error
 func (*Dispatcher) Loads() []Load
 func (*Dispatcher) Offered(contracts []contract.Contract) []wire.Module
 func (*Dispatcher) Register(c contract.Contract, handlers ...Handler) error
 func (*Dispatcher) SendRaw(ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
+func (*Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error
 func (*Dispatcher) SendRawFor(ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error) error
 func (*Dispatcher) Serve(module string)
 func (*Dispatcher) Traffic() []Traffic
@@ -57,6 +61,8 @@ func (Handler) Wrap(middleware ...endpoint.Middleware) Handler
 type Link struct {
 }
 
+func (Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error)
+
 type Load struct {
 	Module string
 	Node   string
@@ -74,6 +80,7 @@ type Params struct {
 	Remote  *Remote
 	Tracer  trace.TracerProvider
 	Grants  map[string][]contract.Caller
+	Allows  map[string][]contract.Caller
 	Metrics prometheus.Registerer
 }
 
@@ -81,6 +88,7 @@ type Remote struct {
 	_ [0]func() // no ==
 }
 
+func (*Remote) Instances(module string) (_ []balance.Instance, changed <-chan struct{})
 func (*Remote) Start()
 func (*Remote) States(module string) []State
 func (*Remote) Stop()

@@ -33,10 +33,12 @@ type Error struct {
 
 func (*Error) Because(cause error) *Error
 func (*Error) Error() string
+func (*Error) Fields() (fields map[string][]string)
 func (*Error) Is(target error) bool
 func (*Error) Name() string
 func (*Error) Unwrap() error
 func (*Error) With(detail string, value string) *Error
+func (*Error) WithField(field string, message string) *Error
 
 const Exhausted Code = 10
 

@@ -23,6 +23,7 @@ func (*API) Forget(p *Passage)
 func (*API) GoOutside(o Outside)
 func (*API) LetIn(c *CORS)
 func (*API) Routes() []RouteInfo
+func (*API) Scheme() string
 func (*API) ServeHTTP(rw http.ResponseWriter, r *http.Request)
 func (*API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
 func (*API) Traffic() []Traffic
@@ -59,9 +60,18 @@ type Claim struct {
 	Keyed bool
 }
 
+func ClearTokens(ctx context.Context)
+
 func ClientOf(ctx context.Context) netip.Addr
 
 func Confirm(ctx context.Context, may func(context.Context) error, no func(error)) (stop func())
+
+type Cookie struct {
+	Name           string
+	Domain         string
+	SameSite       http.SameSite
+	TrustedOrigins []string
+}
 
 type Count struct {
 	Route    string
@@ -80,7 +90,15 @@ type Doorman interface {
 	Leave(at int64)
 }
 
+var ErrNoToken error
+
 var ErrStreamOver error
+
+type ErrorFormat struct {
+	_ [0]func() // no ==
+}
+
+func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat
 
 const Failed = "failed"
 
@@ -90,6 +108,9 @@ type FieldError struct {
 	Location string
 	Message  string
 }
+
+func (FieldError) Field() string
+func (FieldError) Rule() string
 
 type Filter struct {
 	Kind    string
@@ -150,21 +171,27 @@ type Outside interface {
 }
 
 type Params struct {
-	Title    string
-	Version  string
-	About    string
-	License  string
-	Auth     Authenticator
-	Limits   Limits
-	Log      *slog.Logger
-	Metrics  prometheus.Registerer
-	Recorder *Recorder
-	Tracer   trace.TracerProvider
-	Guard    Guard
-	Doorman  Doorman
-	Client   func(*http.Request) netip.Addr
-	Front    http.Handler
-	Surfaces []Surface
+	Title      string
+	Version    string
+	About      string
+	License    string
+	Auth       Authenticator
+	Schemes    []string
+	Cookie     Cookie
+	Errors     ErrorFormat
+	Lenient    bool
+	Middleware []func(http.Handler) http.Handler
+	Limits     Limits
+	Log        *slog.Logger
+	Metrics    prometheus.Registerer
+	Recorder   *Recorder
+	Tracer     trace.TracerProvider
+	Guard      Guard
+	Doorman    Doorman
+	Client     func(*http.Request) netip.Addr
+	Front      http.Handler
+	Surfaces   []Surface
+	Prefixes   []string
 }
 
 type Passage struct {
@@ -174,6 +201,8 @@ type Passage struct {
 	Streams  bool
 	Upgrades bool
 	Vital    bool
+	Token    bool
+	Module   bool
 	CORS     *CORS
 	Handler  http.Handler
 	_        [0]func() // no ==
@@ -190,12 +219,14 @@ type Problem struct {
 	Hint    string
 	TraceID string
 	Errors  []FieldError
+	Details map[string]string
 }
 
 func (*Problem) ContentType(string) string
 func (*Problem) Error() string
 func (*Problem) GetHeaders() http.Header
 func (*Problem) GetStatus() int
+func (*Problem) Unwrap() error
 
 func ProblemOf(ctx context.Context, err error) *Problem
 
@@ -207,6 +238,8 @@ type Recorder struct {
 
 func (*Recorder) Await(traceID string) (came <-chan Request, stop func())
 func (*Recorder) List(f Filter) []Request
+
+func RefreshTokenOf(ctx context.Context) string
 
 const Refused = "refused"
 
@@ -246,6 +279,11 @@ type Route struct {
 	Status      int
 	Codes       []status.Code
 	Timeout     time.Duration
+	MaxBody     int64
+	Roles       []string
+	NeedsToken  bool
+	Yields      bool
+	Lenient     bool
 }
 
 type RouteInfo struct {
@@ -257,7 +295,10 @@ type RouteInfo struct {
 	Keyed  bool
 	Alone  bool
 	Scope  string
+	Yields bool
 }
+
+func SchemeOf(ctx context.Context) string
 
 func Secured(r *http.Request) bool
 
@@ -272,6 +313,8 @@ func (*Server) Lame()
 func (*Server) Secure(c *tls.Config)
 func (*Server) Shutdown(ctx context.Context) error
 func (*Server) Start(ln net.Listener, died func(error))
+
+func SetTokens(ctx context.Context, t Tokens)
 
 const SignedIn Access = 0
 
@@ -289,7 +332,16 @@ type Surface struct {
 	Middleware []func(http.Handler) http.Handler
 }
 
+func TokenOf(ctx context.Context) string
+
 func TokenOfPage(r *http.Request) bool
+
+type Tokens struct {
+	Access     string
+	Refresh    string
+	AccessTTL  time.Duration
+	RefreshTTL time.Duration
+}
 
 type Traffic struct {
 	Method    string
