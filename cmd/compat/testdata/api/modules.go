@@ -140,6 +140,7 @@ type Node struct {
 	NewStores []string
 	Server    func(module string) *storage.Server
 	Ports     *Ports
+	HTTPAddr  string
 	Roots     *x509.CertPool
 }
 

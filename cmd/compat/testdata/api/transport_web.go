@@ -296,6 +296,8 @@ type RouteInfo struct {
 	Alone  bool
 	Scope  string
 	Yields bool
+	Knows  bool
+	Roles  string
 }
 
 func SchemeOf(ctx context.Context) string
