@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 	"go.uber.org/fx"
 
 	"holon/cluster"
@@ -162,6 +163,9 @@ type edgeParams struct {
 
 func newEdge(p edgeParams) (*web.API, *Routes, error) {
 	s := p.Settings
+	if _, idle := p.Tracer.(noop.TracerProvider); idle {
+		p.Tracer = nil
+	}
 	public, r, err := edge.New(edge.Params{
 		Surfaces: p.Surfaces.All, Auth: p.Auth, Style: p.Style, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
 		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), Trusted: s.trusted(),
