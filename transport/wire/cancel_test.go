@@ -119,12 +119,18 @@ func TestLazyDeadline(t *testing.T) {
 			return ctx.Err()
 		})
 		c := n.dial()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := ask(ctx, c, "a.b", nil)
+		_, err := ask(patient{t.Context(), time.Now().Add(time.Second)}, c, "a.b", nil)
 		require.Equal(t, status.DeadlineExceeded, status.CodeOf(err))
 	})
 }
+
+// patient has a deadline but does not end with it. So its caller sends no cancellation, which would reach the handler at the same instant.
+type patient struct {
+	context.Context
+	deadline time.Time
+}
+
+func (p patient) Deadline() (time.Time, bool) { return p.deadline, true }
 
 // TestCancelInTheMiddleOfALargeMessage, in both directions, leaves nothing behind.
 func TestCancelInTheMiddleOfALargeMessage(t *testing.T) {
