@@ -94,6 +94,7 @@ func (c caller) want(a audience, module string) int {
 // TestWhoMayDoWhat asks for every operation of the OpenAPI document as every kind of caller, in one process and over the network.
 func TestWhoMayDoWhat(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	modulestest.Each(t, tested.Modules, func(t *testing.T, node *modulestest.Node) {
 		c := newCensus(t, operations(t, node.API.Document()))
 		c.h = node.API

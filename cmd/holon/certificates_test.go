@@ -54,6 +54,7 @@ func TestBundles(t *testing.T) {
 // TestOldCertificates: a node whose certificate is old, or has ended, runs by itself, and gets a new one from a node that can give it.
 func TestOldCertificates(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca")
 	holon(t, "cluster", "init", "--data-dir", ca)

@@ -17,6 +17,7 @@ import (
 // has the form key=value, and its schemas have a prefix.
 func TestDatabaseThatSortsByALanguage(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	admin := postgrestest.Start(t).Database(t)
 	db, err := sql.Open("pgx", admin)

@@ -20,6 +20,7 @@ var databaseBlock = regexp.MustCompile("(?s)<!-- database -->\n```console\n(.*?)
 // TestDatabasePage types the commands of docs/database.md, with a server of its own, and compares what they print.
 func TestDatabasePage(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	server, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)

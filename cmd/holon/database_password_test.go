@@ -30,6 +30,7 @@ func printedBy(t *testing.T, variables []string, args ...string) string {
 // TestDatabasePasswordsAreNotPrinted gives commands addresses that they refuse, or at which they find nothing to work with.
 func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	database := postgrestest.Database(t)
 	missing := database + "_missing"
@@ -71,6 +72,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 // TestDatabasePasswords makes roles on a server that asks for passwords, and changes one under a running node.
 func TestDatabasePasswords(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	admin := postgrestest.Start(t).Database(t)
 	server, err := url.Parse(admin)

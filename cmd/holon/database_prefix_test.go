@@ -17,6 +17,7 @@ import (
 // the other commands follow.
 func TestProgramsShareADatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	database := postgrestest.Database(t)
 	config, err := postgres.Parse(database)

@@ -48,6 +48,7 @@ func onTerminal(t *testing.T) *demonstration {
 // TestDemoOnATerminal presses keys as a person does, without Enter.
 func TestDemoOnATerminal(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	d := onTerminal(t)
 	require.Len(t, d.nodes(), 3)

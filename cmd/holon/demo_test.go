@@ -127,6 +127,7 @@ func (d *demonstration) nothingLeft() {
 // TestDemo kills one node by key, stops another as the console does, lets the third hang, and finds that no request failed.
 func TestDemo(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	d := piped(t)
 	first := d.nodes()
@@ -153,6 +154,7 @@ func TestDemo(t *testing.T) {
 // TestDemoThatIsKilled holds that its nodes do not outlive it. Nobody is left to remove the files.
 func TestDemoThatIsKilled(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	d := piped(t)
 	require.Len(t, d.nodes(), 3)

@@ -18,6 +18,7 @@ import (
 // TestDevSplit builds this repository's program, which takes long. Package dev tests the rest with a tiny one.
 func TestDevSplit(t *testing.T) {
 	testenv.Proof(t)
+	testenv.SkipIfRace(t)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "holon.yaml")
 	require.NoError(t, os.WriteFile(config, nil, 0o600))

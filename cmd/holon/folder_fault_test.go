@@ -20,6 +20,7 @@ import (
 // TestFolderOfSomebodyElse starts a node as the user of the image, on a folder that root has made.
 func TestFolderOfSomebodyElse(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")

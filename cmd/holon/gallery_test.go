@@ -91,6 +91,7 @@ func (b *browser) upload(name string, data []byte) *http.Response {
 // TestGallery uses a web application at / with default settings, beside the gateway and on a node of its own.
 func TestGallery(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t) // net/http gives a client that still sends half a second to read its 413
 	t.Parallel()
 	path, err := exec.LookPath("holon-gallery")
 	require.NoError(t, err)

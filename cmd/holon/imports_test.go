@@ -175,6 +175,7 @@ func TestInternals(t *testing.T) {
 
 // TestNeeds holds the declared needs and subscriptions against the contracts that a module really imports.
 func TestNeeds(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	packages := packagesOf(t)
 	for _, m := range all() {

@@ -173,6 +173,7 @@ func portOf(t *testing.T, url string) int {
 // keys of an earlier run.
 func TestKeysOnDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "gateway")

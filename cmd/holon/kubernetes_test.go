@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/node"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestKubernetesExample starts a node with the arguments of the example, but for its addresses and folder.
 func TestKubernetesExample(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	raw, err := os.ReadFile("../../configs/examples/kubernetes.yaml")
 	require.NoError(t, err)

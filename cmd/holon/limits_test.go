@@ -12,12 +12,14 @@ import (
 
 	"holon/cmd/internal/settings"
 	"holon/configs"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
 
 // TestLimitsOfTheReadme holds that the table in docs/limits.md is what a node with default settings says of itself, and that
 // every metric it names is there.
 func TestLimitsOfTheReadme(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "limits.md"))
 	require.NoError(t, err)

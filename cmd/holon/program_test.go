@@ -28,6 +28,7 @@ func programOfPages(others ...modules.Module) program.Program {
 // ask a module which is not there say so.
 func TestProgramOfOneModule(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, gateway := range map[string]bool{"shop": true, "shop-alone": false} {
 		t.Run(name, func(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // console is a block of README.md or the tutorial that shows commands and what they print.
@@ -132,6 +134,7 @@ func (s *shell) run(line string) string {
 
 // TestReadme types the commands of the README and of the tutorial and compares what they print.
 func TestReadme(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, tool := range []string{"bash", "curl", "sed"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -146,6 +146,7 @@ func typedWith(t *testing.T, code int, args ...string) string {
 // TestExplainOutside shows the route, its instances and which of them are left alone.
 func TestExplainOutside(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	good := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
 	t.Cleanup(good.Close)

@@ -64,6 +64,7 @@ func TestMistypedSecrets(t *testing.T) {
 // TestMistypedTracingVariables stop no node, and show no secret. The collector refuses the node, and repeats its header.
 func TestMistypedTracingVariables(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)

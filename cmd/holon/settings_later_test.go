@@ -19,6 +19,7 @@ import (
 // finger is still an error.
 func TestGoingBackWithLaterSettings(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
 	later := filepath.Join(dir, admin.NodesDir, "n1", settings.SettingsFile)

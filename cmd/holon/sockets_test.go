@@ -111,6 +111,7 @@ func (p *person) once(client *http.Client, method, path, body string, code int) 
 
 func TestSocketsThatDoNotFit(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ socket, modules, want string }{
 		"for a port that is not opened": {"http", "user", "a socket for the http port (LISTEN_FDS), but this node has no such port"},

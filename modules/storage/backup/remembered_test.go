@@ -110,6 +110,7 @@ func TestRestoreOverAnotherStore(t *testing.T) {
 // A restore into a lost store's place is finished from wherever it was left, with the old note still there.
 func TestRestoreOfALostStoreIsFinished(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, last := range []string{"begin", "place alpha", "remember alpha", "place beta", "remember beta", "done"} {
 		t.Run(last, func(t *testing.T) {

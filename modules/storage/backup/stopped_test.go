@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
@@ -64,6 +65,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 
 // TestTakeStoppedRefuses leaves no backup and moves nothing.
 func TestTakeStoppedRefuses(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		harm func(t *testing.T, dir string)

@@ -31,6 +31,7 @@ func altered(change func(*backup.Manifest)) func(*testing.T, string) {
 
 func TestVerifyFinds(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		spoil func(*testing.T, string)

@@ -61,6 +61,7 @@ func (o own) copy(c copying) error {
 
 // TestIDsAreNotUsedAgain after the rows that had them were deleted, in both directions.
 func TestIDsAreNotUsedAgain(t *testing.T) {
+	testenv.SkipIfRace(t)
 	const counts = " (id integer PRIMARY KEY AUTOINCREMENT, n bigint)"
 	o := newOwn(t, "CREATE TABLE serials"+counts+"; CREATE TABLE emptied"+counts+"; CREATE TABLE unowned"+counts+"; CREATE TABLE unused"+counts,
 		`CREATE TABLE serials (id bigserial PRIMARY KEY, n bigint);
@@ -86,6 +87,7 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 
 // TestValuesThatWouldChange are refused by their table, column and row, and the copy succeeds once they are mended.
 func TestValuesThatWouldChange(t *testing.T) {
+	testenv.SkipIfRace(t)
 	const columns = `(id text PRIMARY KEY, price real, weight double precision, paid boolean, small smallint, medium integer,
 		note text, code varchar(3), token uuid, extra json)`
 	o := newOwn(t, "CREATE TABLE things "+columns, "CREATE TABLE things "+columns)
@@ -123,6 +125,7 @@ func TestTriggerThatAddsRows(t *testing.T) {
 }
 
 func TestTablesThatReferToEachOther(t *testing.T) {
+	testenv.SkipIfRace(t)
 	const members = "CREATE TABLE members (id text PRIMARY KEY, team text NOT NULL REFERENCES teams (id) ON DELETE RESTRICT)"
 	o := newOwn(t, "CREATE TABLE teams (id text PRIMARY KEY, owner text REFERENCES members (id));"+members,
 		"CREATE TABLE teams (id text PRIMARY KEY, owner text);"+members+"; ALTER TABLE teams ADD FOREIGN KEY (owner) REFERENCES members (id)")

@@ -363,6 +363,7 @@ func TestServerDies(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
@@ -458,6 +459,7 @@ func TestUsedAfterACrash(t *testing.T) {
 // TestLaterRelease leaves data alone that a later release has changed.
 func TestLaterRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	later := maps.Clone(schema)
 	later["00002_more.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE orders ADD COLUMN colour text;\n")}

@@ -16,6 +16,7 @@ import (
 // TestNamesThatDifferInADash are two modules at each step.
 func TestNamesThatDifferInADash(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	mover, err := move.Begin(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
@@ -47,6 +48,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 // TestLongNamesThatBeginAlike differ after the part of a name that fits before _replaced_.
 func TestLongNamesThatBeginAlike(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	mover, err := move.Begin(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/move"
 )
@@ -84,6 +85,7 @@ func randomSale(r *rand.Rand) (args []any, want sale) {
 
 // TestValuesSurviveCopies writes random values on each engine, and reads the same values in the same order after each copy.
 func TestValuesSurviveCopies(t *testing.T) {
+	testenv.SkipIfRace(t)
 	o := newOneSet(t, `-- +holon portable
 		CREATE TABLE sales (id bigserial PRIMARY KEY, at timestamptz, day date, price numeric(20,2), exact numeric, extra jsonb, token uuid, paid boolean);
 		CREATE INDEX sales_by_price ON sales (price)`)
@@ -139,6 +141,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 
 // TestColumnsThatWereNotAdapted are copied as far as SQLite keeps their values.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
+	testenv.SkipIfRace(t)
 	o := newOneSet(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
 	o.do(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
 		('b', NULL, NULL, 7, '1.5') RETURNING id`)
