@@ -13,7 +13,7 @@ func Each(ctx context.Context, db *sql.DB, text string, args []any, scan func(*s
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }() // Err reports what matters
 	for rows.Next() {
 		if err := scan(rows); err != nil {
 			return err
