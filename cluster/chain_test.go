@@ -18,6 +18,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
 
@@ -67,6 +68,7 @@ func (by *signer) door(t *testing.T, path, gossipKey string) *trust.Door {
 // TestHomeUnderAnotherIntermediate: a home counts that was signed under the same root. It arrives at once, also where its certificates
 // are too large for a packet.
 func TestHomeUnderAnotherIntermediate(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	root, key := (*signer)(nil).authority(t, "root"), strings.Repeat("k", 32)
 	for size, name := range map[string]string{"small": "east", "large": strings.Repeat("east", 250)} {

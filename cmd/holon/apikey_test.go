@@ -34,6 +34,7 @@ func made(t *testing.T, dir string, args ...string) string {
 
 // TestAPIKeyVerbs holds what the verbs print, and that the secret of a key is in one place.
 func TestAPIKeyVerbs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--log-level", "debug")

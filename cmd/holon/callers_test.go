@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -43,6 +44,7 @@ func (a asker) may(m contract.Info, c contract.Caller) bool {
 // a process, from another process of its data dir, from one of another data dir, and from other machines. The requests cannot be read,
 // which whoever may ask is told.
 func TestTheSameIsAllowedEverywhere(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info

@@ -19,6 +19,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry"
@@ -112,6 +113,7 @@ func sampleOf(t *testing.T, op operation) request {
 
 // TestEveryDocumentedCode produces every answer that the OpenAPI document promises, and fails on one it does not.
 func TestEveryDocumentedCode(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	node := modulestest.Start(t, modulestest.Modes()[0], tested.Modules)
 	c := newCensus(t, operations(t, node.API.Document()))

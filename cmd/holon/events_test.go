@@ -209,6 +209,7 @@ func TestEventRefusals(t *testing.T) {
 
 // TestEventsDue has one event that is to come announced at once, and another never.
 func TestEventsDue(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	require.Equal(t, "node n1 has no events to announce later\n", o.verb(0, "events", "due"))
@@ -247,6 +248,7 @@ func TestSchedules(t *testing.T) {
 
 // TestFollowedEvents holds that tail prints the past, then each event as it comes, and ends when it is told to.
 func TestFollowedEvents(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	o.order(2)

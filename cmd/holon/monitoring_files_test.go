@@ -56,6 +56,7 @@ func shippedAlerts(t *testing.T) []alertRule {
 // TestAlertsFireAndRest gives each alert a bad hour and a half, and one that looks nearly the same and is fine. Series have a value
 // for each minute, and time() counts from 0.
 func TestAlertsFireAndRest(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	needs(t, "promtool")
 	t.Parallel()

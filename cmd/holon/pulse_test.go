@@ -180,6 +180,7 @@ func (p *process) feed(t *testing.T) (code int, lines *bufio.Scanner) {
 
 // TestPulseFeeds has as many follow the map as may: all see the same, the next one is told where to look, and they keep no node from stopping.
 func TestPulseFeeds(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	node := start(t, t.TempDir())
 	var all []*bufio.Scanner

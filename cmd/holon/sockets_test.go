@@ -152,6 +152,7 @@ func unixSocket(t *testing.T, dir, name string) (path string, file *os.File) {
 // TestSeveralSockets serves units with several ListenStream= lines on each of them. At the Unix socket for the API is a proxy
 // whose word is taken, so that each of its clients has a limit of its own.
 func TestSeveralSockets(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, one, two := t.TempDir(), openSocket(t), openSocket(t)
 	path, api := unixSocket(t, dir, "api.sock")

@@ -12,6 +12,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
 	"holon/modules/user"
@@ -77,6 +78,7 @@ func TestGatewayAlone(t *testing.T) {
 
 // With the keys of its last run a gateway goes on by itself.
 func TestGatewayRemembersTheKeys(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

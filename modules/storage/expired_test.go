@@ -42,6 +42,7 @@ func TestFullOfExpiredEvents(t *testing.T) {
 
 // TestReserveOutlastsFreePages has a store use up the free pages of its file at once. They are no room any more, so the reserve stays.
 func TestReserveOutlastsFreePages(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	disk := smallDisk(t, 48<<20)
 	db, log, announce := logOn(t, disk)

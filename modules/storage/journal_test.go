@@ -90,6 +90,7 @@ func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
 
 // A read that goes on and on keeps the journal, and nobody waits for it; the journal starts over when it has ended.
 func TestJournalOfALongRead(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))

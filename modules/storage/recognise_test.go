@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
 
@@ -21,6 +22,7 @@ const (
 
 // What becomes of every combination of what is remembered, what is there, and what is allowed.
 func TestLostAndOtherStores(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	missing := func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }
 	empty := func(t *testing.T, path string) { require.NoError(t, os.Truncate(path, 0)) }

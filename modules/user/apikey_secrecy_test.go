@@ -16,6 +16,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -24,6 +25,7 @@ import (
 // A key's secret is in the reply to who made it and nowhere else: not in what is told later, nor in log, journal, metrics
 // and files. Its digest is in the store alone.
 func TestAPIKeyIsNeverTold(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

@@ -93,6 +93,7 @@ func (e endless) send(t *testing.T, s *listening) (int64, *http.Response) {
 
 // TestFloods are answered while they come, and cost the server what the limit says and the kernel buffers.
 func TestFloods(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	const get, post = "GET /books HTTP/1.1\r\nHost: x\r\n", "POST /books HTTP/1.1\r\nHost: x\r\n"
 	for name, row := range map[string]struct {

@@ -65,6 +65,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 
 // TestTakeStoppedRefuses leaves no backup and moves nothing.
 func TestTakeStoppedRefuses(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -249,6 +249,7 @@ func TestTakeThatCannotTidyUp(t *testing.T) {
 }
 
 func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	a.fill(t, 3000)
@@ -266,6 +267,7 @@ func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
 }
 
 func TestTakeEndsWithItsStore(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	a.fill(t, 3000)
@@ -327,6 +329,7 @@ func TestTakeOfADamagedStore(t *testing.T) {
 }
 
 func TestTakeOntoAFullDisk(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	root := smallDisk(t, 4<<20)
 	a := openStore(t, "alpha", t.TempDir())

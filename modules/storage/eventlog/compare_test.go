@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -246,6 +247,7 @@ func TestDroppedStaysDropped(t *testing.T) {
 // TestBackupsOfTwoTimes puts back one of two stores that were backed up at different times, and then the other: billing's picture is right
 // each time, whichever knows more.
 func TestBackupsOfTwoTimes(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, older := range []string{"order", "billing"} {
 		t.Run(older+" is older", func(t *testing.T) {

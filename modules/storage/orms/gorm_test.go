@@ -61,7 +61,7 @@ func refuse(*gorm.DB) error { return errRefused }
 
 func TestGORMTransactions(t *testing.T) {
 	onBoth(t, func(t *testing.T, l *library) {
-		for prefix, prepare := range map[string]bool{"": false, "prepared ": true} {
+		for prefix, prepare := range map[string]bool{"": false, "prepared-": true} {
 			db := l.gorm.Session(&gorm.Session{Context: t.Context(), PrepareStmt: prepare})
 			require.ErrorIs(t, l.join(db, "rolled back", refuse), errRefused)
 			require.NoError(t, l.join(db, prefix+"a", func(tx *gorm.DB) error {
@@ -80,7 +80,7 @@ func TestGORMTransactions(t *testing.T) {
 				return errors.Join(db.Create(&Author{Name: "c"}).Error, l.announce("c")(ctx), l.join(db, "d", keep), verdict)
 			}), verdict)
 		}
-		l.requireJoined(t, "a", "b", "c", "d", "prepared a", "prepared b")
+		l.requireJoined(t, "a", "b", "c", "d", "prepared-a", "prepared-b")
 	})
 }
 

@@ -189,6 +189,7 @@ func TestLittleLoad(t *testing.T) {
 
 // Nine tenths of what the target can do, by requests that take unlike times: hardly anything is refused.
 func TestNearlyAllItCan(t *testing.T) {
+	testenv.SkipIfShort(t)
 	simulate(t, slots, exponential(service), func(s *simulation) {
 		s.class = s.mixed
 		s.offer(0.9*capacity, seconds(30))
@@ -200,6 +201,7 @@ func TestNearlyAllItCan(t *testing.T) {
 
 // Sixty clients at once, who keep the target busy without overloading it; refused ones come again after 100 ms.
 func TestAStep(t *testing.T) {
+	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.class = func() limit.Class { return limit.Read }
 		s.clients(60, 100*time.Millisecond, seconds(30))

@@ -12,6 +12,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -41,6 +42,7 @@ func awaitStatus(t *testing.T, n *modulestest.Node, path, token string, want int
 
 // TestGrantedModule builds its own sign-up and sign-in, in a program without the routes of user.
 func TestGrantedModule(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	users := userfx.With(userfx.Options{NoRoutes: true, Roles: []string{"editor"}})
 	for _, m := range []contract.Described{
