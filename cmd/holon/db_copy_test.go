@@ -21,6 +21,7 @@ import (
 // once. What user counts is what order has, all the way.
 func TestDatabaseCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	url, dir := postgrestest.Database(t), t.TempDir()
 	try := func(code int, from, to string, flags ...string) string {

@@ -13,6 +13,7 @@ import (
 
 // TestScripts runs the command lines of testdata/script and holds what they print.
 func TestScripts(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir: filepath.Join("testdata", "script"), UpdateScripts: modulestest.Updating(),

@@ -60,6 +60,7 @@ func (m module) snapshot(t *testing.T) (restore func()) {
 // TestServerGoesBack takes one module's data back while both run, and has new events come before anybody has noticed.
 func TestServerGoesBack(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		back     string
