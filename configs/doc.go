@@ -7,9 +7,9 @@
 //
 // A setting is a field of a struct with two tags, yaml:"addr" for its name and help:"..." for the sentence that every
 // listing of settings shows. A third, secret:"true", keeps its value out of every output and lets a variable
-// with _FILE at its end name a file that has the value; secret:"optional" does the same for a secret that new deploy leaves out.
-// Its type is string, bool, an
-// int type, float64, time.Duration, Bytes, []string, any type that reads and writes itself as text, a struct of
+// with _FILE at its end name a file that has the value. secret:"optional" does the same, but new deploy mounts no file for it.
+//
+// A setting's type is string, bool, an int type, float64, time.Duration, Bytes, []string, any type that reads and writes itself as text, a struct of
 // further settings, or a slice of such structs, which only a file can give. From the path of names follows what the setting is called everywhere: http.addr in the file is
 // HOLON_HTTP_ADDR in the environment and, for the node's own settings, --http-addr on the command line.
 package configs
