@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/broker"
 )
 
 // Program describes a binary: its name, version, modules and commands.
@@ -28,6 +29,8 @@ type Program struct {
 	Middleware modules.Middleware
 	// Commands are added to the built-in ones.
 	Commands []Command
+	// Brokers are the kinds of brokers that the settings outlets and inlets may name, such as kafka.Kind().
+	Brokers []broker.Kind
 }
 
 // Main runs a program of these modules, with the arguments of the process. It returns the exit code.
@@ -41,7 +44,7 @@ func (p Program) Main() int {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
-	own := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...)}
+	own := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...), Brokers: p.Brokers}
 	for _, c := range p.Commands {
 		own.Commands = append(own.Commands, c.internal())
 	}

@@ -43,6 +43,9 @@ type Module struct {
 	// Watches are the topics that every instance of the module hears, with the watchers of [Watches] in the Offer. SurfaceWatches are
 	// those that the Surface hears on every gateway: its constructor then returns (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
+	// Public are the topics of the Contract that outlets may send to brokers and webhooks. No other topic leaves the program.
+	// Inbound are those that inlets may feed with messages from outside. A topic cannot be both.
+	Public, Inbound []contract.AnyTopic
 	// Settings returns a pointer to a struct with the defaults of the module's section of the configuration. Constructors can take that
 	// pointer, filled in. Package holon/configs describes the struct's tags. Nil for a module without settings.
 	Settings func() any

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/broker"
 	"holon/modules/internal/defaultmetrics"
 	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
@@ -32,6 +33,9 @@ type Placement struct {
 	Strict bool
 	// Delivery is how events are delivered.
 	Delivery events.Settings
+	// Outlets and Inlets connect events to brokers. Each runs on the nodes of the modules whose topics it has.
+	Outlets []broker.Outlet
+	Inlets  []broker.Inlet
 }
 
 // Wire makes the graph of a node, and runs no hook. The options are the node's own: they supply a Node and a prometheus.Registerer, and take

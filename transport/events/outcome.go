@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -53,6 +54,19 @@ const (
 type RefusedError struct {
 	verdict verdict
 	reason  string
+	// pause is how long the subscriber's side has asked to be left alone.
+	pause time.Duration
+}
+
+// Refused returns err as a Publisher's refusal of one event. It counts as an attempt: the event is retried, and parked after the last one.
+func Refused(err error) error { return &RefusedError{verdict: refused, reason: err.Error()} }
+
+// Hopeless returns err as a Publisher's refusal that no retry can change. The event is parked at once.
+func Hopeless(err error) error { return &RefusedError{verdict: hopeless, reason: err.Error()} }
+
+// RetryAfter returns err as a Publisher's request to send nothing for a while, at most an hour. It counts as no attempt.
+func RetryAfter(err error, pause time.Duration) error {
+	return &RefusedError{verdict: notNow, reason: err.Error(), pause: pause}
 }
 
 // Error is the reason.

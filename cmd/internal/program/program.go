@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holon/modules"
+	"holon/modules/broker"
 )
 
 // Program is what makes one binary different from another. It is handed in, so that tests run on a list of modules of
@@ -19,6 +20,8 @@ type Program struct {
 	Modules []modules.Module
 	// Commands are those that the program adds.
 	Commands []Command
+	// Brokers are the kinds that outlets and inlets may name.
+	Brokers []broker.Kind
 }
 
 // Names are those of the modules, sorted.

@@ -24,6 +24,7 @@ func Module() modules.Module {
 		Contract:    order.Contract,
 		Needs:       []string{"user"},
 		Subscribers: []contract.Subscriber{api.Customers},
+		Public:      []contract.AnyTopic{order.WasCreated, order.WasConfirmed, order.WasCancelled},
 		Client:      api.NewClient,
 		Surface:     api.NewSurface,
 		Offer: fx.Options(

@@ -30,6 +30,7 @@ func declare(o Options) modules.Module {
 		About:       "accounts, sign-in, API keys and the keys of access tokens",
 		Contract:    user.Contract,
 		Subscribers: []contract.Subscriber{api.Orders},
+		Public:      []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
 		Settings:    func() any { return defaults() },
 		Client:      api.NewClient,
 		BaseClient:  api.NewClient,

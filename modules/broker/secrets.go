@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+
+	"holon/configs"
+)
+
+// Secret returns a secret that is either the value of the setting name, or in the file that the setting name_file names. It is empty if
+// neither is set. Call it for each new connection, so that the file can be replaced while the node runs.
+func Secret(name, value, file string) (string, error) {
+	switch {
+	case file == "":
+		return value, nil
+	case value != "":
+		return "", fmt.Errorf("%s and %s_file are both set: remove one of them", name, name)
+	}
+	secret, err := configs.ReadSecretFile(file)
+	if err != nil {
+		return "", fmt.Errorf("%s_file: %w", name, err)
+	}
+	return secret, nil
+}
+
+// TLS is the group of settings named tls that the built-in brokers have.
+type TLS struct {
+	CAFile     string `yaml:"ca_file" help:"PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file"`
+	CertFile   string `yaml:"cert_file" help:"PEM file of a client certificate, if the broker asks for one"`
+	KeyFile    string `yaml:"key_file" help:"PEM file of the client certificate's key"`
+	ServerName string `yaml:"server_name" help:"name that the broker's certificate must have; empty means the host that is dialled"`
+}
+
+// Config reads the files. The client certificate is read again for each connection, so that it can be renewed while the node runs.
+func (t TLS) Config(env Env) (*tls.Config, error) {
+	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: env.Roots, ServerName: t.ServerName}
+	if t.CAFile != "" {
+		pem, err := os.ReadFile(t.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("tls.ca_file: %w", err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("tls.ca_file: %s has no certificate: it must be PEM, with a line -----BEGIN CERTIFICATE-----", t.CAFile)
+		}
+	}
+	switch {
+	case t.CertFile == "" && t.KeyFile == "":
+		return c, nil
+	case t.CertFile == "" || t.KeyFile == "":
+		return nil, errors.New("only one of tls.cert_file and tls.key_file is set: set both, or neither")
+	}
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("tls.cert_file and tls.key_file: %w", err)
+		}
+		return &pair, nil
+	}
+	if _, err := c.GetClientCertificate(nil); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
