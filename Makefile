@@ -36,12 +36,14 @@ TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 15m
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
+RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
 TEST_NESTED = HOLON_TEST_BINARY="$(CURDIR)/bin/holon" go test -vet=off -count=1 ./...
+FUZZED      = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
 
-.PHONY: help run build install uninstall test full nested race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
+.PHONY: help run build install uninstall test full skipped compiled nested race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -73,11 +75,16 @@ uninstall: ## remove what make install has installed
 test: ## test the change at hand: units, contracts, a journey on one node and on three
 	$(TEST) -short ./...
 
-# testenv.SkipIfShort lists the tests that it skips, so that no test runs twice. These wait the most, so more run at once.
+# testenv.SkipIfShort lists the tests that it skips in the file HOLON_TEST_SKIPPED, so that no test runs twice.
+WITH_LIST = export HOLON_TEST_SKIPPED=$$(mktemp); trap 'rm "$$HOLON_TEST_SKIPPED"' EXIT
+
 full: ## make test, and then the tests that it leaves out
-	@set -eo pipefail; skipped=$$(mktemp); trap 'rm "$$skipped"' EXIT; TIMEFORMAT='== make test: %0R s'; \
-	time HOLON_TEST_SKIPPED=$$skipped $(MAKE) test; \
-	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$skipped" | sort | \
+	@$(WITH_LIST); $(MAKE) test && $(MAKE) skipped
+
+# These wait the most, so more run at once.
+skipped:
+	@set -eo pipefail; \
+	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$HOLON_TEST_SKIPPED" | sort | \
 	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
 
 nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, the peers of benchmarks
@@ -86,7 +93,7 @@ nested: build ## test the nested Go modules: the console in a browser, the examp
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
 # it waits for a minute. Property tests try all of their 100 cases in make full.
 race: ## run the tests with the race detector, except those that are too slow with it
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) -race $(UNWATCHED:%=-gcflags=%=-race=false) -shuffle=on ./transport/web ./...
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) $(RACE) -shuffle=on ./transport/web ./...
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour
@@ -104,7 +111,7 @@ vuln: ## look for known vulnerabilities, where their database can be reached
 
 fuzz: ## run every fuzz target for FUZZTIME
 	@set -e; dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
-	for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u); do \
+	for pkg in $(FUZZED); do \
 	  go test -vet=off -c -fuzz . -ldflags '-s -w' -o "$$dir/fuzz" $$pkg; \
 	  for target in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$pkg/*_test.go | cut -c 6-); do \
 	    echo "$$pkg $$target"; \
@@ -137,10 +144,22 @@ compat: build ## hold the Go API, the OpenAPI document and a program of the firs
 keep: ## write down what has been added to both APIs, so that later releases keep it
 	cd cmd/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
 
+# compiled fills the build cache for make race and make fuzz.
+compiled:
+	CGO_ENABLED=1 go list -export -test -deps $(RACE) ./... > /dev/null
+	for pkg in $(FUZZED); do go test -vet=off -c -fuzz . -ldflags '-s -w' -o /dev/null $$pkg || exit 1; done
+
+# The tests that make test skips leave the cores idle for much of their time. So the steps that only compute run beside them, at the lowest
+# priority, and print when they are done.
 check: build ## everything a change must pass, with the time of each step (FUZZTIME=500x is enough before a commit)
-	@for step in lint generated compat full nested race fuzz; do \
-	  TIMEFORMAT="== make $$step: %0R s"; time $(MAKE) -o build $$step || exit 1; \
-	done
+	@set -e; $(WITH_LIST); \
+	steps() { for step; do TIMEFORMAT="== make $$step: %0R s"; time $$NICE $(MAKE) -o build $$step || return 1; done; }; \
+	steps compat test; \
+	set -m; (out=$$(NICE='nice -n 19' steps lint generated compiled 2>&1) && failed=0 || failed=1; echo "$$out"; exit $$failed) & beside=$$!; \
+	set +m; trap 'kill -- -$$beside' INT TERM; \
+	steps skipped nested || { kill -- -$$beside 2>/dev/null; exit 1; }; \
+	wait $$beside; \
+	steps race fuzz
 
 # The image is for linux and ARCH, and neither an engine nor a registry is asked; the Dockerfile is for who has an engine.
 ARCH     ?= $(shell go env GOARCH)
