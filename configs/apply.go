@@ -30,11 +30,11 @@ func (s *source) group(node ast.Node, group string, line int, p *problems) {
 	case group == "":
 		p.add(s.fault(node.GetToken(), "the file must be keys and values, not "+kind(node)))
 	default:
-		p.add(&Error{
-			Origin: s.place(node.GetToken(), line), Key: group,
-			Message: group + " must be a group of keys, not " + kind(node),
-			Hint:    "keys of " + group + ": " + strings.Join(s.st.names[group], ", "),
-		})
+		hint := "keys of " + group + ": " + strings.Join(s.st.names[group], ", ")
+		if n := s.st.namedOf(group); n != nil && n.key == group {
+			hint = "its keys are names of your choice, each with its settings below it"
+		}
+		p.add(&Error{Origin: s.place(node.GetToken(), line), Key: group, Message: group + " must be a group of keys, not " + kind(node), Hint: hint})
 	}
 }
 
@@ -43,6 +43,12 @@ func (s *source) pair(k ast.MapKeyNode, v ast.Node, group string, line int, seen
 	name, at := k.GetToken().Value, s.place(k.GetToken(), line)
 	key := join(group, name)
 	e := &Error{Origin: at, Key: key}
+	if n := s.st.namedOf(group); n != nil && n.key == group && !unsupported(k) {
+		if e := n.open(s.st, name, at); e != nil {
+			p.add(e)
+			return
+		}
+	}
 	l, isLeaf := s.st.byKey[key]
 	switch {
 	case unsupported(k):
@@ -67,6 +73,8 @@ func (s *source) pair(k ast.MapKeyNode, v ast.Node, group string, line int, seen
 		return
 	case s.st.passOver(key, at):
 		return
+	case s.st.absent[s.st.general(key)] != "":
+		e.Message, e.Hint = "this program has no setting "+key, s.st.absent[s.st.general(key)]
 	default:
 		e.Message = "unknown key " + quote(name) + where(group)
 		e.Hint = suggest(name, s.st.names[group], "valid keys")

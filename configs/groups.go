@@ -65,7 +65,7 @@ func (s *source) groups(l *leaf, v ast.Node, key Origin, p *problems) {
 
 // describe lists the settings of an item with their defaults, for the reference.
 func (l *leaf) describe(b *strings.Builder, margin string) error {
-	st := &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
+	st := noSettings()
 	if err := st.walk("", itemOf(l.value.Type())); err != nil {
 		return err
 	}

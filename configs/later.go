@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // A file or a variable may have settings of a later release, when a node goes back to the one before. A mistyped name must not pass
@@ -13,40 +14,51 @@ import (
 // index is the place in a list of a group's name: all items have the same settings.
 var index = regexp.MustCompile(`\[\d+\]`)
 
-func anyItem(key string) string { return index.ReplaceAllString(key, "[]") }
+// general returns a key as Known has it: without the index of an item, and without the name that the user gave a group.
+func (st *settings) general(key string) string {
+	if n := st.namedOf(key); n != nil && n.key != key {
+		_, below, _ := strings.Cut(key[len(n.key)+1:], ".")
+		key = strings.TrimSuffix(n.key+"[]."+below, ".")
+	}
+	return index.ReplaceAllString(key, "[]")
+}
 
 // Known returns the names of all settings and groups that this release has, sorted. Those of a list's items are called
-// gateway.routes[].name, and the variable for the file of a secret counts as a setting: database_file.
+// gateway.routes[].name, those of a [Named] section outlets[].topics, and the variable for the file of a secret counts as a setting: database_file.
 func (l *Loaded) Known() []string {
 	known := map[string]bool{}
-	l.settings.name(known)
+	note := func(key string) { known[l.settings.general(key)] = true }
+	l.settings.name(note)
+	for _, n := range l.settings.named {
+		n.sample.name(note)
+	}
 	return slices.Sorted(maps.Keys(known))
 }
 
-func (st *settings) name(known map[string]bool) {
+func (st *settings) name(note func(key string)) {
 	for group := range st.names {
 		if group != "" {
-			known[anyItem(group)] = true
+			note(group)
 		}
 	}
 	for key, l := range st.byKey {
-		known[anyItem(key)] = true
+		note(key)
 		if l.fileEnv != "" {
-			known[key+"_file"] = true
+			note(key + "_file")
 		}
 		if !isGroups(l.value.Type()) {
 			continue
 		}
-		item := &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
+		item := noSettings()
 		if err := item.walk(key+"[]", reflect.New(l.value.Type().Elem()).Elem()); err == nil { // newSettings has walked one
-			item.name(known)
+			item.name(note)
 		}
 	}
 }
 
 // passOver reports whether a name is a setting of a later release, and warns that it has no effect.
 func (st *settings) passOver(key string, from Origin) bool {
-	release, later := st.later[anyItem(key)]
+	release, later := st.later[st.general(key)]
 	if later {
 		st.warnings = append(st.warnings, key+" ("+from.String()+") is a setting of release "+release+
 			", which ran on this data before; this release does not know it and goes on without")
@@ -57,10 +69,26 @@ func (st *settings) passOver(key string, from Origin) bool {
 // laterVariables are the variables of settings that only later releases have, with the names of those.
 func (st *settings) laterVariables() map[string]string {
 	out := map[string]string{}
-	for key := range st.later {
-		if st.byKey[key] == nil && !inItem(key) {
-			out[envName(key)] = key
+	for general := range st.later {
+		for _, key := range st.particular(general) {
+			if st.byKey[key] == nil && !inItem(key) {
+				out[envName(key)] = key
+			}
 		}
 	}
 	return out
+}
+
+// particular is the reverse of general for a key of a named section: it returns the key for each group. It leaves other keys as they are.
+func (st *settings) particular(general string) []string {
+	section, below, ok := strings.Cut(general, "[].")
+	n := st.namedOf(section)
+	if !ok || n == nil {
+		return []string{general}
+	}
+	var keys []string
+	for _, g := range n.groups {
+		keys = append(keys, join(g.key, below))
+	}
+	return keys
 }

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 )
 
@@ -20,6 +21,8 @@ type Sources struct {
 	// Later are settings that only later releases know, as Known names them, with the release. Where the user has set one it is
 	// warned of and passed over.
 	Later map[string]string
+	// Absent are groups that other programs have and this one lacks, as Known names them, each with the hint for a user who sets it.
+	Absent map[string]string
 	// Etc is the folder of the system's configuration; empty means /etc.
 	Etc string
 }
@@ -49,7 +52,7 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 		return nil, err
 	}
 	l.settings = st
-	st.later = s.Later
+	st.later, st.absent = s.Later, s.Absent
 
 	p := &problems{}
 	path, text, e := s.open()
@@ -61,6 +64,9 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	l.Warnings = append(l.Warnings, st.warnings...)
 	if err := st.applyFlags(s.Flags, p); err != nil {
 		return nil, err
+	}
+	for _, n := range st.named {
+		n.settle(st)
 	}
 	l.listen()
 	l.platform(s)
@@ -76,12 +82,13 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	return l, p.join()
 }
 
-// Origin tells where the value of key came from. A key that does not exist has the zero Origin, the default.
+// Origin tells where the value of key came from. For a group it is where the user first gave it. A key that does not exist has the zero
+// Origin, the default.
 func (l *Loaded) Origin(key string) Origin {
 	if leaf := l.settings.byKey[key]; leaf != nil {
 		return leaf.origin
 	}
-	return Origin{}
+	return l.settings.lines[key]
 }
 
 // validate asks the core and every section, and puts to each complaint where the value was set.
@@ -91,9 +98,17 @@ func (st *settings) validate(core *Config, modules []string, sections []Section,
 	}
 	st.blame("", core.Validate(), p)
 	for _, s := range sections {
-		if v, ok := s.Into.(interface{ Validate() error }); ok {
-			st.blame(s.Key, v.Validate(), p)
-		}
+		st.check(s.Key, s.Into, p)
+	}
+	for _, n := range st.named {
+		n.validate(st, p)
+	}
+}
+
+// check calls the Validate method of a group's struct, if it has one.
+func (st *settings) check(group string, into any, p *problems) {
+	if v, ok := into.(interface{ Validate() error }); ok {
+		st.blame(group, v.Validate(), p)
 	}
 }
 
@@ -114,14 +129,25 @@ func (st *settings) blame(group string, err error, p *problems) {
 		return
 	}
 	key := join(group, bad.key)
+	p.add(bad.at(key, st.placeOf(key)))
+}
+
+// placeOf returns where a setting, a group or an item of a list was given. What is missing in a group that the user made, is missing there.
+func (st *settings) placeOf(key string) Origin {
 	from := st.lines[key]
 	if l := st.byKey[key]; l != nil {
 		from = l.origin
 	}
-	if inItem(key) && from.Layer == FromDefault { // what is missing is missing in some group of the file
-		from = st.lines[key[:strings.LastIndexByte(key, ']')+1]]
+	end := strings.LastIndexAny(key, ".[")
+	if from.Layer != FromDefault || end < 0 || !inItem(key) && st.namedOf(key) == nil {
+		return from
 	}
-	p.add(bad.at(key, from))
+	if l := st.byKey[key[:end]]; l != nil && l.isList() {
+		if item, err := strconv.Atoi(strings.Trim(key[end:], "[]")); err == nil && item >= 0 && l.origin.Layer != FromDefault {
+			return l.at(item)
+		}
+	}
+	return st.placeOf(key[:end])
 }
 
 // at is the complaint about the setting of the given full key.

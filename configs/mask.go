@@ -8,6 +8,9 @@ import (
 // keyOf finds what may be a key in a line of YAML, and the colon behind it.
 var keyOf = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 
+// secretKey finds the secrets of settings that the program does not have, such as those of a broker that it does not link.
+var secretKey = regexp.MustCompile(`(?i)(^|_)(secrets?|password|secret_access_key|session_token)$`)
+
 // mask cuts a line, given by its index, before a secret. It goes by the text alone, for it must hold in a file that is
 // no YAML, and where in doubt it cuts: a secret is what follows its key on the line, what is indented below that, and
 // every line without a key of its own.
@@ -43,7 +46,7 @@ const maxKeys = 1 << 10
 // secretEnd is the offset behind the colon of the first secret key in text, 0 if there is none.
 func (s *source) secretEnd(text string) int {
 	for _, m := range keyOf.FindAllStringSubmatchIndex(text[:min(len(text), maxKeys)], -1) {
-		if key := text[m[2]:m[3]]; s.st.isSecret(key) || strings.EqualFold(key, "secret") { // as under cluster, for cluster_secret
+		if key := text[m[2]:m[3]]; s.st.isSecret(key) || secretKey.MatchString(key) {
 			return m[1]
 		}
 	}

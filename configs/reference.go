@@ -18,15 +18,28 @@ func Reference(sections ...Section) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, l := range st.leaves {
-		if l.secret && !l.value.IsZero() {
-			return "", fmt.Errorf("configs: %s: a secret cannot have a default", l.key)
-		}
-	}
 	var b strings.Builder
 	b.WriteString(referenceHead)
-	var open []string // the groups that are open, outermost first
+	if err := st.document(&b, nil); err != nil {
+		return "", err
+	}
+	for _, n := range st.named {
+		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each has exactly one of the groups %s\n%s:",
+			n.Help, anyName, nameRule, strings.Join(n.kindNames(), ", "), n.key)
+		if err := n.sample.document(&b, []string{n.key}); err != nil {
+			return "", err
+		}
+	}
+	return b.String(), nil
+}
+
+// document writes the settings. If they are those of a named section, open has its key, and the groups are commented out too.
+func (st *settings) document(b *strings.Builder, open []string) error {
+	mark := strings.Repeat("#", len(open))
 	for _, l := range st.leaves {
+		if l.secret && !l.value.IsZero() {
+			return fmt.Errorf("configs: %s: a secret cannot have a default", l.key)
+		}
 		path := strings.Split(l.key, ".")
 		groups, name := path[:len(path)-1], path[len(path)-1]
 		shared := 0
@@ -37,21 +50,21 @@ func Reference(sections ...Section) (string, error) {
 			b.WriteString("\n")
 		}
 		for depth := shared; depth < len(groups); depth++ {
-			fmt.Fprintf(&b, "%s%s:\n", strings.Repeat("  ", depth), groups[depth])
+			fmt.Fprintf(b, "%s%s%s:\n", strings.Repeat("  ", depth), mark, groups[depth])
 		}
 		open = groups
 		margin := strings.Repeat("  ", len(groups))
 		if isGroups(l.value.Type()) {
-			fmt.Fprintf(&b, "%s# %s\n%s# in a file only; a list whose items have\n", margin, l.help, margin)
-			if err := l.describe(&b, margin); err != nil {
-				return "", err
+			fmt.Fprintf(b, "%s# %s\n%s# in a file only; a list whose items have\n", margin, l.help, margin)
+			if err := l.describe(b, margin); err != nil {
+				return err
 			}
-			fmt.Fprintf(&b, "%s#%s: []\n", margin, name)
+			fmt.Fprintf(b, "%s#%s: []\n", margin, name)
 			continue
 		}
-		fmt.Fprintf(&b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, l.help, margin, l.otherNames(), margin, name, render(l.value))
+		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, l.help, margin, l.otherNames(), margin, name, render(l.value))
 	}
-	return b.String(), nil
+	return nil
 }
 
 // otherNames is how else the setting can be given.

@@ -6,7 +6,7 @@ import (
 )
 
 // HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs and database addresses, join tokens,
-// cluster secrets, API keys, signed access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
+// cluster secrets, API keys, secrets of webhooks, signed access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
 func HideSecrets(text string) string {
 	if strings.Contains(text, "://") {
 		text = anyURL.ReplaceAllStringFunc(text, hideInURL)
@@ -27,6 +27,7 @@ var secretForms = []struct {
 	{"hln1.", regexp.MustCompile(`(hln1\.)[a-z2-7]{8,}()`)},
 	{"hlns1.", regexp.MustCompile(`(hlns1\.)[a-z2-7]{8,}()`)},
 	{"holon_", regexp.MustCompile(`(holon_[a-z0-9]{16}_)[a-z0-9]{16,}()`)},
+	{"whsec_", regexp.MustCompile(`(whsec_)[A-Za-z0-9+/=]{8,}()`)},
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
 	// host=db password=x, as libpq takes it

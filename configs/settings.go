@@ -16,7 +16,7 @@ type Section struct {
 	// Key is the name of the section in the file: the module's name.
 	Key string
 	// Into points to a struct that holds the defaults; Load overwrites what the user set. If it has a method
-	// Validate() error, Load calls that with everything set. See Invalid.
+	// Validate() error, Load calls that with everything set. See Invalid. It may also be a *[Named].
 	Into any
 }
 
@@ -34,11 +34,17 @@ type settings struct {
 	// later are settings of later releases, warnings what was said of them.
 	later    map[string]string
 	warnings []string
+	absent   map[string]string // see Sources.Absent
+	named    []*namedSection
+}
+
+func noSettings() *settings {
+	return &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
 }
 
 // newSettings walks the core and the sections. Its errors are mistakes of a programmer, not of a user.
 func newSettings(core *Config, sections []Section) (*settings, error) {
-	st := &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
+	st := noSettings()
 	if err := st.walk("", reflect.ValueOf(core).Elem()); err != nil {
 		return nil, err
 	}
@@ -48,17 +54,14 @@ func newSettings(core *Config, sections []Section) (*settings, error) {
 		}
 	}
 	for _, s := range sections {
-		v := reflect.ValueOf(s.Into)
 		switch {
 		case slices.Contains(st.names[""], s.Key):
 			return nil, fmt.Errorf("configs: section %q: the name is taken", s.Key)
 		case !contract.IsModuleName(s.Key) && !validName.MatchString(s.Key):
 			return nil, fmt.Errorf("configs: section %q: a name is lower-case letters, digits, dashes and underscores", s.Key)
-		case v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct:
-			return nil, fmt.Errorf("configs: section %q: Into is %T, want a pointer to a struct", s.Key, s.Into)
 		}
 		st.names[""] = append(st.names[""], s.Key)
-		if err := st.walk(s.Key, v.Elem()); err != nil {
+		if err := st.addSection(s); err != nil {
 			return nil, err
 		}
 	}
@@ -67,6 +70,38 @@ func newSettings(core *Config, sections []Section) (*settings, error) {
 	}
 	st.nameFiles()
 	return st, st.checkNames()
+}
+
+func (st *settings) addSection(s Section) error {
+	named, ok := s.Into.(*Named)
+	if !ok {
+		return st.walkInto(s.Key, s.Into)
+	}
+	n, err := newNamedSection(s.Key, named)
+	if err != nil {
+		return err
+	}
+	st.names[s.Key], st.named, st.secrets = nil, append(st.named, n), append(st.secrets, n.sample.secrets...)
+	return nil
+}
+
+// namedOf returns the named section that has the key or is called so, or nil.
+func (st *settings) namedOf(key string) *namedSection {
+	section, _, _ := strings.Cut(key, ".")
+	for _, n := range st.named {
+		if n.key == section {
+			return n
+		}
+	}
+	return nil
+}
+
+func (st *settings) walkInto(group string, into any) error {
+	v := reflect.ValueOf(into)
+	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
+		return fmt.Errorf("configs: section %q: Into is %T, want a pointer to a struct", group, into)
+	}
+	return st.walk(group, v.Elem())
 }
 
 var validName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
@@ -132,7 +167,7 @@ func (st *settings) alike(group, name, words string) {
 
 // tryItem finds out at once whether a list's items can be settings.
 func (st *settings) tryItem(key string, list reflect.Type) error {
-	trial := &settings{byKey: map[string]*leaf{}, names: map[string][]string{}, lines: map[string]Origin{}}
+	trial := noSettings()
 	err := trial.walk(key, itemOf(list))
 	st.secrets = append(st.secrets, trial.secrets...)
 	return err
