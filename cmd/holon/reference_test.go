@@ -7,14 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 )
 
 // TestReferenceFile holds configs/examples/holon.yaml against the settings there are.
 func TestReferenceFile(t *testing.T) {
 	t.Parallel()
-	want, err := command.Reference(program.Program{Modules: all()})
+	want, err := settings.Reference(program.Program{Modules: all()})
 	require.NoError(t, err)
 	got, err := os.ReadFile(filepath.Join("..", "..", "configs", "examples", "holon.yaml"))
 	require.NoError(t, err)

@@ -102,6 +102,9 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			if err := node.Validate(c.Context(), s); err != nil {
 				return err
 			}
+			if err := settings.CheckBrokers(s); err != nil {
+				return err
+			}
 			for _, w := range s.Warnings {
 				fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", w)
 			}
@@ -121,7 +124,7 @@ func newConfigReference(p program.Program) *cobra.Command {
 	return &cobra.Command{
 		Use: "reference", Short: "print a documented file with all settings and their defaults", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			text, err := Reference(p)
+			text, err := settings.Reference(p)
 			if err != nil {
 				return err
 			}
@@ -129,15 +132,4 @@ func newConfigReference(p program.Program) *cobra.Command {
 			return err
 		},
 	}
-}
-
-// Reference is the file configs/examples/holon.yaml.
-func Reference(p program.Program) (string, error) {
-	var sections []configs.Section
-	for _, m := range p.Modules {
-		if m.Settings != nil {
-			sections = append(sections, configs.Section{Key: m.Name, Into: m.Settings()})
-		}
-	}
-	return configs.Reference(sections...)
 }

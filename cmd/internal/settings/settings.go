@@ -23,6 +23,7 @@ type Settings struct {
 	// Placed are the modules to run here, sorted; sections the modules' own settings by name.
 	Placed   []string
 	Sections map[string]any
+	Brokers
 	// Sources are where all of it was read from.
 	Sources configs.Sources
 	// NewStores are placed modules whose store may be another than the data dir remembers, this time.
@@ -56,15 +57,11 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 
 func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
-	var sections []configs.Section
-	for _, m := range p.Modules {
-		if m.Settings == nil {
-			continue
-		}
-		into := m.Settings()
-		out.Sections[m.Name] = into
-		sections = append(sections, configs.Section{Key: m.Name, Into: into})
+	sections, absent, err := out.sections()
+	if err != nil {
+		return nil, err
 	}
+	s.Absent = absent
 	loaded, err := configs.Load(s, p.Names(), sections...)
 	if loaded == nil {
 		return nil, err
@@ -75,6 +72,30 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 		out.Placed = p.Names()
 	}
 	return out, err
+}
+
+// sections returns the program's sections, which fill s, and the hints for those that it lacks.
+func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
+	var sections []configs.Section
+	for _, m := range s.Program.Modules {
+		if m.Settings == nil {
+			continue
+		}
+		into := m.Settings()
+		s.Sections[m.Name] = into
+		sections = append(sections, configs.Section{Key: m.Name, Into: into})
+	}
+	named, absent, err := s.Brokers.sections(s.Program)
+	return append(sections, named...), absent, err
+}
+
+// Reference returns a documented file of all settings of a program.
+func Reference(p program.Program) (string, error) {
+	sections, _, err := (&Settings{Program: p, Sections: make(map[string]any)}).sections()
+	if err != nil {
+		return "", err
+	}
+	return configs.Reference(sections...)
 }
 
 // TokenOfEnvironment returns the token that a variable has or names the file of, "" for none.
@@ -92,6 +113,7 @@ func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, m
 func (s *Settings) Placement() modules.Placement {
 	return modules.Placement{
 		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: s.delivery(),
+		Outlets: s.Outlets, Inlets: s.Inlets,
 	}
 }
 

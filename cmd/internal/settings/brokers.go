@@ -1,0 +1,165 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/program"
+	"holon/configs"
+	"holon/modules/broker"
+)
+
+// The top-level settings of a program with Brokers.
+const (
+	outletsKey = "outlets"
+	inletsKey  = "inlets"
+)
+
+// builtIn are the kinds in the packages below holon/modules/broker, which a user may name in a program that lacks them.
+var builtIn = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
+
+// Brokers are the valid outlets and inlets of a configuration, sorted by name.
+type Brokers struct {
+	Outlets []broker.Outlet
+	Inlets  []broker.Inlet
+}
+
+// sections returns the sections that fill b, and hints for those groups that the program lacks, as configs.Sources.Absent has them.
+func (b *Brokers) sections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
+	if err := checkKinds(p); err != nil {
+		return nil, nil, err
+	}
+	outlets := &configs.Named{
+		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
+		Common: func() any { return newOutletSettings(p.Modules) },
+		Add: func(name string, common any, kind configs.Section) {
+			b.Outlets = append(b.Outlets, common.(*outletSettings).outlet(name, kind))
+		},
+	}
+	inlets := &configs.Named{
+		Help: "inlets announce the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
+		Common: func() any { return &inletSettings{all: p.Modules} },
+		Add: func(name string, common any, kind configs.Section) {
+			in := common.(*inletSettings).inlet(name, kind.Key)
+			if hasHook(p.Brokers, kind.Key) {
+				in.Hook = kind.Into.(broker.Hook)
+			} else {
+				in.Source = kind.Into.(broker.Source)
+			}
+			b.Inlets = append(b.Inlets, in)
+		},
+	}
+	absent = map[string]string{}
+	for _, name := range builtIn {
+		hint := fmt.Sprintf("add %s.Kind() of package holon/modules/broker/%s to Brokers of its cmd.Program", name, name)
+		absent[outletsKey+"[]."+name], absent[inletsKey+"[]."+name] = hint, hint
+	}
+	for _, k := range p.Brokers {
+		absent[outletsKey+"[]."+k.Name], absent[inletsKey+"[]."+k.Name] = k.Name+" can only be used in inlets", k.Name+" can only be used in outlets"
+		if k.Target != nil {
+			outlets.Kinds[k.Name] = func() any { return k.Target() }
+		}
+		switch {
+		case k.Source != nil:
+			inlets.Kinds[k.Name] = func() any { return k.Source() }
+		case k.Hook != nil:
+			inlets.Kinds[k.Name] = func() any { return k.Hook() }
+		}
+	}
+	add := func(key string, named *configs.Named) {
+		for kind := range named.Kinds {
+			delete(absent, key+"[]."+kind)
+		}
+		if len(named.Kinds) > 0 {
+			sections = append(sections, configs.Section{Key: key, Into: named})
+		} else if !p.Has(key) {
+			absent[key] = "add a kind of broker for " + key + " to its cmd.Program, such as Brokers: []broker.Kind{kafka.Kind()}"
+		}
+	}
+	add(outletsKey, outlets)
+	add(inletsKey, inlets)
+	return sections, absent, nil
+}
+
+func hasHook(kinds []broker.Kind, name string) bool {
+	return slices.ContainsFunc(kinds, func(k broker.Kind) bool { return k.Name == name && k.Hook != nil })
+}
+
+var kindName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
+
+// checkKinds returns the mistakes of a programmer in Program.Brokers.
+func checkKinds(p program.Program) error {
+	var errs []error
+	for i, k := range p.Brokers {
+		switch {
+		case !kindName.MatchString(k.Name):
+			errs = append(errs, fmt.Errorf("the name of a broker.Kind is up to 40 lower-case letters, digits and underscores, and begins with a letter, not %q", k.Name))
+		case slices.ContainsFunc(p.Brokers[:i], func(other broker.Kind) bool { return other.Name == k.Name }):
+			errs = append(errs, fmt.Errorf("two kinds in Program.Brokers are named %q: remove or rename one", k.Name))
+		case k.Source != nil && k.Hook != nil:
+			errs = append(errs, fmt.Errorf("the broker.Kind %q has both Source and Hook: make two kinds of it", k.Name))
+		case k.Target == nil && k.Source == nil && k.Hook == nil:
+			errs = append(errs, fmt.Errorf("the broker.Kind %q has none of Target, Source and Hook: set at least one", k.Name))
+		}
+	}
+	for _, m := range p.Modules {
+		if len(p.Brokers) > 0 && m.Settings != nil && (m.Name == outletsKey || m.Name == inletsKey) {
+			errs = append(errs, fmt.Errorf("a program with Brokers has the setting %s, so module %q cannot have Settings: rename the module", m.Name, m.Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckBrokers opens the outlets and inlets of the placed modules as a node would, which reads their secrets and certificates. It does not
+// use the network.
+func CheckBrokers(s *Settings) error {
+	roots, err := RootsOf(s)
+	if err != nil {
+		return err
+	}
+	env := func(name string) broker.Env {
+		return broker.Env{Name: name, Program: s.Program.Name, Node: s.Config.Name, Log: slog.New(slog.DiscardHandler), Roots: roots}
+	}
+	var errs []error
+	for _, o := range s.Outlets {
+		if !slices.ContainsFunc(o.Topics, func(topic string) bool { return s.Runs(moduleOf(topic)) }) {
+			continue
+		}
+		sender, err := o.Target.Open(env(o.Name))
+		if err == nil {
+			err = sender.Close()
+		}
+		errs = append(errs, s.openError(outletsKey+"."+o.Name+"."+o.Kind, err))
+	}
+	for _, in := range s.Inlets {
+		switch {
+		case !s.Runs(in.Module):
+			continue
+		case in.Hook != nil:
+			_, err = in.Hook.Open(env(in.Name))
+		default:
+			_, err = in.Source.Open(env(in.Name))
+		}
+		errs = append(errs, s.openError(inletsKey+"."+in.Name+"."+in.Kind, err))
+	}
+	return errors.Join(errs...)
+}
+
+// openError gives an error of Open a position: that of the setting whose name the error begins with, or else that of the kind's group.
+func (s *Settings) openError(group string, err error) error {
+	if err == nil {
+		return nil
+	}
+	text := configs.HideSecrets(err.Error())
+	e := &configs.Error{Origin: s.Origin(group), Key: group, Message: group + ": " + text, Next: "holon config show --source"}
+	if end := strings.IndexAny(text, ": "); end > 0 {
+		if key := group + "." + text[:end]; s.Origin(key).Layer != configs.FromDefault {
+			e.Origin, e.Key, e.Message = s.Origin(key), key, group+"."+text
+		}
+	}
+	return e
+}
