@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/outlets"
 	"holon/modules/internal/watching"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
@@ -21,13 +22,14 @@ import (
 
 // delivering makes what all outboxes and intakes of a node share.
 func delivering() fx.Option {
-	return fx.Provide(events.NewLocal, events.NewClock, newDirect, newHub, func(r prometheus.Registerer) (*events.Metrics, error) {
+	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
 		}
 		return m, nil
 	})
+	return fx.Options(shared, fx.Invoke(checkOutlets))
 }
 
 func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *events.Direct {
@@ -51,13 +53,17 @@ type delivery struct {
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func newOutbox(d delivery, db *storage.DB, store *eventlog.Log) (*events.Outbox, error) {
+func newOutbox(d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
 	owner, err := find(d.Place.All, string(d.Name))
 	if err != nil {
 		return nil, err
 	}
+	var publisher events.Publisher = d.Direct
+	if out != nil {
+		publisher = out
+	}
 	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: d.Direct,
+		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: publisher,
 		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
 		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.Watched(owner.Contract.Topics),
 	})
@@ -78,9 +84,9 @@ func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbo
 	})
 }
 
-// subscribers are those of every module of the binary, because events are kept for those that run elsewhere too.
+// subscribers are the outlets and those of every module of the binary, because events are kept for those that run elsewhere too.
 func (p Placement) subscribers() []contract.Subscriber {
-	var out []contract.Subscriber
+	out := p.OutletSubscribers()
 	for _, m := range p.All {
 		out = append(out, m.Subscribers...)
 	}
@@ -93,6 +99,7 @@ func checkEvents(all []Module) error {
 	errs := []error{checkWatches(all)}
 	seen := make(map[string]bool)
 	for _, m := range all {
+		errs = append(errs, checkPublic(m))
 		for _, t := range m.Contract.Topics {
 			if owner := t.Info().Module(); owner != m.Name {
 				errs = append(errs, fmt.Errorf("module %q declares topic %q of %q", m.Name, t.Info().Name, owner))

@@ -153,7 +153,8 @@ func Presents(constructor any) fx.Option {
 // announcing gives a part with a database its event log and its outbox.
 func announcing() fx.Option {
 	return fx.Options(
-		fx.Provide(eventlog.New, newOutbox, fx.Private),
+		fx.Provide(eventlog.New, newOutlets, newOutbox, fx.Private),
+		fx.Provide(fx.Annotate(runOutlets, fx.ResultTags(`group:"runners,flatten"`))),
 		fx.Provide(fx.Annotate(func(o *events.Outbox) *events.Outbox { return o }, fx.ResultTags(`group:"outboxes"`))),
 	)
 }
