@@ -1,0 +1,118 @@
+package webhook
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"holon/transport/events"
+)
+
+const (
+	// maxPause bounds Retry-After, and is the pause after 410 Gone.
+	maxPause = time.Hour
+	// maxExcerpt is how many bytes of a response's body a reason has.
+	maxExcerpt = 200
+	// minMasked is the length from which a part of the URL may be a secret.
+	minMasked = 8
+)
+
+// advice has the statuses below 500 that blame the endpoint or the settings, and what the operator can do.
+var advice = map[int]string{
+	http.StatusUnauthorized:         "check secret and authorization",
+	http.StatusForbidden:            "check secret and authorization",
+	http.StatusNotFound:             "check url",
+	http.StatusMethodNotAllowed:     "check url",
+	http.StatusProxyAuthRequired:    "check the proxy's credentials",
+	http.StatusRequestTimeout:       "",
+	http.StatusGone:                 "the receiver wants no more events: remove the outlet, or change url",
+	http.StatusUnsupportedMediaType: "try the other mode",
+	http.StatusTooEarly:             "",
+	http.StatusTooManyRequests:      "",
+}
+
+// failure returns the error for a response that is not 2xx. general reports that other events would fail in the same way.
+func failure(host string, response *http.Response, excerpt string) (general bool, err error) {
+	code := response.StatusCode
+	hint, waits := advice[code]
+	if code/100 == 3 {
+		hint = "redirects are not followed: set url to the new address"
+	}
+	waits = waits || code/100 != 4
+	pause := retryAfter(response.Header)
+	if code == http.StatusGone {
+		pause = maxPause
+	}
+
+	text := strings.TrimSpace(fmt.Sprintf("%s responded %d %s", host, code, http.StatusText(code)))
+	if hint != "" {
+		text += " (" + hint + ")"
+	}
+	if waits && pause > 0 {
+		text += ", next attempt after " + pause.String()
+	}
+	if excerpt != "" {
+		text += ": " + excerpt
+	}
+	err = errors.New(text)
+
+	switch {
+	case code == http.StatusRequestEntityTooLarge:
+		return false, events.Hopeless(err)
+	case !waits:
+		return false, events.Refused(err)
+	case pause > 0:
+		return true, events.RetryAfter(err, pause)
+	}
+	// A receiver often responds 500 to a single event that it cannot handle. That event must not keep the others from being sent.
+	return code != http.StatusInternalServerError, err
+}
+
+// retryAfter reads the header as seconds or as a date. It is 0 if there is none. A date is compared with the receiver's own clock.
+func retryAfter(header http.Header) time.Duration {
+	value := header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
+		return time.Duration(min(seconds, uint64(maxPause/time.Second))) * time.Second
+	}
+	until, err := http.ParseTime(value)
+	if err != nil {
+		return 0
+	}
+	now, err := http.ParseTime(header.Get("Date"))
+	if err != nil {
+		now = time.Now().Truncate(time.Second)
+	}
+	return min(max(until.Sub(now), 0), maxPause)
+}
+
+// mask hides what may be a secret in a receiver's text. Error pages often repeat the request, as in "Cannot POST /hooks/TOKEN".
+func mask(text string, u *url.URL, authorization string) string {
+	parts := slices.Concat(strings.Split(u.EscapedPath(), "/"), strings.Split(u.Path, "/"), strings.Fields(authorization),
+		strings.FieldsFunc(u.RawQuery, func(r rune) bool { return r == '&' || r == '=' }))
+	for _, values := range u.Query() {
+		parts = append(parts, values...)
+	}
+	for _, part := range parts {
+		if len(part) >= minMasked {
+			text = strings.ReplaceAll(text, part, "***")
+		}
+	}
+	return text
+}
+
+// firstLine returns the start of a body's first line, without control characters: it is shown in terminals.
+func firstLine(body string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return -1
+	}, strings.ToValidUTF8(line[:min(len(line), maxExcerpt)], ""))
+}

@@ -1,0 +1,75 @@
+package webhook
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"holon/configs"
+	"holon/modules/broker"
+)
+
+const (
+	secretPrefix = "whsec_"
+	// minSecret is the specification's least size of a key, in bytes.
+	minSecret  = 24
+	makeSecret = `echo "whsec_$(openssl rand -base64 32)" makes one`
+)
+
+// keys sign and verify. There are several while a secret is rotated.
+type keys []*standardwebhooks.Webhook
+
+// readKeys reads the settings secret and secret_file.
+func readKeys(secret, file string) (keys, error) {
+	text, err := broker.Secret("secret", secret, file)
+	switch {
+	case err != nil:
+		return nil, err
+	case text == "":
+		return nil, errors.New("neither secret nor secret_file is set: both sides need the same secret, and " + makeSecret)
+	}
+	all, err := parseKeys(text)
+	switch {
+	case err == nil:
+		return all, nil
+	case file != "":
+		return nil, fmt.Errorf("secret_file %s %w", file, err)
+	}
+	return nil, fmt.Errorf("secret %w", err)
+}
+
+// validateSecret checks the setting secret, if this node has it.
+func validateSecret(secret string) error {
+	if secret == "" {
+		return nil
+	}
+	if _, err := parseKeys(secret); err != nil {
+		return configs.Invalid("secret", "%v", err)
+	}
+	return nil
+}
+
+// parseKeys reads secrets between commas or white space. An error continues a sentence that begins with the name of the setting.
+func parseKeys(text string) (keys, error) {
+	var all keys
+	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		encoded, prefixed := strings.CutPrefix(secret, secretPrefix)
+		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
+		switch {
+		case !prefixed || err != nil:
+			return nil, fmt.Errorf("has a secret (number %d) that is not %s followed by base64: %s", len(all)+1, secretPrefix, makeSecret)
+		case len(raw) < minSecret:
+			return nil, fmt.Errorf("has a secret (number %d) of %d bytes, and the minimum is %d: %s", len(all)+1, len(raw), minSecret, makeSecret)
+		}
+		key, _ := standardwebhooks.NewWebhookRaw(raw) // fails only for an empty key
+		all = append(all, key)
+	}
+	if len(all) == 0 {
+		return nil, errors.New("has no secret: " + makeSecret)
+	}
+	return all, nil
+}
