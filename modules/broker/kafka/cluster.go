@@ -1,0 +1,121 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"holon/modules/broker"
+)
+
+const dialTimeout = 5 * time.Second
+
+// cluster is the settings that outlets and inlets share.
+type cluster struct {
+	brokers  []string
+	useTLS   bool
+	tls      broker.TLS
+	login    login
+	insecure bool
+
+	create               bool
+	partitions, replicas int
+}
+
+func (c cluster) String() string {
+	if c.encrypted() {
+		return strings.Join(c.brokers, ",") + " (TLS)"
+	}
+	return strings.Join(c.brokers, ",")
+}
+
+func (c cluster) encrypted() bool {
+	return c.useTLS || c.tls != broker.TLS{} || slices.ContainsFunc(c.brokers, c.needsTLS)
+}
+
+// needsTLS reports whether a connection to addr without TLS would expose credentials.
+func (c cluster) needsTLS(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // empty for what is malformed
+	ip, _ := netip.ParseAddr(host)        // the zero address for a name
+	return c.login.used() && !c.insecure && !ip.IsLoopback() && !strings.EqualFold(host, "localhost")
+}
+
+// options reads the secrets and certificates, and returns the options of a client.
+func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(c.brokers...),
+		kgo.ClientID(cmp.Or(env.Program, "holon") + "." + env.Name + "." + env.Node),
+		kgo.DisableClientMetrics(),
+		// The relay and the inlet retry, and show the reason while they do. So the client retries only long enough to find a new leader.
+		kgo.RequestRetries(3),
+		kgo.MetadataMinAge(250 * time.Millisecond),
+		kgo.MetadataMaxAge(30 * time.Second),
+	}
+	if c.login.used() {
+		if _, err := c.login.password(); err != nil {
+			return nil, err
+		}
+		options = append(options, kgo.SASL(c.login.mechanism()))
+	}
+	if !c.encrypted() {
+		return append(options, kgo.Dialer(c.dialPlain)), nil
+	}
+	config, err := c.tls.Config(env)
+	if err != nil {
+		return nil, err
+	}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}
+	return append(options, kgo.Dialer(dialer.DialContext)), nil
+}
+
+// dialPlain checks each address, because a broker on loopback may name others that are not.
+func (c cluster) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
+	if c.needsTLS(addr) {
+		return nil, fmt.Errorf("the password would go to the broker %s without TLS: set use_tls: true, or insecure: true", addr)
+	}
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
+}
+
+// explain puts what to do in front of an error of the client. The advice comes first because long reasons are cut.
+func (c cluster) explain(err error) error {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		return fmt.Errorf("the broker refused the user %q: check sasl.user and the password: %w", c.login.User, err)
+	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
+		return fmt.Errorf("the broker does not offer %s on this port: check sasl.mechanism and brokers: %w", c.login.Mechanism, err)
+	case untrusted:
+		return fmt.Errorf("the broker's certificate is not trusted: check tls.ca_file and tls.server_name: %w", err)
+	case op != nil && op.Op == "remote error": // a TLS alert
+		return fmt.Errorf("the broker refused the TLS handshake: check tls.cert_file and tls.key_file: %w", err)
+	case notTLS, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.suspects(), err)
+	}
+	return err
+}
+
+// suspects names the settings to check when a broker closes connections without giving a reason.
+func (c cluster) suspects() string {
+	transport, user := "whether it needs use_tls: true", "whether it needs sasl"
+	if c.encrypted() {
+		transport = "that the port has TLS"
+	}
+	if c.login.used() {
+		user = "sasl.mechanism, sasl.user and the password"
+	}
+	return transport + ", and " + user
+}

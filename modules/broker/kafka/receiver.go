@@ -1,0 +1,161 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"holon/modules/broker"
+)
+
+const (
+	// storeBatch is the most records that one Store gets.
+	storeBatch = 512
+	// fetchBytes bounds what the client reads ahead from each broker.
+	fetchBytes = 8 << 20
+	// idleCheck is how long no record may arrive before the receiver checks that the broker and the topic are still there.
+	idleCheck = 2 * time.Second
+	// leaveTimeout bounds the last commit and leaving the group.
+	leaveTimeout = 2 * time.Second
+)
+
+type receiver struct {
+	settings source
+	options  []kgo.Opt
+	log      *slog.Logger
+}
+
+func (s *source) Open(env broker.Env) (broker.Receiver, error) {
+	options, err := s.cluster().options(env)
+	if err != nil {
+		return nil, err
+	}
+	start := kgo.NewOffset().AtStart()
+	if s.Start == latest {
+		start = start.AtEnd()
+	}
+	return &receiver{settings: *s, log: env.Log, options: append(options,
+		kgo.ConsumerGroup(s.Group),
+		kgo.SessionTimeout(s.SessionTimeout),
+		kgo.HeartbeatInterval(min(s.SessionTimeout/10, 3*time.Second)),
+		kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords(), // so that the committed offset passes a transaction's marker, and the lag reaches 0
+		kgo.FetchMaxBytes(fetchBytes),
+		kgo.ConsumeStartOffset(start),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // never skip: the inlet recognises repeats
+	)}, nil
+}
+
+func (*receiver) Shared() bool { return true }
+
+func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
+	progress := newOffsets(r.settings.Topic)
+	connected := sync.OnceFunc(sink.Connected)
+	var c *client
+	c, err := newClient(r.settings.cluster(), slices.Concat(r.options, []kgo.Opt{
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, assigned map[string][]int32) {
+			if len(assigned) == 0 { // the group has more members than partitions
+				connected()
+			}
+		}),
+		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+			if err := progress.pinEnds(ctx, c.Client, starts[r.settings.Topic]); err != nil {
+				return nil, err
+			}
+			connected()
+			return starts, nil
+		}),
+		kgo.OnPartitionsRevoked(progress.revoke),
+		kgo.OnPartitionsLost(progress.lose),
+	})...)
+	if err != nil {
+		return err
+	}
+	defer c.close(nil)
+	if err := c.find(ctx, r.settings.Topic); err != nil {
+		return err
+	}
+	c.AddConsumeTopics(r.settings.Topic)
+
+	running, stop := context.WithCancelCause(ctx)
+	var committer sync.WaitGroup
+	committer.Go(func() { stop(r.explain(c, progress.keepCommitting(running, c.Client))) })
+	stop(r.consume(running, c, progress, sink))
+	committer.Wait()
+
+	// If either step fails, the next member reads some records again, or gets the partitions only after the session timeout.
+	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	_ = progress.commit(leaving, c.Client)
+	_ = c.LeaveGroupContext(leaving)
+	return context.Cause(running)
+}
+
+// consume stores batches, while the client fetches the next one and the offsets of the last one are committed.
+func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, sink broker.Sink) error {
+	for ctx.Err() == nil {
+		polling, cancel := context.WithTimeout(ctx, idleCheck)
+		fetches := c.PollRecords(polling, storeBatch)
+		cancel()
+		records := fetches.Records()
+		stored := progress.track(records)
+		// Store may wait for minutes, so the group must not wait for it. A member that takes a partition over starts at the committed
+		// offset, and the inlet's receipts drop whichever copy of a message comes second.
+		c.AllowRebalance()
+		batch := make([]broker.Message, 0, len(records))
+		for _, record := range records {
+			if m, ok := message(record); ok {
+				batch = append(batch, m)
+			}
+		}
+		if len(batch) > 0 {
+			if err := sink.Store(ctx, batch); err != nil {
+				return err
+			}
+		}
+		stored()
+		for _, failed := range fetches.Errors() {
+			if err := r.judge(ctx, c, failed.Err); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// judge returns nil if the receiver can go on after an error of a poll.
+func (r *receiver) judge(ctx context.Context, c *client, err error) error {
+	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
+		r.log.WarnContext(ctx, "Kafka has lost records that it had delivered", "error", err)
+		return nil
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return c.diagnose(ctx, r.settings.Topic)
+	case rebalancing(err): // the client joins again
+		return nil
+	}
+	return r.explain(c, err)
+}
+
+func (r *receiver) explain(c *client, err error) error {
+	switch {
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return fmt.Errorf("not authorized for the group %q: the user needs the ACL Read on it: %w", r.settings.Group, err)
+	case errors.Is(err, kerr.InvalidSessionTimeout):
+		return fmt.Errorf("the broker refused session_timeout %s: keep it between its group.min.session.timeout.ms and group.max.session.timeout.ms",
+			r.settings.SessionTimeout)
+	case errors.Is(err, kerr.InconsistentGroupProtocol):
+		return fmt.Errorf("other consumers use the group %q: give the inlet a group of its own: %w", r.settings.Group, err)
+	}
+	return c.explain(r.settings.Topic, err)
+}
