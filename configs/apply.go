@@ -75,6 +75,7 @@ func (s *source) pair(k ast.MapKeyNode, v ast.Node, group string, line int, seen
 		return
 	case s.st.absent[s.st.general(key)] != "":
 		e.Message, e.Hint = "this program has no setting "+key, s.st.absent[s.st.general(key)]
+		s.st.secrets = append(s.st.secrets, name) // nobody knows which of its settings are secrets
 	default:
 		e.Message = "unknown key " + quote(name) + where(group)
 		e.Hint = suggest(name, s.st.names[group], "valid keys")

@@ -12,4 +12,6 @@
 // A setting's type is string, bool, an int type, float64, time.Duration, Bytes, []string, any type that reads and writes itself as text, a struct of
 // further settings, or a slice of such structs, which only a file can give. From the path of names follows what the setting is called everywhere: http.addr in the file is
 // HOLON_HTTP_ADDR in the environment and, for the node's own settings, --http-addr on the command line.
+//
+// The kernel's sections outlets and inlets are [Named]: the user names their groups.
 package configs

@@ -3,6 +3,7 @@ package configs_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode"
@@ -13,7 +14,9 @@ import (
 	"holon/configs"
 )
 
-// FuzzLoad feeds the loader any bytes as a file. Whatever they are, it returns, and its errors are fit to be printed.
+var variableName = regexp.MustCompile(`^\w+$`)
+
+// FuzzLoad feeds the loader any bytes as a file, and any lines as variables. Whatever they are, it returns, and its errors are fit to be printed.
 func FuzzLoad(f *testing.F) {
 	for _, seed := range []string{
 		"", "modules: user, order\n", "http:\n  addr: :8080\nshop: {goods: [a, b], token: x}\n",
@@ -21,14 +24,25 @@ func FuzzLoad(f *testing.F) {
 		"a: &a [*a]\n<<: *a\n", "? x\n: y\n", "%YAML 1.2\n---\n...\n---\n", "{[}", "\"\\x", "'", "!!map {", "- - - ? - :",
 		"http: \xff", "shop:\n  door: {width: 1_0}\n", "name: >-\n\n  x\n y", "\uFEFF\r\nname:\t'", "shop: ! ", "&", "*", "0::",
 	} {
-		f.Add([]byte(seed))
+		f.Add([]byte(seed), "")
 	}
+	f.Add([]byte(suppliers), "HOLON_SUPPLIERS_DAIRY_VAN_PASSWORD=x\nHOLON_SUPPLIERS_MILL_GOODS=flour\nHOLON_SUPPLIERS_MILL_RAIL_STATION=north")
+	f.Add([]byte("suppliers: {a: {van: , rail: {}}, b-c: 1, a.van: {}, d: {ship: {}, goods: [x, y]}, *e: f}"), "HOLON_SUPPLIERS_=\nHOLON_SUPPLIERS_A_B_GOODS=x")
 	dir := f.TempDir()
-	f.Fuzz(func(t *testing.T, file []byte) {
-		path := filepath.Join(dir, "f.yaml")
-		require.NoError(t, os.WriteFile(path, file, 0o600))
-		l, err := configs.Load(configs.Sources{Dir: dir, File: "f.yaml"}, modules(),
-			configs.Section{Key: "shop", Into: newShop()})
+	f.Fuzz(func(t *testing.T, file []byte, variables string) {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "f.yaml"), file, 0o600))
+		s := configs.Sources{Dir: dir, File: "f.yaml", Absent: map[string]string{"suppliers[].ship": "build a harbour"}}
+		for _, kv := range strings.Split(variables, "\n") {
+			// A shell allows no other names, and a variable for a file would let the fuzzer read any file.
+			if name, _, _ := strings.Cut(kv, "="); variableName.MatchString(name) && !strings.HasSuffix(name, "_FILE") {
+				s.Env = append(s.Env, kv)
+			}
+		}
+		l, added, err := loadSuppliers(s, configs.Section{Key: "shop", Into: newShop()})
+		for name := range added {
+			require.Regexp(t, `^[a-z][a-z0-9]*$`, name)
+			require.NotEqual(t, "default", entry(t, l, "suppliers."+name+".goods").Source)
+		}
 		require.NotNil(t, l)
 		require.NotEmpty(t, l.Entries())
 		for _, e := range faults(t, err) {

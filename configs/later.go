@@ -60,6 +60,7 @@ func (st *settings) name(note func(key string)) {
 func (st *settings) passOver(key string, from Origin) bool {
 	release, later := st.later[st.general(key)]
 	if later {
+		st.passed = append(st.passed, key)
 		st.warnings = append(st.warnings, key+" ("+from.String()+") is a setting of release "+release+
 			", which ran on this data before; this release does not know it and goes on without")
 	}

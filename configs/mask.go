@@ -2,6 +2,7 @@ package configs
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -9,14 +10,15 @@ import (
 var keyOf = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 
 // secretKey finds the secrets of settings that the program does not have, such as those of a broker that it does not link.
-var secretKey = regexp.MustCompile(`(?i)(^|_)(secrets?|password|secret_access_key|session_token)$`)
+var secretKey = regexp.MustCompile(`(?i)(^|_)(secrets?|password|authorization|secret_access_key|session_token)$`)
 
 // mask cuts a line, given by its index, before a secret. It goes by the text alone, for it must hold in a file that is
 // no YAML, and where in doubt it cuts: a secret is what follows its key on the line, what is indented below that, and
 // every line without a key of its own.
 func (s *source) mask(line int) (text string, masked bool) {
 	text = s.lines[line]
-	if end := s.secretEnd(text); end > 0 {
+	section := s.sectionOf(line)
+	if end := s.secretEnd(text, section); end > 0 {
 		return text[:end] + " ", true
 	}
 	orphan, depth := !hasKey(text), indent(text)
@@ -28,7 +30,7 @@ func (s *source) mask(line int) (text string, masked bool) {
 		if !orphan && indent(above) >= depth || !hasKey(above) {
 			continue
 		}
-		if s.secretEnd(above) > 0 {
+		if s.secretEnd(above, section) > 0 {
 			return "", true
 		}
 		orphan, depth = false, min(depth, indent(above))
@@ -40,13 +42,27 @@ func (s *source) mask(line int) (text string, masked bool) {
 	return text, false
 }
 
+// sectionOf returns the top-level setting or group that a line stands in, and "" where that is not clear.
+func (s *source) sectionOf(line int) string {
+	for _, text := range slices.Backward(s.lines[:line+1]) {
+		if text == "" || indent(text) > 0 || text[0] == '#' {
+			continue
+		}
+		if key, _, _ := strings.Cut(text, ":"); slices.Contains(s.st.names[""], key) {
+			return key
+		}
+		break
+	}
+	return ""
+}
+
 // maxKeys is how far into a line keys are looked for, in bytes: further than an excerpt shows.
 const maxKeys = 1 << 10
 
 // secretEnd is the offset behind the colon of the first secret key in text, 0 if there is none.
-func (s *source) secretEnd(text string) int {
+func (s *source) secretEnd(text, section string) int {
 	for _, m := range keyOf.FindAllStringSubmatchIndex(text[:min(len(text), maxKeys)], -1) {
-		if key := text[m[2]:m[3]]; s.st.isSecret(key) || secretKey.MatchString(key) {
+		if key := text[m[2]:m[3]]; s.st.isSecret(key, section) || secretKey.MatchString(key) {
 			return m[1]
 		}
 	}

@@ -148,6 +148,9 @@ func (n *namedSection) validate(st *settings, p *problems) {
 	inFile := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return st.lines[n.groups[name].key].Layer != FromFile })
 	for _, name := range names {
 		g, found := n.groups[name], &problems{}
+		if len(g.kinds) == 0 && slices.ContainsFunc(st.passed, func(key string) bool { return strings.HasPrefix(key, g.key+".") }) {
+			continue // only a later release has its kind, and a warning says so
+		}
 		st.check(g.key, g.common, found)
 		switch len(g.kinds) {
 		case 0:
@@ -161,15 +164,15 @@ func (n *namedSection) validate(st *settings, p *problems) {
 				Hint: g.kinds[0].Key + " comes from " + st.lines[first].String() + "; remove one, or give each a name of its own in " + n.key,
 			})
 		}
-		switch meant := Nearest(name, inFile); {
-		case len(found.errs) == 0:
+		if len(found.errs) == 0 {
 			n.Add(name, g.common, g.kinds[0])
-		case meant != "" && meant != name:
-			p.add(&Error{Origin: st.lines[g.key], Key: g.key, Message: g.key + " is incomplete, and is not in the file", Hint: didYouMean(meant)})
-		default:
-			for _, e := range found.errs {
-				p.add(e)
-			}
+			continue
+		}
+		if meant := Nearest(name, inFile); meant != "" && meant != name {
+			p.add(&Error{Origin: st.lines[g.key], Key: g.key, Message: "the file has no " + g.key, Hint: didYouMean(meant)})
+		}
+		for _, e := range found.errs {
+			p.add(e)
 		}
 	}
 }

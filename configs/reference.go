@@ -24,7 +24,7 @@ func Reference(sections ...Section) (string, error) {
 		return "", err
 	}
 	for _, n := range st.named {
-		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each has exactly one of the groups %s\n%s:",
+		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each has exactly one of the groups %s\n#%s:",
 			n.Help, anyName, nameRule, strings.Join(n.kindNames(), ", "), n.key)
 		if err := n.sample.document(&b, []string{n.key}); err != nil {
 			return "", err

@@ -31,8 +31,9 @@ type settings struct {
 	like   map[string]string   // what other programs call a setting, and its name here
 	// secrets are the names of secret settings without their groups, also those in items of lists that are not read yet.
 	secrets []string
-	// later are settings of later releases, warnings what was said of them.
+	// later are settings of later releases, passed the keys of those that the user has set, and warnings what was said of them.
 	later    map[string]string
+	passed   []string
 	warnings []string
 	absent   map[string]string // see Sources.Absent
 	named    []*namedSection
@@ -81,7 +82,7 @@ func (st *settings) addSection(s Section) error {
 	if err != nil {
 		return err
 	}
-	st.names[s.Key], st.named, st.secrets = nil, append(st.named, n), append(st.secrets, n.sample.secrets...)
+	st.names[s.Key], st.named = nil, append(st.named, n)
 	return nil
 }
 
@@ -177,7 +178,7 @@ func (st *settings) add(l *leaf) {
 	if inItem(l.key) || isGroups(l.value.Type()) {
 		l.env = "" // a variable cannot say it
 	}
-	if name := lastName(l.key); l.secret && !slices.Contains(st.secrets, name) {
+	if name := lastName(l.key); l.secret && st.namedOf(l.key) == nil && !slices.Contains(st.secrets, name) {
 		st.secrets = append(st.secrets, name)
 	}
 	st.leaves = append(st.leaves, l)
@@ -202,8 +203,17 @@ func (st *settings) checkNames() error {
 
 func (st *settings) isGroup(key string) bool { _, ok := st.names[key]; return ok }
 
-// isSecret tells whether a name in a file is that of a secret, or likely a mistyped one.
-func (st *settings) isSecret(name string) bool { return Nearest(lastName(name), st.secrets) != "" }
+// isSecret tells whether a name in a file is that of a secret, or likely a mistyped one. The secrets of named sections do not count in
+// other sections: a webhook's url is a secret, and a route's is not.
+func (st *settings) isSecret(name, section string) bool {
+	secrets := slices.Clone(st.secrets)
+	if section == "" || st.namedOf(section) != nil {
+		for _, n := range st.named {
+			secrets = append(secrets, n.sample.secrets...)
+		}
+	}
+	return Nearest(lastName(name), secrets) != ""
+}
 
 // lastName is a key without its groups.
 func lastName(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }

@@ -3,6 +3,7 @@ package configs
 import (
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -48,6 +49,9 @@ func fromUTF16(text string) string {
 	return string(utf16.Decode(units))
 }
 
+// bareStar finds a * that is a whole value and has no quotes.
+var bareStar = regexp.MustCompile(`^[^"'#*]*(?:: |- |\[|,) *\* *(?:[\],}#]|$)`)
+
 // odd names a character of a line that is not to YAML what it is to the eye, "" for none. Most come along when text is copied from a page.
 func (s *source) odd(line int) string {
 	if line < 1 || line > len(s.lines) {
@@ -64,6 +68,8 @@ func (s *source) odd(line int) string {
 			return fmt.Sprintf("column %d has a character that cannot be seen, %U: delete it", column, r)
 		case r == '\t' && before == "":
 			return fmt.Sprintf("column %d has a tab: indent with blanks", column)
+		case r == '*' && bareStar.MatchString(s.lines[line-1]):
+			return `* begins an alias in YAML; put it in quotes: "*"`
 		case strings.ContainsRune("“”„", r) && strings.HasSuffix(before, ":"):
 			return fmt.Sprintf(`column %d has %c, which is no quotation mark to YAML: type "`, column, r)
 		}
