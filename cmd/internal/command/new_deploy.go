@@ -19,7 +19,7 @@ import (
 )
 
 func newNewDeploy(e program.Environment) *cobra.Command {
-	d := fresh.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, StopTimeout: node.StopTimeout}
+	d := fresh.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, Brokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
 		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). There are two layouts: all\n" +

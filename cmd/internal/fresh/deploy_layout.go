@@ -17,6 +17,7 @@ type layout struct {
 	Name          string
 	Split         bool
 	Gateway, Data bool
+	Brokers       bool
 	Workloads     []workload
 	// Secrets are those of all workloads.
 	Secrets []secret
@@ -55,7 +56,7 @@ const (
 
 func plan(d Deployment, b build, split bool) layout {
 	l := layout{
-		build: b, Name: taking("default", "postgres", "proxy").label(d.Name), Split: split, Grace: grace,
+		build: b, Name: taking("default", "postgres", "proxy").label(d.Name), Split: split, Brokers: d.Brokers, Grace: grace,
 		StopTimeout: int(d.StopTimeout.Seconds()), StopSeconds: int((d.StopTimeout + grace + 10*time.Second).Seconds()),
 	}
 	cluster, database := secret{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secret{Name: "database", Variable: "HOLON_DATABASE_FILE"}
