@@ -1,0 +1,128 @@
+package rabbitmq
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"holon/modules/broker"
+	"holon/transport/events"
+)
+
+// maxUnconfirmed is how many messages a publisher has in flight. It has room for as many returned ones: the client library drops a
+// return that finds no room, and the message would then count as delivered.
+const maxUnconfirmed = 256
+
+// publisher is a channel in confirm mode. One goroutine uses it at a time.
+type publisher struct {
+	target  *target
+	channel *amqp.Channel
+	returns <-chan amqp.Return
+	// closeReason waits until the channel has been closed.
+	closeReason func() error
+	frameSize   int
+}
+
+func newPublisher(conn *connection, t *target) (*publisher, error) {
+	var err error
+	switch {
+	case t.Create && t.Exchange == "":
+		err = conn.ensureQueue(t.RoutingKey)
+	case t.Create:
+		err = conn.ensureExchange(t.Exchange, t.ExchangeType)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ch, err := conn.Channel()
+	if err != nil {
+		return nil, err
+	}
+	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
+	return &publisher{
+		target: t, channel: ch, frameSize: conn.Config.FrameSize,
+		returns:     ch.NotifyReturn(make(chan amqp.Return, maxUnconfirmed)),
+		closeReason: sync.OnceValue(func() error { return closeReason(closed) }),
+	}, ch.Confirm(false)
+}
+
+var errNacked = errors.New("RabbitMQ rejected the message because a queue is full or unavailable: check the queues' consumers and length limits")
+
+// publish sends all events, then waits for their confirms, and returns the result of each.
+func (p *publisher) publish(batch []broker.Event) []error {
+	errs := make([]error, len(batch))
+	sizes := make([]int, len(batch))
+	confirms := make([]*amqp.DeferredConfirmation, len(batch))
+	for i, e := range batch {
+		key, m := p.target.routingKey(e), encode(e, p.target.Mode)
+		sizes[i] = len(m.Body)
+		if errs[i] = p.check(key, m); errs[i] == nil {
+			confirms[i], errs[i] = p.channel.PublishWithDeferredConfirm(p.target.Exchange, key, true, false, m)
+		}
+	}
+	for i, confirm := range confirms {
+		switch {
+		case confirm != nil && confirm.Wait():
+		case p.channel.IsClosed() && (confirm != nil || errors.Is(errs[i], amqp.ErrClosed)):
+			errs[i] = p.interrupted(sizes[i])
+		case confirm != nil:
+			errs[i] = errNacked
+		}
+	}
+	// RabbitMQ also confirms a message that no queue takes, after it has returned it.
+	for len(p.returns) > 0 {
+		returned := <-p.returns
+		for i, e := range batch {
+			if e.ID() == returned.MessageId {
+				errs[i] = p.unroutable(returned.RoutingKey)
+			}
+		}
+	}
+	return errs
+}
+
+// routingKey fills in the fields of the setting.
+func (t *target) routingKey(e broker.Event) string {
+	return strings.ReplaceAll(strings.ReplaceAll(t.RoutingKey, topicField, e.Type()), keyField, e.Key())
+}
+
+// check refuses a message that AMQP cannot carry. Sending it would end the connection.
+func (p *publisher) check(key string, m amqp.Publishing) error {
+	if len(key) > maxName {
+		return events.Hopeless(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxName))
+	}
+	if size := headerSize(m); size > p.frameSize {
+		return events.Hopeless(fmt.Errorf("the headers have %d bytes, and a frame holds %d: set mode to structured, then retry the event", size, p.frameSize))
+	}
+	return nil
+}
+
+var sizeLimit = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
+
+// interrupted returns the result of a message that was not confirmed when the channel was closed. If the cause was RabbitMQ's size limit,
+// only the messages above the limit are blamed.
+func (p *publisher) interrupted(size int) error {
+	reason := p.closeReason()
+	match := sizeLimit.FindStringSubmatch(reason.Error())
+	if match == nil {
+		return advise(reason, p.target.Create)
+	}
+	if limit, _ := strconv.Atoi(match[1]); size > limit {
+		return events.Hopeless(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", size, limit))
+	}
+	return errors.New("RabbitMQ closed the channel because another message was too large")
+}
+
+// unroutable does not blame the event: a missing queue or binding is a fault of the broker's setup. Parking would let the next event of the
+// key overtake this one, and leave an operator to retry all that came while the queue was missing.
+func (p *publisher) unroutable(key string) error {
+	if p.target.Exchange == "" {
+		return fmt.Errorf("RabbitMQ has no queue %q: create it in RabbitMQ, or set create to true", key)
+	}
+	return fmt.Errorf("no queue is bound to the exchange %q for the routing key %q: bind one, or give the exchange an alternate exchange", p.target.Exchange, key)
+}

@@ -1,0 +1,138 @@
+package rabbitmq
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"holon/configs"
+	"holon/modules/broker"
+)
+
+// dialTimeout bounds the TCP connect, the TLS handshake and the login together.
+const dialTimeout = 10 * time.Second
+
+// server is the settings that outlets and inlets share: where RabbitMQ is, and how to log in.
+type server struct {
+	url, user, password, passwordFile string
+	tls                               broker.TLS
+	insecure                          bool
+}
+
+// validate never quotes the URL, which may have a password by mistake.
+func (s server) validate() error {
+	const form = "amqps://HOST[:PORT][/VHOST]"
+	u, err := url.Parse(s.url)
+	_, notAMQP := amqp.ParseURI(s.url)
+	switch {
+	case s.url == "":
+		return configs.Invalid("url", "is missing: write %s", form)
+	case strings.Contains(s.url, "@"):
+		return configs.Invalid("url", "must have no user or password: move them to the settings user and password_file")
+	case err != nil || notAMQP != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
+		return configs.Invalid("url", "must have the form %s, or amqp:// for a connection without TLS", form)
+	case u.Scheme == "amqp" && s.tls != broker.TLS{}:
+		return configs.Invalid("url", "begins with amqp://, so the tls settings have no effect: write amqps://, or remove them")
+	case u.Scheme == "amqp" && !s.insecure && !loopback(u.Hostname()):
+		return configs.Invalid("url", "would send the password to %s without TLS: write amqps://, or set insecure to true", u.Hostname())
+	}
+	return nil
+}
+
+func loopback(host string) bool {
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
+
+func (s server) String() string {
+	if s.validate() != nil {
+		return "an invalid URL"
+	}
+	return s.url
+}
+
+// login reads the password, and returns the SASL mechanism.
+func (s server) login() (amqp.Authentication, error) {
+	password, err := broker.Secret("password", s.password, s.passwordFile)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.user != "" && password != "":
+		return &amqp.PlainAuth{Username: s.user, Password: password}, nil
+	case s.user != "":
+		return nil, fmt.Errorf("the user %s has no password: set password_file, or remove user to log in with a client certificate", s.user)
+	case password != "" || s.tls.CertFile == "":
+		return nil, errors.New("user is missing: set user and password_file, or only tls.cert_file and tls.key_file to log in with a client certificate")
+	}
+	return &amqp.ExternalAuth{}, nil
+}
+
+// dialer makes the connections of one outlet or inlet.
+type dialer struct {
+	server server
+	tls    *tls.Config
+	// name is shown in RabbitMQ's list of connections.
+	name string
+}
+
+// newDialer checks the secret and the certificates. role is outlet or inlet.
+func newDialer(s server, env broker.Env, role string) (dialer, error) {
+	if _, err := s.login(); err != nil {
+		return dialer{}, err
+	}
+	config, err := s.tls.Config(env)
+	return dialer{s, config, fmt.Sprintf("%s %s %s on %s", env.Program, role, env.Name, env.Node)}, err
+}
+
+func (d dialer) dial(ctx context.Context) (*connection, error) {
+	auth, err := d.server.login()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, fmt.Errorf("no response within %s: check the host and the port in url", dialTimeout))
+	defer cancel()
+	properties := amqp.NewConnectionProperties()
+	properties.SetClientConnectionName(d.name)
+	var socket net.Conn
+	keep := func() bool { return true }
+	client, err := amqp.DialConfig(d.server.url, amqp.Config{
+		SASL: []amqp.Authentication{auth}, TLSClientConfig: d.tls.Clone(), Properties: properties,
+		Dial: func(network, addr string) (_ net.Conn, err error) {
+			if socket, err = new(net.Dialer).DialContext(ctx, network, addr); err == nil {
+				keep = context.AfterFunc(ctx, func() { _ = socket.Close() })
+			}
+			return socket, err
+		},
+	})
+	if !keep() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", d.server, d.explain(err, auth))
+	}
+	return newConnection(client, socket), nil
+}
+
+// explain says what to do about a failed login.
+func (d dialer) explain(err error, auth amqp.Authentication) error {
+	external := auth.Mechanism() == "EXTERNAL"
+	switch {
+	case errors.Is(err, amqp.ErrSASL) && external:
+		return errors.New("RabbitMQ offers no login by certificate: enable its plugin rabbitmq_auth_mechanism_ssl and the mechanism EXTERNAL, or set user and password_file")
+	case errors.Is(err, amqp.ErrSASL):
+		return errors.New("RabbitMQ offers no login by password: remove user and the password, and set tls.cert_file and tls.key_file")
+	case errors.Is(err, amqp.ErrCredentials) && external:
+		return errors.New("RabbitMQ refused the client certificate: check that it has a user with the certificate's name")
+	case errors.Is(err, amqp.ErrCredentials):
+		return fmt.Errorf("RabbitMQ refused the user %s: check user and the password", d.server.user)
+	case errors.Is(err, amqp.ErrVhost), hasCode(err, amqp.NotAllowed):
+		return fmt.Errorf("%w: check the virtual host in url, and the user's permissions for it", readable(err))
+	}
+	return readable(err)
+}
