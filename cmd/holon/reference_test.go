@@ -14,7 +14,7 @@ import (
 // TestReferenceFile holds configs/examples/holon.yaml against the settings there are.
 func TestReferenceFile(t *testing.T) {
 	t.Parallel()
-	want, err := settings.Reference(program.Program{Modules: all()})
+	want, err := settings.Reference(program.Program{Modules: all(), Brokers: brokers()})
 	require.NoError(t, err)
 	got, err := os.ReadFile(filepath.Join("..", "..", "configs", "examples", "holon.yaml"))
 	require.NoError(t, err)

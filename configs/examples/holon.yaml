@@ -431,3 +431,206 @@ user:
     # how long a verification link works; 1m to 168h
     # HOLON_USER_MAIL_VERIFY_TTL
     #verify_ttl: 24h
+
+# outlets send public topics to a broker or a webhook
+# replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
+# each has exactly one of the groups kafka, webhook
+#outlets:
+  #NAME:
+    # public topics to send, as a comma or YAML list; "*" means all, and order.* those of one module
+    # HOLON_OUTLETS_NAME_TOPICS
+    #topics: []
+    # URI reference that the attribute source of each event begins with; the module follows, as in holon/order
+    # HOLON_OUTLETS_NAME_SOURCE
+    #source: holon
+    # undelivered events that each module keeps for the outlet; beyond it the oldest are dropped; 1000 or more
+    # HOLON_OUTLETS_NAME_MAX_BACKLOG
+    #max_backlog: 1000000
+
+    #kafka:
+      # host:port of one or more brokers of the cluster
+      # HOLON_OUTLETS_NAME_KAFKA_BROKERS
+      #brokers: []
+      # Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}
+      # HOLON_OUTLETS_NAME_KAFKA_TOPIC
+      #topic: ""
+      # binary puts the CloudEvents attributes into headers; structured puts them into the value with the data
+      # HOLON_OUTLETS_NAME_KAFKA_MODE
+      #mode: binary
+      # none, gzip, snappy, lz4 or zstd
+      # HOLON_OUTLETS_NAME_KAFKA_COMPRESSION
+      #compression: none
+      # largest batch of records before compression; an event that is larger is parked
+      # HOLON_OUTLETS_NAME_KAFKA_MAX_BYTES
+      #max_bytes: 1MiB
+      # connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback
+      # HOLON_OUTLETS_NAME_KAFKA_USE_TLS
+      #use_tls: false
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_OUTLETS_NAME_KAFKA_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_OUTLETS_NAME_KAFKA_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_OUTLETS_NAME_KAFKA_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_OUTLETS_NAME_KAFKA_TLS_SERVER_NAME
+        #server_name: ""
+
+      #sasl:
+        # plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_MECHANISM
+        #mechanism: ""
+        # user name at the broker
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_USER
+        #user: ""
+        # the user's password
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD
+        #password: ""
+        # file that has the password; it is read for each new connection
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD_FILE
+        #password_file: ""
+
+      # use sasl without TLS, also with brokers that are not on loopback
+      # HOLON_OUTLETS_NAME_KAFKA_INSECURE
+      #insecure: false
+      # create the topic if it does not exist
+      # HOLON_OUTLETS_NAME_KAFKA_CREATE
+      #create: false
+      # partitions of a topic that is created; 0 means the broker's default
+      # HOLON_OUTLETS_NAME_KAFKA_PARTITIONS
+      #partitions: 0
+      # replicas of a topic that is created; 0 means the broker's default
+      # HOLON_OUTLETS_NAME_KAFKA_REPLICAS
+      #replicas: 0
+
+    #webhook:
+      # where each event is posted; it is masked, as its path or query may be a secret
+      # HOLON_OUTLETS_NAME_WEBHOOK_URL, HOLON_OUTLETS_NAME_WEBHOOK_URL_FILE
+      #url: ""
+      # whsec_ and base64, which signs the requests; several, separated by commas, all sign
+      # HOLON_OUTLETS_NAME_WEBHOOK_SECRET
+      #secret: ""
+      # file with the secret, or with one secret on each line
+      # HOLON_OUTLETS_NAME_WEBHOOK_SECRET_FILE
+      #secret_file: ""
+      # value of an Authorization header, such as Bearer and a token
+      # HOLON_OUTLETS_NAME_WEBHOOK_AUTHORIZATION
+      #authorization: ""
+      # file with the value of the Authorization header
+      # HOLON_OUTLETS_NAME_WEBHOOK_AUTHORIZATION_FILE
+      #authorization_file: ""
+      # structured puts the whole CloudEvent into the body; binary puts its attributes into ce- headers
+      # HOLON_OUTLETS_NAME_WEBHOOK_MODE
+      #mode: structured
+      # most requests at once from each module of a node
+      # HOLON_OUTLETS_NAME_WEBHOOK_CONCURRENCY
+      #concurrency: 8
+      # how long a request may take
+      # HOLON_OUTLETS_NAME_WEBHOOK_TIMEOUT
+      #timeout: 15s
+      # use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name
+      # HOLON_OUTLETS_NAME_WEBHOOK_PROXY
+      #proxy: false
+      # allow http:// to a host that is not loopback
+      # HOLON_OUTLETS_NAME_WEBHOOK_INSECURE
+      #insecure: false
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_OUTLETS_NAME_WEBHOOK_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_OUTLETS_NAME_WEBHOOK_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_OUTLETS_NAME_WEBHOOK_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_OUTLETS_NAME_WEBHOOK_TLS_SERVER_NAME
+        #server_name: ""
+
+# inlets announce the messages of a broker or a webhook as events of a module
+# replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
+# each has exactly one of the groups kafka, webhook
+#inlets:
+  #NAME:
+    # inbound topic that gets every message whose type is not in types; empty parks those messages
+    # HOLON_INLETS_NAME_TOPIC
+    #topic: ""
+    # topics for CloudEvents types, as a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
+    # HOLON_INLETS_NAME_TYPES
+    #types: []
+
+    #kafka:
+      # host:port of one or more brokers of the cluster
+      # HOLON_INLETS_NAME_KAFKA_BROKERS
+      #brokers: []
+      # Kafka topic to read
+      # HOLON_INLETS_NAME_KAFKA_TOPIC
+      #topic: ""
+      # consumer group; give each inlet and each installation its own
+      # HOLON_INLETS_NAME_KAFKA_GROUP
+      #group: ""
+      # where the group starts in a partition that it has no offset for: earliest or latest
+      # HOLON_INLETS_NAME_KAFKA_START
+      #start: earliest
+      # how long the broker waits for a node that has died before it moves the node's partitions
+      # HOLON_INLETS_NAME_KAFKA_SESSION_TIMEOUT
+      #session_timeout: 10s
+      # connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback
+      # HOLON_INLETS_NAME_KAFKA_USE_TLS
+      #use_tls: false
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_INLETS_NAME_KAFKA_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_INLETS_NAME_KAFKA_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_INLETS_NAME_KAFKA_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_INLETS_NAME_KAFKA_TLS_SERVER_NAME
+        #server_name: ""
+
+      #sasl:
+        # plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # HOLON_INLETS_NAME_KAFKA_SASL_MECHANISM
+        #mechanism: ""
+        # user name at the broker
+        # HOLON_INLETS_NAME_KAFKA_SASL_USER
+        #user: ""
+        # the user's password
+        # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD
+        #password: ""
+        # file that has the password; it is read for each new connection
+        # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD_FILE
+        #password_file: ""
+
+      # use sasl without TLS, also with brokers that are not on loopback
+      # HOLON_INLETS_NAME_KAFKA_INSECURE
+      #insecure: false
+      # create the topic if it does not exist
+      # HOLON_INLETS_NAME_KAFKA_CREATE
+      #create: false
+      # partitions of a topic that is created; 0 means the broker's default
+      # HOLON_INLETS_NAME_KAFKA_PARTITIONS
+      #partitions: 0
+      # replicas of a topic that is created; 0 means the broker's default
+      # HOLON_INLETS_NAME_KAFKA_REPLICAS
+      #replicas: 0
+
+    #webhook:
+      # whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do
+      # HOLON_INLETS_NAME_WEBHOOK_SECRET
+      #secret: ""
+      # file with the secret, or with one secret on each line
+      # HOLON_INLETS_NAME_WEBHOOK_SECRET_FILE
+      #secret_file: ""

@@ -1,0 +1,15 @@
+package main
+
+import (
+	"holon/modules/broker"
+	"holon/modules/broker/kafka"
+	"holon/modules/broker/webhook"
+)
+
+// brokers are the kinds that outlets and inlets may name. Without its line here, a client is not linked.
+func brokers() []broker.Kind {
+	return []broker.Kind{
+		kafka.Kind(),
+		webhook.Kind(),
+	}
+}
