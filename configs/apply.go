@@ -126,8 +126,8 @@ func (s *source) leaf(l *leaf, v ast.Node, key Origin, p *problems) {
 func (s *source) list(l *leaf, seq *ast.SequenceNode, from Origin) *Error {
 	items, each := []string{}, []Origin{}
 	for _, v := range seq.Values {
-		at := s.place(v.GetToken(), from.group)
-		item, ok := scalarText(v)
+		item, start, ok := itemText(v)
+		at := s.place(start, from.group)
 		if !ok {
 			return &Error{Origin: at, Key: l.key, Message: l.key + " must be a list of single values, not of " + kind(v)}
 		}

@@ -23,6 +23,7 @@ func FuzzLoad(f *testing.F) {
 		"shop:\n  title: |\n    x\n",
 		"a: &a [*a]\n<<: *a\n", "? x\n: y\n", "%YAML 1.2\n---\n...\n---\n", "{[}", "\"\\x", "'", "!!map {", "- - - ? - :",
 		"http: \xff", "shop:\n  door: {width: 1_0}\n", "name: >-\n\n  x\n y", "\uFEFF\r\nname:\t'", "shop: ! ", "&", "*", "0::",
+		"shop: {goods: [a:1, b: 2, c:, :d]}",
 	} {
 		f.Add([]byte(seed), "")
 	}

@@ -207,3 +207,18 @@ func TestBadKindsAreRefused(t *testing.T) {
 		require.ErrorContains(t, err, says)
 	}
 }
+
+// The parser gets these wrong between braces, where a list of brokers often stands.
+func TestColonsInTheItemsOfAList(t *testing.T) {
+	t.Parallel()
+	items := []string{"kafka-1:9093", "127.0.0.1:9092", "b:09", "http://ü.example.com:80/a:b", "urn:bank:refund=bank.refunded", "1:2"}
+	shop := newShop()
+	_, err := configs.Load(withFile(t, "shop: {goods: ["+strings.Join(items, ", ")+"], title: a:1}"), modules(), configs.Section{Key: "shop", Into: shop})
+	require.NoError(t, err)
+	require.Equal(t, items, shop.Goods)
+	require.Equal(t, "a:1", shop.Title)
+	for _, item := range []string{"a: 1", "{a:1}", `"a":1`, "a:[1]"} {
+		_, err := configs.Load(withFile(t, "shop: {goods: ["+item+"]}"), modules(), configs.Section{Key: "shop", Into: newShop()})
+		require.ErrorContains(t, err, "must be a list of single values", item)
+	}
+}

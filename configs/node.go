@@ -1,6 +1,11 @@
 package configs
 
-import "github.com/goccy/go-yaml/ast"
+import (
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+)
 
 // scalarText returns a scalar as it is written. What it means is decided by the type of the setting, not by YAML: a
 // name may be 007 and stays that.
@@ -14,6 +19,23 @@ func scalarText(v ast.Node) (string, bool) {
 		return v.GetToken().Value, true
 	}
 	return "", false
+}
+
+// itemText returns the text of a list's item, and the token that it begins with. Between braces the parser takes the item of
+// {brokers: [kafka:9092]} for a key and a value, although YAML needs a space after the colon for that.
+func itemText(v ast.Node) (string, *token.Token, bool) {
+	pair, ok := v.(*ast.MappingNode)
+	if !ok || pair.IsFlowStyle && pair.Start.Type == token.MappingStartType || len(pair.Values) != 1 {
+		text, ok := scalarText(v)
+		return text, v.GetToken(), ok
+	}
+	before, after := pair.Values[0].Key.GetToken(), pair.Values[0].Value.GetToken()
+	_, single := scalarText(pair.Values[0].Value)
+	plain := single && before.Indicator == token.NotIndicator && after.Indicator == token.NotIndicator
+	if !plain || after.Position.Line != before.Position.Line || after.Position.Column != before.Position.Column+utf8.RuneCountInString(before.Value)+1 {
+		return "", v.GetToken(), false
+	}
+	return before.Value + ":" + after.Value, before, true
 }
 
 // unsupported tells whether the node is one of the parts of YAML that let a short file mean a long one, or one thing
