@@ -3,6 +3,7 @@ package main
 import (
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
+	"holon/modules/broker/rabbitmq"
 	"holon/modules/broker/webhook"
 )
 
@@ -10,6 +11,7 @@ import (
 func brokers() []broker.Kind {
 	return []broker.Kind{
 		kafka.Kind(),
+		rabbitmq.Kind(),
 		webhook.Kind(),
 	}
 }

@@ -434,7 +434,7 @@ user:
 
 # outlets send public topics to a broker or a webhook
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups kafka, webhook
+# each has exactly one of the groups kafka, rabbitmq, webhook
 #outlets:
   #NAME:
     # public topics to send, as a comma or YAML list; "*" means all, and order.* those of one module
@@ -508,6 +508,53 @@ user:
       # HOLON_OUTLETS_NAME_KAFKA_REPLICAS
       #replicas: 0
 
+    #rabbitmq:
+      # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
+      # HOLON_OUTLETS_NAME_RABBITMQ_URL
+      #url: ""
+      # user to log in as; empty means that the client certificate names the user
+      # HOLON_OUTLETS_NAME_RABBITMQ_USER
+      #user: ""
+      # password of the user
+      # HOLON_OUTLETS_NAME_RABBITMQ_PASSWORD
+      #password: ""
+      # file that has the password; it is read for each connection
+      # HOLON_OUTLETS_NAME_RABBITMQ_PASSWORD_FILE
+      #password_file: ""
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_OUTLETS_NAME_RABBITMQ_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_OUTLETS_NAME_RABBITMQ_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_OUTLETS_NAME_RABBITMQ_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_OUTLETS_NAME_RABBITMQ_TLS_SERVER_NAME
+        #server_name: ""
+
+      # allow the password to be sent without TLS to a host that is not loopback
+      # HOLON_OUTLETS_NAME_RABBITMQ_INSECURE
+      #insecure: false
+      # exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names
+      # HOLON_OUTLETS_NAME_RABBITMQ_EXCHANGE
+      #exchange: ""
+      # routing key of the messages, in which {topic} and {key} stand for those of the event
+      # HOLON_OUTLETS_NAME_RABBITMQ_ROUTING_KEY
+      #routing_key: "{topic}"
+      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
+      # HOLON_OUTLETS_NAME_RABBITMQ_MODE
+      #mode: binary
+      # create the exchange if it is missing; for the default exchange, create the queue
+      # HOLON_OUTLETS_NAME_RABBITMQ_CREATE
+      #create: false
+      # type of the exchange that create makes, such as topic, fanout or x-consistent-hash
+      # HOLON_OUTLETS_NAME_RABBITMQ_EXCHANGE_TYPE
+      #exchange_type: topic
+
     #webhook:
       # where each event is posted; it is masked, as its path or query may be a secret
       # HOLON_OUTLETS_NAME_WEBHOOK_URL, HOLON_OUTLETS_NAME_WEBHOOK_URL_FILE
@@ -556,7 +603,7 @@ user:
 
 # inlets announce the messages of a broker or a webhook as events of a module
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups kafka, webhook
+# each has exactly one of the groups kafka, rabbitmq, webhook
 #inlets:
   #NAME:
     # inbound topic that gets every message whose type is not in types; empty parks those messages
@@ -626,6 +673,50 @@ user:
       # replicas of a topic that is created; 0 means the broker's default
       # HOLON_INLETS_NAME_KAFKA_REPLICAS
       #replicas: 0
+
+    #rabbitmq:
+      # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
+      # HOLON_INLETS_NAME_RABBITMQ_URL
+      #url: ""
+      # user to log in as; empty means that the client certificate names the user
+      # HOLON_INLETS_NAME_RABBITMQ_USER
+      #user: ""
+      # password of the user
+      # HOLON_INLETS_NAME_RABBITMQ_PASSWORD
+      #password: ""
+      # file that has the password; it is read for each connection
+      # HOLON_INLETS_NAME_RABBITMQ_PASSWORD_FILE
+      #password_file: ""
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_INLETS_NAME_RABBITMQ_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_INLETS_NAME_RABBITMQ_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_INLETS_NAME_RABBITMQ_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_INLETS_NAME_RABBITMQ_TLS_SERVER_NAME
+        #server_name: ""
+
+      # allow the password to be sent without TLS to a host that is not loopback
+      # HOLON_INLETS_NAME_RABBITMQ_INSECURE
+      #insecure: false
+      # queue to read; it must have no other consumer
+      # HOLON_INLETS_NAME_RABBITMQ_QUEUE
+      #queue: ""
+      # how many messages RabbitMQ sends before it waits for an acknowledgement
+      # HOLON_INLETS_NAME_RABBITMQ_PREFETCH
+      #prefetch: 512
+      # create the queue if it is missing, as a quorum queue with a single active consumer, and add the bindings
+      # HOLON_INLETS_NAME_RABBITMQ_CREATE
+      #create: false
+      # bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY
+      # HOLON_INLETS_NAME_RABBITMQ_BINDINGS
+      #bindings: []
 
     #webhook:
       # whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do
