@@ -1,0 +1,52 @@
+package eventbridge
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
+)
+
+// clients makes a new client of the SDK whenever the credentials change. A client keeps its signing key for a day unless the key's id
+// changes, so it would not notice a corrected secret.
+type clients struct {
+	config    aws.Config
+	endpoint  string
+	transport *http.Transport
+
+	mu     sync.Mutex
+	key    aws.Credentials
+	client *api.Client
+}
+
+// current returns a client with the present credentials.
+func (c *clients) current(ctx context.Context) (*api.Client, error) {
+	key, err := c.config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("no AWS credentials (set access_key_id and secret_access_key, or give the node a role): %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.client == nil || key != c.key {
+		c.key, c.client = key, c.with(key)
+	}
+	return c.client, nil
+}
+
+func (c *clients) with(key aws.Credentials) *api.Client {
+	return api.NewFromConfig(c.config, func(o *api.Options) {
+		o.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return key, nil })
+		o.Retryer = aws.NopRetryer{} // the relay retries, and shows the reason meanwhile
+		// The providers of credentials keep the SDK's transport: they need link-local addresses, which this one refuses.
+		o.HTTPClient = &http.Client{
+			Transport:     c.transport,
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
+		if c.endpoint != "" {
+			o.BaseEndpoint = &c.endpoint
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package eventbridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/eventbridge/types"
+	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"holon/transport/events"
+)
+
+var errNotTheAPI = errors.New("the response is not one of the EventBridge API: check endpoint")
+
+// advice says what an operator can do about an error code.
+var advice = map[string]string{
+	"UnrecognizedClientException":         "check the access key and the region",
+	"InvalidSignatureException":           "check secret_access_key and the node's clock",
+	"ExpiredTokenException":               "renew session_token",
+	"NotAuthorizedForSourceException":     "allow this source, or change the outlet's source",
+	"NotAuthorizedForDetailTypeException": "allow this topic as a detail type",
+	"ThrottlingException":                 "lower concurrency, or raise the account's quota",
+}
+
+// apiError has only the first line of the message: the further lines of a signature error repeat the request, with its session token.
+func apiError(code, message string) error {
+	if hint := advice[code]; hint != "" {
+		code += " (" + hint + ")"
+	}
+	message, _, _ = strings.Cut(message, "\n")
+	return fmt.Errorf("EventBridge responded %s: %s", code, message)
+}
+
+// entryError returns the result of one entry. An unknown code makes the event wait, as it may be a fault of the account.
+func entryError(result types.PutEventsResultEntry) error {
+	code := aws.ToString(result.ErrorCode)
+	switch code {
+	case "":
+		if aws.ToString(result.EventId) == "" {
+			return errNotTheAPI
+		}
+		return nil
+	case "MalformedDetail", "InvalidArgument", "RedactionFailure":
+		return events.Refused(apiError(code, aws.ToString(result.ErrorMessage)))
+	}
+	return apiError(code, aws.ToString(result.ErrorMessage))
+}
+
+// callError returns why a whole call has failed, without the SDK's long preamble.
+func callError(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("EventBridge has not responded in time")
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("no response from EventBridge: %w", failed.Err)
+	}
+	if refusal, ok := errors.AsType[smithy.APIError](err); ok && refusal.ErrorCode() != "UnknownError" {
+		return apiError(refusal.ErrorCode(), refusal.ErrorMessage())
+	}
+	if status := httpStatus(err); status != 0 {
+		return fmt.Errorf("the endpoint responded %d %s, without a result of the EventBridge API", status, http.StatusText(status))
+	}
+	return err
+}
+
+// blamesAnEntry reports whether a whole call has failed for the content of an entry.
+func blamesAnEntry(err error) bool {
+	if errorCode(err) == "ValidationException" {
+		return !strings.Contains(strings.ToLower(err.Error()), "eventbusname")
+	}
+	return httpStatus(err) == http.StatusRequestEntityTooLarge
+}
+
+func errorCode(err error) string {
+	if refusal, ok := errors.AsType[smithy.APIError](err); ok {
+		return refusal.ErrorCode()
+	}
+	return ""
+}
+
+// httpStatus is 0 if there was no response.
+func httpStatus(err error) int {
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
+		return response.HTTPStatusCode()
+	}
+	return 0
+}

@@ -1,0 +1,157 @@
+// Package eventbridge sends events to an event bus of Amazon EventBridge, with PutEvents. docs/brokers/eventbridge.md has the settings.
+package eventbridge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/smithy-go/logging"
+
+	"holon/configs"
+	"holon/modules/broker"
+	"holon/modules/broker/internal/endpoint"
+	"holon/modules/broker/internal/fanout"
+)
+
+// Kind returns the broker named eventbridge, for outlets.
+func Kind() broker.Kind {
+	return broker.Kind{
+		Name: "eventbridge",
+		Target: func() broker.Target {
+			return &target{Concurrency: 8, Timeout: 10 * time.Second, CheckBusEvery: 30 * time.Second}
+		},
+	}
+}
+
+// target is the settings of an outlet.
+type target struct {
+	Bus                 string        `yaml:"bus" help:"name or ARN of the event bus"`
+	Region              string        `yaml:"region" help:"AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile"`
+	Endpoint            string        `yaml:"endpoint" help:"URL of the API, such as a VPC endpoint; empty means that of the region"`
+	AccessKeyID         string        `yaml:"access_key_id" secret:"optional" help:"id of an access key; empty means the AWS SDK's default credentials"`
+	AccessKeyIDFile     string        `yaml:"access_key_id_file" help:"file with the id of the access key"`
+	SecretAccessKey     string        `yaml:"secret_access_key" secret:"optional" help:"secret of the access key"`
+	SecretAccessKeyFile string        `yaml:"secret_access_key_file" help:"file with the secret of the access key"`
+	SessionToken        string        `yaml:"session_token" secret:"optional" help:"token of a temporary access key"`
+	SessionTokenFile    string        `yaml:"session_token_file" help:"file with the session token"`
+	CheckBusEvery       time.Duration `yaml:"check_bus_every" help:"how often to check that the bus exists, as EventBridge drops events for a missing one; 0s means never"`
+	Concurrency         int           `yaml:"concurrency" help:"most calls at once from each module of a node; a call has up to 10 events"`
+	Timeout             time.Duration `yaml:"timeout" help:"how long a call may take"`
+	Insecure            bool          `yaml:"insecure" help:"allow an http:// endpoint that is not loopback"`
+	TLS                 broker.TLS    `yaml:"tls" help:"certificates for the endpoint"`
+}
+
+var (
+	// busForm is the pattern of the API reference. Its group is the region of an ARN.
+	busForm    = regexp.MustCompile(`^(?:arn:aws[\w-]*:events:([a-z0-9-]+):\d{12}:event-bus/)?[\w.-]{1,256}$`)
+	regionForm = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
+)
+
+func (t *target) Validate() error {
+	errs := []error{
+		configs.Between("concurrency", t.Concurrency, 1, 512),
+		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute),
+		configs.Between("check_bus_every", t.CheckBusEvery, 0, 24*time.Hour),
+	}
+	if !busForm.MatchString(t.Bus) {
+		errs = append(errs, configs.Invalid("bus", "must be the name of an event bus, such as default, or its ARN, not %q", t.Bus))
+	}
+	switch ofBus := t.regionOfBus(); {
+	case t.Region == "":
+	case !regionForm.MatchString(t.Region):
+		errs = append(errs, configs.Invalid("region", "must be the code of a region, such as eu-central-1, not %q", t.Region))
+	case ofBus != "" && ofBus != t.Region:
+		errs = append(errs, configs.Invalid("region", "is %s, but the bus is in %s: remove region", t.Region, ofBus))
+	}
+	if t.Endpoint != "" {
+		_, err := endpoint.Parse("endpoint", t.Endpoint, t.Insecure)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// regionOfBus is empty unless the bus is an ARN.
+func (t *target) regionOfBus() string {
+	if found := busForm.FindStringSubmatch(t.Bus); found != nil {
+		return found[1]
+	}
+	return ""
+}
+
+func (t *target) String() string {
+	if t.Region == "" || t.regionOfBus() != "" {
+		return "bus " + t.Bus
+	}
+	return "bus " + t.Bus + " in " + t.Region
+}
+
+func (t *target) Open(env broker.Env) (broker.Sender, error) {
+	sdk, err := t.loadSDK()
+	if err != nil {
+		return nil, err
+	}
+	files := t.TLS
+	files.CAFile = cmp.Or(files.CAFile, os.Getenv("AWS_CA_BUNDLE"))
+	tlsConfig, err := files.Config(env)
+	if err != nil {
+		return nil, err
+	}
+	c := &clients{config: sdk, endpoint: t.Endpoint, transport: endpoint.Transport(tlsConfig, t.Concurrency, true)}
+	if url := c.with(aws.Credentials{}).Options().BaseEndpoint; url != nil && t.Endpoint == "" {
+		if _, err := endpoint.Parse("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.Insecure); err != nil {
+			return nil, err
+		}
+	}
+	return &sender{
+		bus: t.Bus, timeout: t.Timeout, clients: c, limiter: fanout.New(t.Concurrency, t.Timeout),
+		check: newBusCheck(t.Bus, t.CheckBusEvery, env),
+	}, nil
+}
+
+// loadSDK reads the AWS variables and profile. The SDK fetches credentials only when they are used.
+func (t *target) loadSDK() (aws.Config, error) {
+	options := []func(*config.LoadOptions) error{
+		config.WithRegion(cmp.Or(t.Region, t.regionOfBus())),
+		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would ask the instance's metadata service now
+		config.WithLogger(logging.Nop{}),
+	}
+	key, err := t.accessKey(context.Background())
+	if err != nil {
+		return aws.Config{}, err
+	}
+	if key.HasKeys() {
+		options = append(options, config.WithCredentialsProvider(aws.AnonymousCredentials{})) // skips the default chain
+	}
+	sdk, err := config.LoadDefaultConfig(context.Background(), options...)
+	switch {
+	case err != nil:
+		return sdk, fmt.Errorf("the AWS variables or profile cannot be used: %w", err)
+	case sdk.Region == "":
+		return sdk, errors.New("region is not set: set it or AWS_REGION, or give bus as an ARN")
+	case key.HasKeys():
+		sdk.Credentials = aws.CredentialsProviderFunc(t.accessKey) // without the SDK's cache, so that the files can be replaced
+	}
+	return sdk, nil
+}
+
+// accessKey reads the key in the settings. It is empty if they have none.
+func (t *target) accessKey(context.Context) (aws.Credentials, error) {
+	id, badID := broker.Secret("access_key_id", t.AccessKeyID, t.AccessKeyIDFile)
+	secret, badSecret := broker.Secret("secret_access_key", t.SecretAccessKey, t.SecretAccessKeyFile)
+	token, badToken := broker.Secret("session_token", t.SessionToken, t.SessionTokenFile)
+	if err := cmp.Or(badID, badSecret, badToken); err != nil {
+		return aws.Credentials{}, err
+	}
+	key := aws.Credentials{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}
+	if !key.HasKeys() && id+secret+token != "" {
+		return aws.Credentials{}, errors.New("the access key is incomplete: set both access_key_id and secret_access_key")
+	}
+	return key, nil
+}

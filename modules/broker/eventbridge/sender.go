@@ -1,0 +1,95 @@
+package eventbridge
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
+	"github.com/aws/aws-sdk-go-v2/service/eventbridge/types"
+
+	"holon/modules/broker"
+	"holon/modules/broker/internal/fanout"
+	"holon/transport/events"
+)
+
+type sender struct {
+	bus     string
+	timeout time.Duration
+	clients *clients
+	check   *busCheck
+	limiter *fanout.Limiter
+}
+
+func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
+	client, err := s.prepare(ctx)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(batch))
+	entries := make([]entry, 0, len(batch))
+	for i, event := range batch {
+		if e := newEntry(s.bus, event, i); e.size() < maxSize {
+			entries = append(entries, e)
+		} else {
+			errs[i] = events.Hopeless(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxSize))
+		}
+	}
+	calls := pack(entries)
+	begun, reason := s.limiter.Run(ctx, len(calls), func(ctx context.Context, i int) error { return put(ctx, client, calls[i], errs) })
+	for _, call := range calls[begun:] {
+		failAll(call, errs, reason)
+	}
+	return broker.Results(errs)
+}
+
+// prepare gets the credentials, and checks the bus.
+func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	client, err := s.clients.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return client, s.check.ensure(ctx, client)
+}
+
+// put makes one call, and writes the result of each entry to errs. It returns a fault that other calls would meet too.
+func put(ctx context.Context, client *api.Client, call []entry, errs []error) (fault error) {
+	input := &api.PutEventsInput{Entries: make([]types.PutEventsRequestEntry, len(call))}
+	for i, e := range call {
+		input.Entries[i] = e.PutEventsRequestEntry
+	}
+	out, err := client.PutEvents(ctx, input)
+	switch {
+	case err == nil && len(out.Entries) == len(call):
+		for i, e := range call {
+			errs[e.index] = entryError(out.Entries[i])
+		}
+		return nil
+	case err == nil:
+		fault = errNotTheAPI
+	case !blamesAnEntry(err):
+		fault = callError(err)
+	case len(call) == 1:
+		errs[call[0].index] = events.Refused(callError(err))
+		return nil
+	default: // the error does not say reliably which entry is invalid, so each is sent alone
+		for len(call) > 0 && fault == nil {
+			fault, call = put(ctx, client, call[:1], errs), call[1:]
+		}
+	}
+	failAll(call, errs, fault)
+	return fault
+}
+
+func failAll(call []entry, errs []error, err error) {
+	for _, e := range call {
+		errs[e.index] = err
+	}
+}
+
+func (s *sender) Close() error {
+	s.clients.transport.CloseIdleConnections()
+	return nil
+}
