@@ -2,6 +2,7 @@ package main
 
 import (
 	"holon/modules/broker"
+	"holon/modules/broker/eventbridge"
 	"holon/modules/broker/kafka"
 	"holon/modules/broker/rabbitmq"
 	"holon/modules/broker/webhook"
@@ -12,6 +13,7 @@ func brokers() []broker.Kind {
 	return []broker.Kind{
 		kafka.Kind(),
 		rabbitmq.Kind(),
+		eventbridge.Kind(),
 		webhook.Kind(),
 	}
 }

@@ -434,7 +434,7 @@ user:
 
 # outlets send public topics to a broker or a webhook
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups kafka, rabbitmq, webhook
+# each has exactly one of the groups eventbridge, kafka, rabbitmq, webhook
 #outlets:
   #NAME:
     # public topics to send, as a comma or YAML list; "*" means all, and order.* those of one module
@@ -446,6 +446,61 @@ user:
     # undelivered events that each module keeps for the outlet; beyond it the oldest are dropped; 1000 or more
     # HOLON_OUTLETS_NAME_MAX_BACKLOG
     #max_backlog: 1000000
+
+    #eventbridge:
+      # name or ARN of the event bus
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_BUS
+      #bus: ""
+      # AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_REGION
+      #region: ""
+      # URL of the API, such as a VPC endpoint; empty means that of the region
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_ENDPOINT
+      #endpoint: ""
+      # id of an access key; empty means the AWS SDK's default credentials
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_ACCESS_KEY_ID
+      #access_key_id: ""
+      # file with the id of the access key
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_ACCESS_KEY_ID_FILE
+      #access_key_id_file: ""
+      # secret of the access key
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_SECRET_ACCESS_KEY
+      #secret_access_key: ""
+      # file with the secret of the access key
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_SECRET_ACCESS_KEY_FILE
+      #secret_access_key_file: ""
+      # token of a temporary access key
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_SESSION_TOKEN
+      #session_token: ""
+      # file with the session token
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_SESSION_TOKEN_FILE
+      #session_token_file: ""
+      # how often to check that the bus exists, as EventBridge drops events for a missing one; 0s means never
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_CHECK_BUS_EVERY
+      #check_bus_every: 30s
+      # most calls at once from each module of a node; a call has up to 10 events
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_CONCURRENCY
+      #concurrency: 8
+      # how long a call may take
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_TIMEOUT
+      #timeout: 10s
+      # allow an http:// endpoint that is not loopback
+      # HOLON_OUTLETS_NAME_EVENTBRIDGE_INSECURE
+      #insecure: false
+
+      #tls:
+        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_CA_FILE
+        #ca_file: ""
+        # PEM file of a client certificate, if the broker asks for one
+        # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_CERT_FILE
+        #cert_file: ""
+        # PEM file of the client certificate's key
+        # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_KEY_FILE
+        #key_file: ""
+        # name that the broker's certificate must have; empty means the host that is dialled
+        # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_SERVER_NAME
+        #server_name: ""
 
     #kafka:
       # host:port of one or more brokers of the cluster
