@@ -1,6 +1,9 @@
 package contract
 
 import (
+	"encoding/json"
+	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"time"
@@ -13,10 +16,11 @@ type Topic[E any] struct {
 	Name string
 	// Schema is the version of E's structure, from 1.
 	Schema int
-	// Key returns what the event is about. A subscriber gets the events of one key in order.
+	// Key returns what the event is about. A subscriber gets the events of one key in order. A topic that only inlets feed
+	// may leave it nil: the key is then that of the broker's message, or else the message's id.
 	Key func(E) string
 	// Version returns the key's version after the change. It must grow with every event of a key, over all topics, so that a subscriber can
-	// tell an old event from a new one.
+	// tell an old event from a new one. A topic that only inlets feed may leave it nil: the version is then 0.
 	Version func(E) int64
 }
 
@@ -27,7 +31,32 @@ func (t Topic[E]) Info() TopicInfo {
 
 // Fact returns e as an event of this topic, for events.Outbox.Announce.
 func (t Topic[E]) Fact(e E) Fact {
-	return Fact{Topic: t.Name, Schema: t.Schema, Key: t.Key(e), Version: t.Version(e), Event: e}
+	f := Fact{Topic: t.Name, Schema: t.Schema, Event: e}
+	if t.Key != nil {
+		f.Key = t.Key(e)
+	}
+	if t.Version != nil {
+		f.Version = t.Version(e)
+	}
+	return f
+}
+
+// Decode returns the fact of an event in JSON, as inlets get it. It fails if the JSON does not fit E, if Key returns an empty key, and if
+// a function of the topic or of E panics.
+func (t Topic[E]) Decode(data []byte) (f Fact, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	var e E
+	if err := json.Unmarshal(data, &e); err != nil {
+		return Fact{}, err
+	}
+	if f = t.Fact(e); t.Key != nil && f.Key == "" {
+		return Fact{}, errors.New("the field that the topic takes its key from is missing or empty")
+	}
+	return f, nil
 }
 
 // TopicInfo is a topic's description in a form that all topics share.
