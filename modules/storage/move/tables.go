@@ -38,6 +38,8 @@ const (
 	// deliveries have a column on a server that names the part of the keys which a node takes.
 	deliveries = "deliveries"
 	shard      = "shard"
+	// inletReceipts is the only table with holon's prefix that has data to copy.
+	inletReceipts = "holon_inlet_receipts"
 )
 
 // serverTables returns the tables in a module's schema.
@@ -82,7 +84,8 @@ func (t *table) unlike(reason string) error {
 
 // isBook reports whether the table is not the module's nor a part's, but says what the store is and how far it is migrated.
 func (t *table) isBook() bool {
-	return strings.HasPrefix(t.name, "holon_") || strings.HasSuffix(t.name, "_version") && t.has("version_id") && t.has("is_applied")
+	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceipts ||
+		strings.HasSuffix(t.name, "_version") && t.has("version_id") && t.has("is_applied")
 }
 
 func (t *table) has(name string) bool {

@@ -1,0 +1,205 @@
+package eventlog
+
+import (
+	"context"
+	"database/sql"
+	"embed"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/transport/events"
+)
+
+//go:embed arrivals
+var arrivalMigrations embed.FS
+
+const (
+	insertArrival = `INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
+	// insertArrivals is for a server. It takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
+	insertArrivals = `INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
+		SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
+		ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`
+	deleteArrivals = `DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
+		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`
+
+	// appendArrivals is appendShared for many events. The server calls nextval after it has sorted.
+	appendArrivals = `WITH batch AS (
+			SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
+				$10::bytea[], $11::bigint[], $12::text[])
+			WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, place)
+		), event AS (
+			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+			SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), '' FROM batch)
+		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
+		SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
+		FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
+)
+
+// Arrivals keeps the receipts of a module's inlets, and writes their events into its Log. It is for the kernel.
+type Arrivals struct {
+	log     *Log
+	queries *storage.Queries[*arrivalStatements]
+}
+
+type arrivalStatements struct{ insert, delete *sql.Stmt }
+
+// NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
+// own, so a release that does not know it ignores it.
+func NewArrivals(db *storage.DB, log *Log) *Arrivals {
+	migrations, err := fs.Sub(arrivalMigrations, "arrivals")
+	if err != nil {
+		panic(err) // only for a path that is not valid, and this one is
+	}
+	db.Attach("holon_inlet", migrations)
+	insert := insertArrival
+	if log.shared {
+		insert = insertArrivals
+	}
+	return &Arrivals{log: log, queries: storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (q *arrivalStatements, err error) {
+		q = new(arrivalStatements)
+		if q.insert, err = db.PrepareContext(ctx, insert); err == nil {
+			q.delete, err = db.PrepareContext(ctx, deleteArrivals)
+		}
+		return q, err
+	})}
+}
+
+// Receive is that of [events.ArrivalLog]. On a server it takes two round trips.
+func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+	addReceipts, appendEvents := s.addReceipts, s.appendEvents
+	if s.log.shared {
+		addReceipts, appendEvents = s.addSharedReceipts, s.appendSharedEvents
+	}
+	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
+		if err := addReceipts(ctx, q, batch); err != nil {
+			return fmt.Errorf("write the receipts of an inlet: %w", err)
+		}
+		fresh := slices.DeleteFunc(slices.Clone(batch), func(a *events.Arrival) bool { return !a.New })
+		if len(fresh) == 0 {
+			return nil
+		}
+		return appendEvents(ctx, fresh, committed)
+	})
+}
+
+func (s *Arrivals) addReceipts(ctx context.Context, q *arrivalStatements, batch []*events.Arrival) error {
+	now := s.log.now().UnixMicro()
+	for _, a := range batch {
+		if a.New = a.ID == ""; a.New {
+			continue
+		}
+		result, err := q.insert.ExecContext(ctx, a.Inlet, a.Source, a.ID, now)
+		if err != nil {
+			return err
+		}
+		n, err := result.RowsAffected()
+		if a.New = n > 0; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Arrivals) addSharedReceipts(ctx context.Context, q *arrivalStatements, batch []*events.Arrival) error {
+	var inlets, sources, ids []string
+	first := make(map[[3]string]*events.Arrival, len(batch)) // a message may come twice in a batch
+	for _, a := range batch {
+		receipt := [3]string{a.Inlet, a.Source, a.ID}
+		if a.New = a.ID == ""; !a.New && first[receipt] == nil {
+			first[receipt], inlets, sources, ids = a, append(inlets, a.Inlet), append(sources, a.Source), append(ids, a.ID)
+		}
+	}
+	added, err := all(ctx, q.insert, scanReceipt, inlets, sources, ids, s.log.now().UnixMicro())
+	for _, receipt := range added {
+		first[receipt].New = true
+	}
+	return err
+}
+
+func (s *Arrivals) appendEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+	q, err := s.log.queries.Within(ctx)
+	if err != nil {
+		return err
+	}
+	for _, a := range fresh {
+		before := s.log.last
+		err := s.log.Append(ctx, &a.Event, a.Subscribers, func(deliveries []events.Delivery) {
+			if a.Reason != "" {
+				deliveries = nil
+			}
+			committed(a, deliveries)
+		})
+		for id := before + 1; err == nil && a.Reason != "" && id <= s.log.last; id++ {
+			err = s.log.markRefused(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Arrivals) appendSharedEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+	for _, a := range fresh {
+		a.Event.ID = s.log.nextEvent()
+	}
+	type arrival = *events.Arrival
+	err := storage.WithCommit(ctx, postgres.Last{SQL: appendArrivals, Proof: proveEvent, Proven: []any{fresh[0].Event.ID}, Args: []any{
+		column(fresh, func(a arrival) string { return a.Event.ID }),
+		column(fresh, func(a arrival) string { return a.Event.Topic }),
+		column(fresh, func(a arrival) string { return a.Event.Key }),
+		column(fresh, func(a arrival) int64 { return a.Event.Version }),
+		column(fresh, func(a arrival) int64 { return int64(a.Event.Schema) }),
+		column(fresh, func(a arrival) int64 { return a.Event.Time.UnixMicro() }),
+		column(fresh, func(a arrival) string { return a.Event.Trace }),
+		column(fresh, func(a arrival) string { return a.Event.Cause }),
+		column(fresh, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
+		column(fresh, func(a arrival) []byte { return a.Event.Data }),
+		column(fresh, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
+		column(fresh, func(a arrival) string { return a.Reason }),
+	}})
+	if err != nil {
+		return err
+	}
+	return storage.AfterCommit(ctx, func() {
+		for _, a := range fresh {
+			var deliveries []events.Delivery
+			for i := 0; a.Reason == "" && i < len(a.Subscribers); i++ {
+				deliveries = append(deliveries, events.Delivery{EventID: a.Event.ID, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
+			}
+			committed(a, deliveries)
+		}
+	})
+}
+
+// column returns one field of all arrivals, as an array for the server.
+func column[T any](batch []*events.Arrival, field func(*events.Arrival) T) []T {
+	values := make([]T, len(batch))
+	for i, a := range batch {
+		values[i] = field(a)
+	}
+	return values
+}
+
+// ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
+func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+	var n int64
+	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *arrivalStatements) error {
+		result, err := q.delete.ExecContext(ctx, before.UnixMicro(), limit)
+		if err == nil {
+			n, err = result.RowsAffected()
+		}
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("forget the receipts of inlets: %w", err)
+	}
+	return int(n), nil
+}
+
+var _ events.ArrivalLog = (*Arrivals)(nil)

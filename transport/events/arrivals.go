@@ -1,0 +1,69 @@
+package events
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+)
+
+// MaxPayload is the size of the largest payload that an event may have, in bytes.
+const MaxPayload = maxData
+
+// Arrival is a message from outside the program that an inlet announces. It is for the kernel; modules do not need it.
+type Arrival struct {
+	// Inlet, Source and ID make the message's receipt. One without an ID has none, and is always new.
+	Inlet, Source, ID string
+	// Event has its Topic, Key, Version, Trace, Cause and Data.
+	Event Event
+	// Reason is why the event's deliveries are parked; empty for a good message.
+	Reason string
+	// Subscribers are set by [Outbox.Receive], and New by the log if it had no receipt for the message.
+	Subscribers []string
+	New         bool
+}
+
+// ArrivalLog is the part of a module's event log that keeps arrivals.
+type ArrivalLog interface {
+	// Receive writes the receipts and, in their order, the events of the new arrivals, all in one transaction. After the commit it calls
+	// committed for each new one, with the deliveries that are not parked. In a shared log these have no ID.
+	Receive(ctx context.Context, batch []*Arrival, committed func(*Arrival, []Delivery)) error
+	// ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
+	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+}
+
+// Receive announces the arrivals that the log has not seen yet, in one transaction of its own. Like [Outbox.Announce], it fails while the
+// backlog is full or the disk is low.
+func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error {
+	if err := o.admit(); err != nil {
+		return err
+	}
+	now := time.Now().UTC().Truncate(time.Microsecond)
+	for _, a := range batch {
+		e, t := &a.Event, o.topics[a.Event.Topic]
+		if t == nil {
+			return fmt.Errorf("announce %q: module %s has no such topic", e.Topic, o.module)
+		}
+		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, brief(a.Reason, maxReason)
+		e.Trace = traceparent(trace.SpanContextFromContext(withTrace(context.Background(), e.Trace)))
+	}
+	return log.Receive(ctx, batch, func(a *Arrival, deliveries []Delivery) {
+		if a.Reason != "" {
+			o.tell.Send() // watchers do not hear it
+			return
+		}
+		e := a.Event
+		o.topics[e.Topic].afterCommit(&e)(deliveries)
+	})
+}
+
+// TidyArrivals removes old receipts until ctx ends. They are kept as long as those of the inbox. One node does it for all.
+func (o *Outbox) TidyArrivals(ctx context.Context, log ArrivalLog) {
+	tidy(ctx, o.clock, o.log, "receipts of inlets", o.settings.Keep+inboxGrace, func(ctx context.Context, before time.Time, limit int) (int, error) {
+		if !o.leads() {
+			return 0, nil
+		}
+		return log.ForgetReceipts(ctx, before, limit)
+	})
+}
