@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/internal/inlets"
 	"holon/modules/internal/runmetrics"
 	"holon/modules/internal/watching"
 	"holon/modules/internal/wiring"
@@ -30,6 +31,7 @@ type Host struct {
 	node    *services
 	layout  *layout
 	factory *factory
+	inlets  *inlets.Hub
 	// agree is that of SettleStores, for later runs.
 	agree agreement
 
@@ -44,7 +46,7 @@ type Host struct {
 
 func newHost(
 	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger,
-	registry prometheus.Registerer, hub *watching.Hub,
+	registry prometheus.Registerer, hub *watching.Hub, in *inlets.Hub,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
@@ -52,7 +54,7 @@ func newHost(
 	}
 	s := &services{dispatcher: d, adapter: a, local: local, hub: hub, board: b, log: log}
 	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, stopped: make(map[string]error)}
-	l.hosted = true
+	h.inlets, l.hosted = in, true
 	all, err := h.factory.first(shared)
 	if err != nil {
 		return nil, err
@@ -124,14 +126,14 @@ func (h *Host) StartRouters(ctx context.Context) error { return h.instances().st
 // StopRouters closes the modules to events and waits for the handlers at work.
 func (h *Host) StopRouters() { h.instances().stopRouters() }
 
-// StartRelays begins to deliver the modules' events.
+// StartRelays begins to deliver the modules' events, and to receive from brokers.
 func (h *Host) StartRelays(ctx context.Context) error { return h.instances().startRelays(ctx) }
 
-// StopRelays hands no more events over and waits for the answers to those under way.
+// StopRelays stops receiving from brokers, hands no more events over and waits for the answers to those under way.
 func (h *Host) StopRelays() { h.instances().stopRelays() }
 
-// PauseRelays hands no more events over until ResumeRelays. What is under way is finished. Other nodes that share a module's
-// database take over this node's events.
+// PauseRelays hands no more events over and receives nothing from brokers until ResumeRelays. What is under way is finished. Other nodes
+// that share a module's database take over this node's events.
 func (h *Host) PauseRelays() { h.setDraining(true) }
 
 // ResumeRelays hands over again, at once.
@@ -141,6 +143,7 @@ func (h *Host) setDraining(on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.draining = on
+	h.inlets.SetDraining(on)
 	for _, o := range h.all.outboxes() {
 		o.SetDraining(on)
 	}

@@ -47,6 +47,11 @@ func (i *instance) register() error {
 	for _, o := range i.Offers {
 		handlers = append(handlers, o.handlers...)
 	}
+	for _, r := range i.Inlets {
+		methods, hooks := r.Hooks()
+		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
+		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave it out
+	}
 	errs := []error{i.dispatcher.Register(m.Contract, handlers...), i.local.Register(i.dispatcher, m.Subscribers), checkPlaced(m, i.placed)}
 	for _, r := range i.Receivers {
 		errs = append(errs, r.Register())
@@ -76,6 +81,11 @@ func (i *instance) unregister(ctx context.Context, wait time.Duration) {
 func (i *instance) start(ctx context.Context) error {
 	if err := i.register(); err != nil {
 		return err
+	}
+	for _, r := range i.Inlets {
+		if err := r.Open(); err != nil {
+			return fmt.Errorf("start module %s: %w", i.name, err)
+		}
 	}
 	i.hub.Open(i.name)
 	if i.hooks != nil {

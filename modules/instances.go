@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"holon/modules/internal/inlets"
 	"holon/modules/storage"
 	"holon/transport/events"
 )
@@ -141,10 +142,18 @@ func (all instances) startRelays(ctx context.Context) error {
 			return err
 		}
 	}
+	for _, r := range all.inlets() {
+		r.Start()
+	}
 	return nil
 }
 
 func (all instances) stopRelays() {
+	var receivers sync.WaitGroup
+	for _, r := range all.inlets() {
+		receivers.Go(r.Stop)
+	}
+	receivers.Wait()
 	var outboxes sync.WaitGroup // at once: each waits for handlers that others keep at work
 	for _, o := range all.outboxes() {
 		outboxes.Go(o.Stop)
@@ -158,6 +167,10 @@ func (all instances) stores() []*storage.DB {
 
 func (all instances) outboxes() []*events.Outbox {
 	return gather(all, func(i *instance) []*events.Outbox { return i.Outboxes })
+}
+
+func (all instances) inlets() []*inlets.Run {
+	return gather(all, func(i *instance) []*inlets.Run { return i.Inlets })
 }
 
 func (all instances) intakes() []*events.Intake {

@@ -50,6 +50,9 @@ func (p Placement) layout() (*layout, error) {
 	if err := check(p.All); err != nil {
 		return nil, err
 	}
+	if err := p.checkInlets(); err != nil {
+		return nil, err
+	}
 	l := &layout{place: p, stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
 		m, err := find(p.All, name)
@@ -72,7 +75,9 @@ func (p Placement) layout() (*layout, error) {
 		}
 		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, options: options})
 	}
-	return l, nil
+	hooks, err := p.hookSurfaces()
+	l.surfaces = append(l.surfaces, hooks...)
+	return l, err
 }
 
 // nodeOnly are the values that only a module in the node's graph can use, with the reason.

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/modules/internal/inlets"
 	"holon/modules/internal/watching"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
@@ -150,12 +151,13 @@ func Presents(constructor any) fx.Option {
 	)
 }
 
-// announcing gives a part with a database its event log and its outbox.
+// announcing gives a part with a database its event log, its outbox and its inlets.
 func announcing() fx.Option {
 	return fx.Options(
 		fx.Provide(eventlog.New, newOutlets, newOutbox, fx.Private),
 		fx.Provide(fx.Annotate(runOutlets, fx.ResultTags(`group:"runners,flatten"`))),
 		fx.Provide(fx.Annotate(func(o *events.Outbox) *events.Outbox { return o }, fx.ResultTags(`group:"outboxes"`))),
+		fx.Provide(fx.Annotate(newInletRun, fx.ResultTags(`group:"inlets"`))),
 	)
 }
 
@@ -221,6 +223,7 @@ type placed struct {
 	Intakes   []*events.Intake     `group:"intakes"`
 	Handlers  []adapted            `group:"handlers"`
 	Receivers []*watching.Receiver `group:"receivers"`
+	Inlets    []*inlets.Run        `group:"inlets"`
 }
 
 // byModule sorts the parts of a graph that several modules share.
@@ -252,6 +255,9 @@ func (p placed) byModule() map[string]*placed {
 	}
 	for _, x := range p.Receivers {
 		of(x.Host()).Receivers = append(of(x.Host()).Receivers, x)
+	}
+	for _, x := range p.Inlets {
+		of(x.Module()).Inlets = append(of(x.Module()).Inlets, x)
 	}
 	return all
 }

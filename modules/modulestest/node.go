@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/broker"
 	"holon/modules/internal/clients"
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
@@ -37,6 +38,8 @@ type Node struct {
 	units []*unit
 	// caller is whose clients a test asks.
 	caller *rpc.Dispatcher
+	// feeds are the sources of Feed, by topic.
+	feeds map[string]feed
 }
 
 // Option changes a node before it starts.
@@ -48,6 +51,7 @@ type config struct {
 	settings       map[string]func(any)
 	elsewhere      []modules.Module
 	delivery       []func(*events.Settings)
+	inlets         []broker.Inlet
 	together       bool
 	alsoOnPostgres bool
 	// database is Node.Database.
@@ -92,7 +96,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	if mode.postgres || allOnPostgres(t) {
 		c.database = databaseOf(t, c.dir)
 	}
-	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database}
+	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
 	t.Cleanup(n.Stop)
 	if mode.apart {
 		n.apart(&c)

@@ -38,6 +38,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: placed, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
+		Inlets: c.inlets,
 	}
 	p.Delivery.MinFree = 0 // the disk of a test's machine is its own business
 	for _, change := range c.delivery {

@@ -1,0 +1,95 @@
+package inlets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"holon/modules/broker"
+	"holon/transport/events"
+)
+
+// A transaction has at most maxPiece messages, and ends with the one that reaches maxPieceBytes, because the module's other writes may
+// wait for it. It may wait for the database for writeTimeout.
+const (
+	maxPiece      = 512
+	maxPieceBytes = 4 << 20
+	writeTimeout  = 10 * time.Second
+)
+
+// feed stores the messages of one inlet during one run of its module. It is safe for concurrent use.
+type feed struct {
+	*inlet
+
+	reader *reader
+	outbox *events.Outbox
+	store  events.ArrivalLog
+	log    *slog.Logger
+	// parkedLog limits the log to one line a minute.
+	parkedLog rate.Sometimes
+}
+
+// read returns the arrivals of the messages that are not ignored.
+func (f *feed) read(batch []broker.Message) []*events.Arrival {
+	arrivals := make([]*events.Arrival, 0, len(batch))
+	for _, m := range batch {
+		if a := f.reader.read(m); a != nil {
+			arrivals = append(arrivals, a)
+		}
+	}
+	f.ignored.Add(int64(len(batch) - len(arrivals)))
+	return arrivals
+}
+
+// write stores arrivals in their order. With an error it returns those that are left.
+func (f *feed) write(ctx context.Context, arrivals []*events.Arrival) (left []*events.Arrival, err error) {
+	for len(arrivals) > 0 {
+		n := 0
+		for size := 0; n < min(len(arrivals), maxPiece) && size < maxPieceBytes; n++ {
+			size += len(arrivals[n].Event.Data)
+		}
+		if err := f.writePiece(ctx, arrivals[:n]); err != nil {
+			if ctx.Err() == nil && f.block(err.Error()) {
+				f.log.Warn("the inlet cannot store messages, and acknowledges none", "err", err)
+			}
+			return arrivals, err
+		}
+		if since := f.unblock(); !since.IsZero() {
+			f.log.Info("the inlet stores messages again", "after", time.Since(since).Round(time.Millisecond))
+		}
+		f.count(arrivals[:n])
+		arrivals = arrivals[n:]
+	}
+	return nil, nil
+}
+
+func (f *feed) writePiece(ctx context.Context, piece []*events.Arrival) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	err := f.outbox.Receive(ctx, f.store, piece)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the database of module %s has taken no write for %s: %w", f.Module, writeTimeout, err)
+	}
+	return err
+}
+
+func (f *feed) count(piece []*events.Arrival) {
+	for _, a := range piece {
+		switch {
+		case !a.New:
+			f.repeated.Add(1)
+		case a.Reason == "":
+			f.stored.Add(1)
+		default:
+			total := f.parked.Add(1)
+			f.parkedLog.Do(func() {
+				f.log.Warn("a bad message is parked", "event", a.Event.ID, "reason", a.Reason, "parked_so_far", total,
+					"hint", "holon events show "+a.Event.ID)
+			})
+		}
+	}
+}

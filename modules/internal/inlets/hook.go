@@ -1,0 +1,121 @@
+package inlets
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"holon/modules/broker"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+// hookRequest is what a gateway passes on of an HTTP request. It travels between releases: only add to it.
+type hookRequest struct {
+	Header []headerField
+	Body   []byte
+}
+
+// headerField has bytes, because a value need not be UTF-8.
+type headerField struct {
+	Name  string
+	Value []byte
+}
+
+// hookMethod has the inlet in its name, so that a gateway chooses only among the nodes that have the inlet. No method of a contract has a
+// name like it. The receipt makes it idempotent.
+func hookMethod(in broker.Inlet) contract.Method[hookRequest, struct{}] {
+	return contract.Method[hookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+}
+
+// hook verifies and stores the requests of one inlet, on a node of its module.
+type hook struct {
+	*feed
+
+	verify broker.Verifier
+	// unverifiedLog limits the log to one line a minute.
+	unverifiedLog rate.Sometimes
+
+	// writing is full while a group is written. Requests that come meanwhile join the group next.
+	writing chan struct{}
+	mu      sync.Mutex
+	next    *group
+}
+
+// group is the requests that share a transaction. The first of them writes it.
+type group struct {
+	arrivals []*events.Arrival
+	// done is closed when err is set.
+	done chan struct{}
+	err  error
+}
+
+func newHook(f *feed) *hook {
+	return &hook{feed: f, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writing: make(chan struct{}, 1)}
+}
+
+func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err error) {
+	header := make(http.Header, len(req.Header))
+	for _, field := range req.Header {
+		header.Add(field.Name, string(field.Value))
+	}
+	m, err := h.verify(header, req.Body)
+	if err != nil {
+		total := h.unverified.Add(1)
+		h.unverifiedLog.Do(func() {
+			h.log.WarnContext(ctx, "a request to the inlet is refused, because it does not prove its sender", "err", err, "refused_so_far", total)
+		})
+		return none, status.New(status.Unauthenticated, "hook_unverified", "%s", err)
+	}
+	arrivals := h.read([]broker.Message{m})
+	if len(arrivals) == 0 {
+		return none, nil
+	}
+	switch err := h.writeShared(ctx, arrivals); {
+	case err == nil:
+		return none, nil
+	case status.CodeOf(err) == status.StorageFull, status.CodeOf(err) == status.Unavailable:
+		return none, err
+	default: // the inlet's state and the log have the reason
+		return none, notNow(h.Name)
+	}
+}
+
+// notNow is the error that makes a sender try again.
+func notNow(inlet string) error {
+	return status.New(status.Unavailable, "inlet_unavailable", "inlet %s cannot store the message now: send it again", inlet).
+		With(status.DetailRetryAfter, "5")
+}
+
+// writeShared writes arrivals together with those of concurrent requests.
+func (h *hook) writeShared(ctx context.Context, arrivals []*events.Arrival) error {
+	h.mu.Lock()
+	first := h.next == nil
+	if first {
+		h.next = &group{done: make(chan struct{})}
+	}
+	g := h.next
+	g.arrivals = append(g.arrivals, arrivals...)
+	h.mu.Unlock()
+	if !first {
+		select {
+		case <-g.done:
+			return g.err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	h.writing <- struct{}{}
+	defer func() { <-h.writing }()
+	defer close(g.done)
+	h.mu.Lock()
+	h.next = nil
+	h.mu.Unlock()
+	g.err = notNow(h.Name) // for the others, if the write panics
+	_, g.err = h.write(context.WithoutCancel(ctx), g.arrivals)
+	return g.err
+}

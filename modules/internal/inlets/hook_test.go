@@ -1,0 +1,118 @@
+package inlets_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest"
+	"holon/transport/events"
+)
+
+// signed is a hook whose requests prove their sender by the length of their body.
+type signed struct{}
+
+func (signed) String() string { return "test signature" }
+
+func (signed) Open(broker.Env) (broker.Verifier, error) {
+	return func(h http.Header, body []byte) (broker.Message, error) {
+		switch {
+		case h.Get("Id") == "boom":
+			panic("boom")
+		case h.Get("Signature") != fmt.Sprint(len(body)) || h.Get("Cookie") != "":
+			return broker.Message{}, errors.New("the signature is wrong")
+		}
+		return broker.Message{ID: h.Get("Id"), ContentType: h.Get("Content-Type"), Body: body}, nil
+	}, nil
+}
+
+var hookInlet = broker.Inlet{Name: "bank", Module: "pay", Kind: "test", Hook: signed{}, Topic: settled.Name, Types: map[string]string{"ping": ""}}
+
+func request(id, body string) modulestest.Request {
+	return modulestest.Request{Method: http.MethodPost, Path: "/hooks/bank?attempt=1", Body: body, Header: map[string]string{
+		"Id": id, "Signature": fmt.Sprint(len(body)), "Cookie": "session=secret", "Odd": "\xff",
+	}}
+}
+
+func TestHook(t *testing.T) {
+	t.Parallel()
+	modes := append(modulestest.Modes(), modulestest.Modes()[2].OnPostgres())
+	if testing.Short() {
+		modes = modes[2:3]
+	}
+	for _, mode := range modes {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			l := new(ledger)
+			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet))
+			accepted := func(r modulestest.Request) {
+				t.Helper()
+				reply := n.Do(t, r)
+				require.Equal(t, http.StatusAccepted, reply.Status, "%s", reply.Body)
+			}
+			accepted(request("1", ` {"account": "ada", "n": 1}`))
+			accepted(request("2", `not JSON`))
+			accepted(request("3", `{"specversion":"1.0","id":"3","source":"/bank","type":"ping"}`))
+			structured := request("4", `{"specversion":"1.0","id":"4","source":"/bank","type":"paid","data":{"account":"ada","n":2}}`)
+			structured.Header["Content-Type"] = broker.StructuredType + "; charset=utf-8"
+			accepted(structured)
+			accepted(request("5", strings.Repeat(" ", 512<<10)))
+			n.Do(t, request("6", strings.Repeat(" ", 512<<10+1))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			forged := request("7", `{"account":"eve"}`)
+			forged.Header["Signature"] = "0"
+			require.Equal(t, "the signature is wrong", n.Do(t, forged).Problem(t, http.StatusUnauthorized, "hook_unverified")["detail"])
+			n.Do(t, request("boom", "{}")).Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")
+			n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/hooks/other"}).Problem(t, http.StatusNotFound, "no_route")
+			require.Contains(t, string(n.API.Document()), `"/hooks/bank"`)
+
+			n.Settled(t)
+			n.Restart(t, "pay")
+			statuses := make([]int, 40)
+			var sending sync.WaitGroup
+			for i := range statuses {
+				id := i/2 + 1 // each twice, and the first five again
+				sending.Go(func() {
+					statuses[i] = n.Do(t, request(fmt.Sprint(id), fmt.Sprintf(`{"account":"a%d","n":1}`, id))).Status
+				})
+			}
+			sending.Wait()
+			for _, got := range statuses {
+				require.Equal(t, http.StatusAccepted, got)
+			}
+			n.Settled(t)
+			require.Len(t, l.booked.all(), 2+19)
+		})
+	}
+}
+
+func TestHookThatCannotStore(t *testing.T) {
+	t.Parallel()
+	start := func(l *ledger, change func(*events.Settings)) *modulestest.Node {
+		return modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), l.module()},
+			modulestest.Inlets(hookInlet), modulestest.Delivery(change))
+	}
+	refused := func(n *modulestest.Node, status int, code string) {
+		t.Helper()
+		reply := n.Do(t, request("last", `{"account":"ada"}`))
+		reply.Problem(t, status, code)
+		require.NotEmpty(t, reply.Header.Get("Retry-After"))
+	}
+	refused(start(new(ledger), func(s *events.Settings) { s.MinFree = 1 << 61 }), http.StatusInsufficientStorage, "storage_full")
+
+	l := new(ledger)
+	l.away.Store(true)
+	n := start(l, func(s *events.Settings) { s.MaxBacklog = 1 })
+	require.Eventually(t, func() bool { return len(n.Events().Counted()) > 0 }, within, look)
+	require.Equal(t, http.StatusAccepted, n.Do(t, request("1", `{"account":"ada"}`)).Status)
+	refused(n, http.StatusServiceUnavailable, "event_backlog_full")
+	n.Withdraw("pay")
+	refused(n, http.StatusServiceUnavailable, "module_unavailable")
+}

@@ -1,0 +1,113 @@
+package inlets_test
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+func TestReplicasStoreOverlappingBatches(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	// With this timeout a deadlock would last until the test fails, and not be retried.
+	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Start(t, "deadlock_timeout=1h").Database(t)}
+	nodes := []*node{start(t, s), start(t, s), start(t, s)}
+	const total, size = 2000, 400
+	all := numbered(total, total)
+	for batch := range slices.Chunk(all, size) {
+		var storing sync.WaitGroup
+		errs := make([]error, len(nodes))
+		for i, n := range nodes {
+			sink, mine := n.sink(t), slices.Clone(batch)
+			if i == 1 {
+				slices.Reverse(mine)
+			}
+			storing.Go(func() { errs[i] = sink.Store(t.Context(), mine) })
+		}
+		storing.Wait()
+		require.Equal(t, make([]error, len(nodes)), errs)
+	}
+	var stored, repeated int64
+	for _, n := range nodes {
+		stored, repeated = stored+n.state().Stored, repeated+n.state().Repeated
+		require.Zero(t, n.logged("cannot store"))
+	}
+	require.Equal(t, [2]int64{total, 2 * total}, [2]int64{stored, repeated})
+	nodes[0].settle(t)
+	requireInOrder(t, s.ledger.booked.all(), total)
+}
+
+func TestOneReplicaReceives(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := setup{database: postgrestest.Database(t)}
+	first, second := start(t, s), start(t, s)
+	require.Eventually(t, func() bool {
+		if first.state().State == "standby" {
+			first, second = second, first
+		}
+		return first.state().State == "receiving" && second.state().State == "standby"
+	}, within, look)
+	require.Nil(t, second.source.sink.Load())
+	first.host.PauseRelays()
+	first.await(t, "paused")
+	second.await(t, "receiving")
+}
+
+func TestStoreOutlastsTheDatabase(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	server := postgrestest.Start(t)
+	link := postgrestest.StartLink(t, server.Database(t), 0)
+	n := start(t, setup{shared: true, database: link.Address})
+	all := numbered(30, 3)
+
+	var lost atomic.Bool
+	link.CutIf(func(response []byte) bool { // the confirmation of ten deliveries
+		return bytes.Contains(response, []byte("INSERT 0 10\x00")) && bytes.Contains(response, []byte("COMMIT")) && lost.CompareAndSwap(false, true)
+	})
+	n.store(t, all[:10]...)
+	require.True(t, lost.Load())
+	require.Equal(t, [4]int64{10, 0, 0, 0}, n.counts())
+	link.CutIf(nil)
+	n.settle(t)
+
+	require.NoError(t, server.Kill())
+	sink, stored := n.sink(t), make(chan error, 1)
+	go func() { stored <- sink.Store(t.Context(), all) }()
+	require.Contains(t, n.await(t, "failing").Reason, "database")
+	require.NoError(t, server.Run())
+	require.NoError(t, <-stored)
+	n.await(t, "receiving")
+	require.Equal(t, [4]int64{30, 10, 0, 0}, n.counts())
+}
+
+// BenchmarkStore counts messages until their effect, in batches of 500.
+func BenchmarkStore(b *testing.B) {
+	for _, engine := range []string{"file", "postgres"} {
+		b.Run(engine, func(b *testing.B) {
+			s := setup{shared: true}
+			if engine == "postgres" {
+				s.database = postgrestest.Start(b, "fsync=on").Database(b)
+			}
+			n := start(b, s)
+			all := numbered(b.N, 1000)
+			sink := n.sink(b)
+			b.ResetTimer()
+			for batch := range slices.Chunk(all, 500) {
+				require.NoError(b, sink.Store(b.Context(), batch))
+			}
+			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "stored/s")
+			n.settle(b)
+			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "handled/s")
+		})
+	}
+}

@@ -1,0 +1,194 @@
+package inlets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"holon/modules/broker"
+)
+
+const (
+	// The pause after a failed Receive doubles from firstPause to longestPause. It begins anew when a connection has lasted for steadyAfter.
+	firstPause   = 250 * time.Millisecond
+	longestPause = 10 * time.Second
+	steadyAfter  = 5 * time.Second
+	// leaderEvery is how often a receiver looks whether its node leads.
+	leaderEvery = 100 * time.Millisecond
+	// The pause after a failed write doubles between these two.
+	firstWritePause   = 50 * time.Millisecond
+	longestWritePause = time.Second
+)
+
+// receiver keeps a broker.Receiver running while it is this node's turn.
+type receiver struct {
+	*feed
+
+	hub    *Hub
+	client broker.Receiver
+
+	// pause is the last one, and failingSince when the fault began. Both are zero without a fault.
+	pause        time.Duration
+	failingSince time.Time
+}
+
+func (r *receiver) run(ctx context.Context) {
+	var leader <-chan time.Time
+	if !r.client.Shared() {
+		tick := time.NewTicker(leaderEvery)
+		defer tick.Stop()
+		leader = tick.C
+	}
+	// end is nil while nothing is received.
+	var end context.CancelFunc
+	var turn sync.WaitGroup
+	defer turn.Wait()
+	for {
+		changed := r.hub.changed.Next()
+		switch state, reason := r.idle(); {
+		case state == "" && end == nil:
+			r.set(connecting, "")
+			end = r.begin(ctx, &turn)
+		case state != "":
+			if end != nil {
+				end()
+				turn.Wait()
+				end = nil
+			}
+			if ctx.Err() == nil { // else the state may be that of the next run
+				r.set(state, reason)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-leader:
+		}
+	}
+}
+
+// idle returns the state and the reason if this node must not receive now, and empty texts if it may.
+func (r *receiver) idle() (state, reason string) {
+	switch {
+	case r.hub.draining.Load():
+		return paused, "this node is draining (holon undrain)"
+	case !r.client.Shared() && !r.outbox.Leads():
+		return standby, "only one replica of the module receives, and it is not this one"
+	}
+	return "", ""
+}
+
+// begin calls Receive again and again, until ctx ends or the function that it returns is called.
+func (r *receiver) begin(ctx context.Context, turn *sync.WaitGroup) context.CancelFunc {
+	ctx, end := context.WithCancel(ctx)
+	turn.Go(func() {
+		for {
+			err := r.connect(ctx)
+			if ctx.Err() != nil {
+				return
+			}
+			r.set(failing, err.Error())
+			if r.failingSince.IsZero() {
+				r.failingSince = time.Now()
+				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.from(), "err", err)
+			}
+			if r.pause = min(max(2*r.pause, firstPause), longestPause); !sleep(ctx, r.pause) {
+				return
+			}
+		}
+	})
+	return end
+}
+
+// connect calls Receive once, and returns why it has ended.
+func (r *receiver) connect(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s := &sink{feed: r.feed, life: ctx, connected: make(chan struct{}, 1)}
+	ended := make(chan error, 1)
+	go func() { ended <- r.receive(ctx, s) }()
+	var steady <-chan time.Time
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-s.connected:
+			if ctx.Err() == nil {
+				r.set(receiving, "")
+			}
+			if steady == nil {
+				steady = time.After(steadyAfter)
+			}
+		case <-steady:
+			if !r.failingSince.IsZero() {
+				r.log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - steadyAfter).Round(time.Millisecond))
+			}
+			r.pause, r.failingSince = 0, time.Time{}
+		}
+	}
+}
+
+// receive never returns nil.
+func (r *receiver) receive(ctx context.Context, s *sink) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			if err = fmt.Errorf("the broker's client panicked: %v", p); r.pause == 0 {
+				r.log.Error("the client of a broker panicked", "err", err, "stack", string(debug.Stack()))
+			}
+		}
+	}()
+	if err := r.client.Receive(ctx, s); err != nil {
+		return err
+	}
+	return errors.New("the connection to the broker has ended")
+}
+
+// sink is the broker.Sink of one call of Receive.
+type sink struct {
+	feed *feed
+	// life is the context of that call.
+	life      context.Context
+	connected chan struct{}
+}
+
+// Connected is that of broker.Sink.
+func (s *sink) Connected() {
+	select {
+	case s.connected <- struct{}{}:
+	default:
+	}
+}
+
+// Store is that of broker.Sink. It also gives up when Receive has to return, whatever context the client passes.
+func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
+	if err := s.life.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.life, cancel)()
+	left := s.feed.read(batch)
+	for pause := firstWritePause; ; pause = min(2*pause, longestWritePause) {
+		var err error
+		if left, err = s.feed.write(ctx, left); err == nil {
+			return nil
+		}
+		if !sleep(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// sleep reports false if ctx ends before the time is over.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}

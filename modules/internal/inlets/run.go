@@ -1,0 +1,138 @@
+package inlets
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"holon/modules/broker"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+)
+
+// stopTimeout is how long a module that stops waits for its receivers.
+const stopTimeout = 5 * time.Second
+
+// Params are what a Run needs.
+type Params struct {
+	// Topics are the module's Inbound ones, and Subscribers those of the whole program.
+	Topics      []contract.AnyTopic
+	Subscribers []contract.Subscriber
+	Outbox      *events.Outbox
+	// Store is nil for a module without Topics.
+	Store events.ArrivalLog
+	// Env has no Name.
+	Env broker.Env
+}
+
+// Run is a module's inlets during one run of the module. Call Open, Start and Stop in this order.
+type Run struct {
+	params    Params
+	receivers []*receiver
+	hooks     []*hook
+
+	// stop is nil while no goroutine runs.
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// NewRun returns the inlets of the outbox's module. It reads no file and uses no network.
+func (h *Hub) NewRun(p Params) (*Run, error) {
+	r := &Run{params: p}
+	for _, in := range h.inlets {
+		if in.Module != r.Module() {
+			continue
+		}
+		reader, err := newReader(in.Inlet, p.Topics, p.Subscribers)
+		if err != nil {
+			return nil, err
+		}
+		f := &feed{
+			inlet: in, reader: reader, outbox: p.Outbox, store: p.Store, log: p.Env.Log.With("inlet", in.Name),
+			parkedLog: rate.Sometimes{Interval: time.Minute},
+		}
+		if in.Hook != nil {
+			r.hooks = append(r.hooks, newHook(f))
+		} else {
+			r.receivers = append(r.receivers, &receiver{feed: f, hub: h})
+		}
+	}
+	return r, nil
+}
+
+// Module returns the name of the module.
+func (r *Run) Module() string { return r.params.Outbox.Module() }
+
+// Hooks returns the methods by which gateways pass on requests, and their handlers. These may be called after Open.
+func (r *Run) Hooks() (methods []contract.Described, handlers []rpc.Handler) {
+	for _, h := range r.hooks {
+		m := hookMethod(h.Inlet)
+		methods, handlers = append(methods, m), append(handlers, rpc.Handle(m, h.handle))
+	}
+	return methods, handlers
+}
+
+// Open reads the secrets and certificates of the inlets.
+func (r *Run) Open() (err error) {
+	env := func(f *feed) broker.Env {
+		e := r.params.Env
+		e.Name, e.Log = f.Name, f.log
+		return e
+	}
+	for _, rec := range r.receivers {
+		if rec.client, err = rec.Source.Open(env(rec.feed)); err != nil {
+			return fmt.Errorf("inlet %s: %s: %w", rec.Name, rec.Kind, err)
+		}
+	}
+	for _, h := range r.hooks {
+		if h.verify, err = h.Hook.Open(env(h.feed)); err != nil {
+			return fmt.Errorf("inlet %s: %s: %w", h.Name, h.Kind, err)
+		}
+	}
+	return nil
+}
+
+// Start begins to receive. The outbox must have been started.
+func (r *Run) Start() {
+	if r.params.Store == nil {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background()) // not that of the start, which may have an operator's principal
+	r.stop = stop
+	r.running.Go(func() { r.params.Outbox.TidyArrivals(ctx, r.params.Store) })
+	for _, rec := range r.receivers {
+		r.running.Go(func() { rec.run(ctx) })
+	}
+	for _, h := range r.hooks {
+		h.set(receiving, "")
+	}
+}
+
+// Stop ends the receivers, and leaves behind one that takes longer than stopTimeout. Hooks end with the module's other methods.
+func (r *Run) Stop() {
+	if r.stop == nil {
+		return
+	}
+	r.stop()
+	r.stop = nil
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		r.running.Wait()
+	}()
+	select {
+	case <-stopped:
+	case <-time.After(stopTimeout):
+		r.params.Env.Log.Warn("the module stops although an inlet has not closed its connection", "waited", stopTimeout)
+	}
+	for _, rec := range r.receivers {
+		rec.set(paused, notRunning)
+	}
+	for _, h := range r.hooks {
+		h.set(paused, notRunning)
+	}
+}

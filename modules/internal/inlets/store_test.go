@@ -1,0 +1,260 @@
+package inlets_test
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/modulestest"
+	"holon/transport/events"
+)
+
+func TestEachMessageHasOneEffect(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		s.change = func(p *modules.Placement) { p.Strict = true } // writes run twice
+		n := start(t, s)
+		const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+		traced, mistraced := cloud("/bank", "1", "any", `{"account": "ada", "n": 2, "unknown": true}`), cloud("/other", "1", "any", `{"account":"ada","n":3}`)
+		traced.Attributes["traceparent"], mistraced.Attributes["traceparent"] = trace, "00-\x00"
+		keyed := cloud("/bank", "2", "refund", `{"n":4}`)
+		keyed.Key = "eve"
+		batch := []broker.Message{
+			plain("1", "ada", 1), traced, traced, mistraced, keyed, cloud("/bank", "3", "refund", `{"n":5}`), cloud("/bank", "4", "ping", ""),
+		}
+		n.store(t, batch...)
+		require.Equal(t, [4]int64{5, 1, 0, 1}, n.counts())
+		n.settle(t)
+		require.Eventually(t, func() bool { return len(n.watched.all()) == 3 }, within, look)
+
+		n.stop(t)
+		require.Equal(t, "the module is not running", n.await(t, "paused").Reason)
+		require.NoError(t, n.host.StartModules(t.Context(), "pay"))
+		n.store(t, batch...)
+		n.settle(t)
+		require.Equal(t, map[string]float64{"bank ignored": 2, "bank parked": 0, "bank repeated": 7, "bank stored": 5}, n.metric(t, "holon_inlet_messages_total"))
+		require.ElementsMatch(t, []payment{{"ada", 1}, {"ada", 2}, {"ada", 3}, {"", 4}, {"", 5}}, n.booked.all())
+		require.Equal(t, []payment{{"ada", 1}, {"ada", 2}, {"ada", 3}}, n.watched.all())
+
+		var got []string
+		entries := n.entries(t, "")
+		for _, e := range entries {
+			got = append(got, fmt.Sprint(e.Event.Topic, " ", e.Event.Key, " ", e.Event.Version, " ", e.Event.Cause, " ", e.Event.Trace))
+		}
+		require.Equal(t, []string{
+			`pay.settled ada 1 inlet bank: id "1" `,
+			`pay.settled ada 2 inlet bank: id "1" from "/bank" ` + trace,
+			`pay.settled ada 3 inlet bank: id "1" from "/other" `,
+			`pay.refunded eve 0 inlet bank: id "2" from "/bank" `,
+			`pay.refunded 3 0 inlet bank: id "3" from "/bank" `,
+		}, got)
+		require.Equal(t, string(traced.Body), n.payload(t, entries[1]))
+	})
+}
+
+func TestBadMessagesAreParked(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		s.change = func(p *modules.Placement) {
+			p.Inlets[0].Topic, p.Inlets[0].Types = "", map[string]string{"paid": settled.Name, "audit": audited.Name}
+		}
+		n := start(t, s)
+		const good = `{"account":"ada","n":1}`
+		paid := func(id, data string) broker.Message { return cloud("/bank", id, "paid", data) }
+		bad := []struct {
+			message         broker.Message
+			reason, payload string
+		}{
+			{paid("1", `{"account":`), "the data is not JSON", `bad message: {"account":`},
+			{paid("2", "\xff\x00\x1b"), "it is not UTF-8", `bad message: "\xff\x00\x1b"`},
+			{paid("3", ""), "no data", "bad message: "},
+			{paid("4", " null"), "no data", "bad message:  null"},
+			{cloud("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, "bad message: " + good},
+			{broker.Message{ID: "6", Body: []byte(good)}, "the message has no type", "bad message: " + good},
+			{paid("7", good+strings.Repeat(" ", 256<<10)), "an event may have 256 KiB", ("bad message: " + good + strings.Repeat(" ", 256<<10))[:256<<10]},
+			{cloud("", "8", "paid", good), "the CloudEvent has no source", "bad message: " + good},
+			{paid("9", `{"account":7}`), "does not fit topic pay.settled: json: cannot unmarshal number", `{"account":7}`},
+			{paid("10", `{"n":10}`), "missing or empty", `{"n":10}`},
+			{paid("11", `{"account":"boom","n":11}`), "panic: no such account", `{"account":"boom","n":11}`},
+			{broker.Message{Attributes: map[string]string{"type": "paid"}, Body: []byte(good)}, "the message has no id", good},
+		}
+		var batch []broker.Message
+		for _, b := range bad {
+			batch = append(batch, b.message)
+		}
+		n.store(t, append(batch, paid("last", `{"account":"ada","n":2}`))...)
+		parked := n.entries(t, events.Parked) // in the same transaction, so without waiting
+		require.Len(t, parked, len(bad))
+		for i, b := range bad {
+			require.Contains(t, parked[i].Reason, b.reason)
+			require.Equal(t, b.payload, n.payload(t, parked[i]), b.reason)
+		}
+		n.store(t, batch[:len(batch)-1]...) // all that have an id
+		require.Equal(t, [4]int64{1, 11, 12, 0}, n.counts())
+		require.Equal(t, 1, n.logged("a bad message is parked"))
+		n.settle(t)
+		require.Eventually(t, func() bool { return len(n.watched.all()) > 0 }, within, look)
+		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())
+		require.Equal(t, []payment{{"ada", 2}}, n.watched.all())
+
+		// A retry reaches the handler only with JSON that decodes.
+		_, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
+		require.NoError(t, err)
+		n.settle(t)
+		require.ElementsMatch(t, []payment{{"ada", 2}, {"", 10}, {"boom", 11}, {"ada", 1}}, n.booked.all())
+		require.Len(t, n.entries(t, events.Parked), 9)
+
+		// A corrected message is taken if the bad one could never have an effect.
+		n.store(t, paid("5", `{"account":"eve","n":5}`), paid("10", `{"account":"eve","n":10}`))
+		require.Equal(t, [4]int64{2, 12, 12, 0}, n.counts())
+	})
+}
+
+func TestHostileTextsAreStored(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		n := start(t, s)
+		var huge, longest string // random, so that PostgreSQL cannot compress them
+		for len(huge) < 100_000 {
+			huge += rand.Text()
+		}
+		longest = huge[:512]
+		var batch []broker.Message
+		for i, text := range []string{"a\x00", "a\x01", "a\xff", "a\xfe", "a?", huge, huge + "x", longest, "\x1b[2J\n", `\u0000'",`} {
+			m := cloud(text, text, "refund", fmt.Sprintf(`{"n":%d,"account":"\u0000\ud800"}`, i))
+			m.Key = text
+			account, err := json.Marshal(text)
+			require.NoError(t, err)
+			batch = append(batch, m, broker.Message{ID: text, Body: fmt.Appendf(nil, `{"account":%s}`, account)})
+		}
+		n.store(t, batch...)
+		n.store(t, batch...)
+		require.Equal(t, [4]int64{20, 20, 0, 0}, n.counts())
+		n.settle(t)
+		require.Len(t, n.booked.all(), 20)
+		for _, e := range n.entries(t, "") {
+			require.True(t, utf8.ValidString(e.Event.Key+e.Event.Cause))
+			require.NotContains(t, e.Event.Key+e.Event.Cause, "\x1b")
+		}
+	})
+}
+
+func TestLargeBatchKeepsItsOrder(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		n := start(t, s)
+		batch := numbered(600, 50)
+		n.store(t, batch...)
+		n.settle(t)
+		requireInOrder(t, n.booked.all(), len(batch))
+	})
+}
+
+// numbered returns messages whose ids do not sort as they are ordered.
+func numbered(n, accounts int) (batch []broker.Message) {
+	for i := 1; i <= n; i++ {
+		batch = append(batch, plain(fmt.Sprint(i*7919%1_000_003), fmt.Sprint("account", i%accounts), i))
+	}
+	return batch
+}
+
+func requireInOrder(t *testing.T, booked []payment, n int) {
+	t.Helper()
+	require.Len(t, booked, n)
+	last := make(map[string]int64)
+	for _, p := range booked {
+		require.Greater(t, p.N, last[p.Account], p.Account)
+		last[p.Account] = p.N
+	}
+}
+
+func TestStoreWaitsWhileTheBacklogIsFull(t *testing.T) {
+	t.Parallel()
+	n := start(t, setup{change: func(p *modules.Placement) { p.Delivery.MaxBacklog = 2 }})
+	n.away.Store(true)
+	require.Eventually(t, func() bool { return len(n.host.Events().Counted()) > 0 }, within, look) // the first count replaces the estimate
+	n.store(t, plain("1", "ada", 1), plain("2", "ada", 2), plain("3", "ada", 3), plain("4", "ada", 4))
+	sink, stored := n.sink(t), make(chan error, 1)
+	go func() { stored <- sink.Store(t.Context(), []broker.Message{plain("5", "ada", 5)}) }()
+	require.Contains(t, n.await(t, "failing").Reason, "delivery.max_backlog")
+	require.Equal(t, map[string]float64{"bank": 1}, n.metric(t, "holon_inlet_failing"))
+	require.Empty(t, stored)
+
+	n.away.Store(false)
+	n.host.Events().Wake("pay")
+	require.NoError(t, <-stored)
+	require.Empty(t, n.await(t, "receiving").Reason)
+	n.settle(t)
+	requireInOrder(t, n.booked.all(), 5)
+	require.Equal(t, [2]int{1, 1}, [2]int{n.logged("cannot store messages"), n.logged("stores messages again")})
+}
+
+func TestStopEndsAStoreThatWaits(t *testing.T) {
+	t.Parallel()
+	n := start(t, setup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
+	sink, stored := n.sink(t), make(chan error, 1)
+	go func() {
+		stored <- sink.Store(context.WithoutCancel(t.Context()), []broker.Message{plain("1", "ada", 1)})
+	}()
+	require.Contains(t, n.await(t, "failing").Reason, "data.min_free")
+	n.stop(t)
+	require.ErrorIs(t, <-stored, context.Canceled)
+	require.Zero(t, n.counts())
+}
+
+func TestReceiverFollowsItsModule(t *testing.T) {
+	t.Parallel()
+	n, err := wire(t, setup{})
+	require.NoError(t, err)
+	require.Zero(t, n.source.opened.Load(), "commands wire a node without its secrets")
+	n.source.broken.Store(&errBroken)
+	require.EqualError(t, n.host.StartModules(t.Context(), "pay"), "start module pay: inlet bank: test: password_file: no such file")
+
+	n.source.broken.Store(nil)
+	require.NoError(t, n.host.StartModules(t.Context(), "pay"))
+	defer n.stop(t)
+	s := n.await(t, "receiving")
+	require.Equal(t, modules.InletState{Name: "bank", Module: "pay", Kind: "test", From: "queue payments", State: "receiving", Since: s.Since}, s)
+
+	n.host.PauseRelays()
+	require.Contains(t, n.await(t, "paused").Reason, "draining")
+	require.Nil(t, n.source.sink.Load())
+	n.stop(t)
+	require.NoError(t, n.host.StartModules(t.Context(), "pay"))
+	require.Eventually(t, func() bool { return strings.Contains(n.state().Reason, "draining") }, within, look)
+	n.host.ResumeRelays()
+	n.await(t, "receiving")
+	require.EqualValues(t, 3, n.source.opened.Load())
+}
+
+func TestWiringRefusesBadInlets(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(*modules.Placement){
+		`inlet "bank": no module "shop"`:              func(p *modules.Placement) { p.Inlets[0].Module = "shop" },
+		`two inlets are named "bank"`:                 func(p *modules.Placement) { p.Inlets = append(p.Inlets, p.Inlets[0]) },
+		`needs either a Source or a Hook`:             func(p *modules.Placement) { p.Inlets[0].Source = nil },
+		`which has no topics in Inbound`:              func(p *modules.Placement) { p.All[0].Inbound = nil },
+		`"pay.refunded": add that topic to Inbound o`: func(p *modules.Placement) { p.All[0].Inbound = p.All[0].Inbound[:2] },
+	} {
+		_, err := wire(t, setup{change: change})
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestFeed(t *testing.T) {
+	t.Parallel()
+	l := new(ledger)
+	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{l.module()})
+	n.Feed(t, settled, "1", payment{"ada", 1})
+	n.Settled(t)
+	n.Restart(t, "pay")
+	n.Feed(t, settled, "1", payment{"ada", 1})
+	n.Feed(t, settled, "2", []byte("{"))
+	n.Feed(t, settled, "3", payment{"ada", 3})
+	n.Settled(t)
+	require.Equal(t, []payment{{"ada", 1}, {"ada", 3}}, l.booked.all())
+}
