@@ -11,6 +11,7 @@ import (
 // brokers are the kinds that outlets and inlets may name. Without its line here, a client is not linked.
 func brokers() []broker.Kind {
 	return []broker.Kind{
+		eventbridge.Kind(),
 		kafka.Kind(),
 		rabbitmq.Kind(),
 		eventbridge.Kind(),
