@@ -185,6 +185,19 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 	}
 }
 
+func TestHookWithoutGatewayIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	p := brokerProgram()
+	sources := configs.Sources{File: configFile(t, "inlets: {mail: {topic: post.arrived, bell: }}")}
+	s, err := settings.LoadFrom(p, sources)
+	require.NoError(t, err)
+	require.Empty(t, s.Warnings)
+	p.Modules = p.Modules[4:]
+	s, err = settings.LoadFrom(p, sources)
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(s.Warnings, ""), "inlet mail gets its messages through the gateway")
+}
+
 func TestWrongKinds(t *testing.T) {
 	t.Parallel()
 	pipe, bell := pipeKinds()[0], pipeKinds()[2]
@@ -213,7 +226,7 @@ func TestModuleNamedOutletsKeepsItsSettings(t *testing.T) {
 	require.ErrorContains(t, err, "rename the module")
 }
 
-func TestOnlyValidateReadsTheSecretsOfBrokers(t *testing.T) {
+func TestOnlyValidateAndRunReadTheSecretsOfBrokers(t *testing.T) {
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	file := configFile(t, "outlets:\n  w:\n    topics: order.*\n    pipe: {queue: q, password_file: "+secret+"}\n"+
@@ -230,11 +243,13 @@ func TestOnlyValidateReadsTheSecretsOfBrokers(t *testing.T) {
 		out, code := run(args)
 		require.Equal(t, exit.OK, code, "%s: %s", args, out)
 	}
-	out, code := run("config validate")
-	require.Equal(t, exit.Config, code)
-	require.Contains(t, out, "holon.yaml:4:37  outlets.w.pipe.password_file: there is no file")
+	for _, args := range []string{"config validate", "run --data-dir " + t.TempDir()} {
+		out, code := run(args)
+		require.Equal(t, exit.Config, code)
+		require.Contains(t, out, "holon.yaml:4:37  outlets.w.pipe.password_file: there is no file")
+	}
 	require.NoError(t, os.WriteFile(secret, []byte("hunter2"), 0o600))
-	out, code = run("config validate")
+	out, code := run("config validate")
 	require.Equal(t, exit.OK, code, out)
 }
 

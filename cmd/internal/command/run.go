@@ -38,6 +38,9 @@ func newRun(e program.Environment) *cobra.Command {
 					return err
 				}
 			}
+			if err := settings.CheckBrokers(s); err != nil {
+				return err
+			}
 			s.DevConsole = devConsole
 			return node.RunNode(c.Context(), s, e)
 		},

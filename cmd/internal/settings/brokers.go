@@ -85,6 +85,16 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 	return sections, absent, nil
 }
 
+// warnings returns what is valid and likely a mistake. Another program of the cluster may have the gateway.
+func (b *Brokers) warnings(p program.Program) (warnings []string) {
+	for _, in := range b.Inlets {
+		if in.Hook != nil && !p.Has("gateway") {
+			warnings = append(warnings, "inlet "+in.Name+" gets its messages through the gateway, and this program has none: add gatewayfx.Module()")
+		}
+	}
+	return warnings
+}
+
 func hasHook(kinds []broker.Kind, name string) bool {
 	return slices.ContainsFunc(kinds, func(k broker.Kind) bool { return k.Name == name && k.Hook != nil })
 }
@@ -117,6 +127,9 @@ func checkKinds(p program.Program) error {
 // CheckBrokers opens the outlets and inlets of the placed modules as a node would, which reads their secrets and certificates. It does not
 // use the network.
 func CheckBrokers(s *Settings) error {
+	if len(s.Outlets)+len(s.Inlets) == 0 {
+		return nil
+	}
 	roots, err := RootsOf(s)
 	if err != nil {
 		return err

@@ -67,6 +67,7 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 		return nil, err
 	}
 	out.Loaded = loaded
+	out.Warnings = append(out.Warnings, out.warnings(p)...)
 	out.Placed = slices.Sorted(slices.Values(loaded.Config.Modules))
 	if len(out.Placed) == 1 && out.Placed[0] == configs.All {
 		out.Placed = p.Names()
