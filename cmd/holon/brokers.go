@@ -14,7 +14,6 @@ func brokers() []broker.Kind {
 		eventbridge.Kind(),
 		kafka.Kind(),
 		rabbitmq.Kind(),
-		eventbridge.Kind(),
 		webhook.Kind(),
 	}
 }
