@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -166,6 +166,24 @@ func TestKafkaSendEndsWithItsContextAndLeavesNothingBehind(t *testing.T) {
 	require.Equal(t, 1, kafkaCount(cluster, "out"))
 }
 
+func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
+	t.Parallel()
+	var listeners []net.Listener
+	cluster, addr := kafkaCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "t"), kfake.ListenFn(func(network, _ string) (net.Listener, error) {
+		l, err := net.Listen(network, fmt.Sprint("127.0.0.1:", freePort(t)))
+		listeners = append(listeners, l)
+		return l, err
+	}))
+	require.NoError(t, cluster.MoveTopicPartition("t", 0, 1))
+	require.NoError(t, listeners[1].Close())
+	sender := kafkaSender(t, addr, "topic: t")
+	kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("a"))[0], "broker 1 cannot be reached")
+
+	// The cluster elects another leader, and still lists the broker that is away.
+	require.NoError(t, cluster.MoveTopicPartition("t", 0, 0))
+	require.NoError(t, kafkaSend(t, sender, kafkaEvents("a"))[0])
+}
+
 func TestKafkaReportsAKilledBrokerAndGoesOn(t *testing.T) {
 	t.Parallel()
 	server := startKafka(t).(*kafkaServer)
@@ -189,6 +207,6 @@ func TestKafkaReportsAKilledBrokerAndGoesOn(t *testing.T) {
 	require.ErrorAs(t, kafkaSend(t, sender, all[1:])[0], new(*events.RefusedError))
 	accept()
 	require.NoError(t, sender.Send(t.Context(), all[1:]))
-	require.ElementsMatch(t, all, slices.Clone(out.received(t)))
+	require.ElementsMatch(t, all, out.received(t))
 	require.Equal(t, "b", kafkaReceive(t, server.addr(), reads, nil).await(t, 1)[0].Key)
 }

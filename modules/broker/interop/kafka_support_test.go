@@ -33,11 +33,15 @@ func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, a
 	return cluster, cluster.ListenAddrs()[0]
 }
 
-// kafkaLoad fills the settings from the members of a YAML flow mapping.
-func kafkaLoad(t *testing.T, into any, members string) error {
+// kafkaFile writes a configuration from the members of a YAML flow mapping.
+func kafkaFile(t *testing.T, members string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("kafka: {"+members+"}\n"), 0o600))
+	return file
+}
+
+func kafkaLoad(file string, into any) error {
 	_, err := configs.Load(configs.Sources{File: file}, []string{"kafka"}, configs.Section{Key: "kafka", Into: into})
 	return err
 }
@@ -47,7 +51,7 @@ var kafkaEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.Ne
 func kafkaSender(t *testing.T, addr, members string) broker.Sender {
 	t.Helper()
 	settings := kafka.Kind().Target()
-	require.NoError(t, kafkaLoad(t, settings, fmt.Sprintf("brokers: [%q], %s", addr, members)))
+	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
 	sender, err := settings.Open(kafkaEnv)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
@@ -99,7 +103,7 @@ type kafkaMember struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
 	err              error
-	// gate, unless nil, makes Store wait until it is closed.
+	// gate, unless nil, makes each Store wait until it can receive from it.
 	gate chan struct{}
 
 	mu      sync.Mutex
@@ -109,7 +113,7 @@ type kafkaMember struct {
 func kafkaReceive(t *testing.T, addr, members string, gate chan struct{}) *kafkaMember {
 	t.Helper()
 	settings := kafka.Kind().Source()
-	require.NoError(t, kafkaLoad(t, settings, fmt.Sprintf("brokers: [%q], %s", addr, members)))
+	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
 	receiver, err := settings.Open(kafkaEnv)
 	require.NoError(t, err)
 	require.True(t, receiver.Shared())

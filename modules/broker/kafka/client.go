@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,19 +26,47 @@ type client struct {
 	closed sync.Once
 	// known maps the topics that were found to their ids.
 	known sync.Map
+	// unreachable is the error of the last connection that failed, until one succeeds.
+	unreachable atomic.Pointer[error]
 }
 
 // topicError is a failure that leaves the other topics of a client usable.
 type topicError struct{ error }
 
-func newClient(c cluster, options ...kgo.Opt) (*client, error) {
+func newClient(settings cluster, options ...kgo.Opt) (*client, error) {
 	life, cancel := context.WithCancelCause(context.Background())
-	inner, err := kgo.NewClient(slices.Concat(options, []kgo.Opt{kgo.WithContext(life)})...)
-	if err != nil {
+	c := &client{cluster: settings, life: life, cancel: cancel}
+	var err error
+	if c.Client, err = kgo.NewClient(slices.Concat(options, []kgo.Opt{kgo.WithContext(life), kgo.WithHooks(c)})...); err != nil {
 		cancel(err)
 		return nil, err
 	}
-	return &client{Client: inner, cluster: c, life: life, cancel: cancel}, nil
+	return c, nil
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err == nil {
+		c.unreachable.Store(nil)
+	} else if !errors.Is(err, context.Canceled) {
+		c.unreachable.Store(&err)
+	}
+}
+
+// giveUp closes the client, and returns the first reason that it was closed for. So concurrent calls all report the real cause.
+func (c *client) giveUp(ctx context.Context, reason error) error {
+	if ctx.Err() != nil {
+		reason = unconfirmed(ctx.Err())
+		if err := c.unreachable.Load(); err != nil {
+			reason = unconfirmed(c.cluster.explain(*err))
+		}
+	}
+	c.close(reason)
+	return context.Cause(c.life)
+}
+
+func unconfirmed(err error) error {
+	return fmt.Errorf("the broker has not confirmed the event: %w", err)
 }
 
 // close ends the connections without waiting for the broker, and fails the records that are not confirmed.

@@ -77,7 +77,14 @@ func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}
-	return append(options, kgo.Dialer(dialer.DialContext)), nil
+	return append(options, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dialer.DialContext(ctx, network, addr)
+		// A timeout of the handshake is the bare error of a context, which names neither the step nor the address.
+		if _, named := errors.AsType[*net.OpError](err); !named && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return nil, fmt.Errorf("%s has not answered the TLS handshake in %s: check that the port has TLS", addr, dialTimeout)
+		}
+		return conn, err
+	})), nil
 }
 
 // dialPlain checks each address, because a broker on loopback may name others that are not.

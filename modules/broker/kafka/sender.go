@@ -124,7 +124,7 @@ func invalid(err error) bool { return errors.Is(err, kerr.InvalidRecord) }
 // send returns the result of each event, or an error if it has sent none.
 func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) ([]error, error) {
 	if err := s.turns.Acquire(ctx, weight); err != nil {
-		return nil, unconfirmed(ctx)
+		return nil, unconfirmed(err)
 	}
 	defer s.turns.Release(weight)
 	c, err := s.client()
@@ -141,7 +141,7 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) (
 		if errs[i] = found[topic]; errs[i] == nil {
 			records[i] = record(e, topic, broker.Mode(s.settings.Mode))
 		} else if _, ok := errors.AsType[topicError](errs[i]); !ok {
-			return nil, giveUp(ctx, c, errs[i])
+			return nil, c.giveUp(ctx, errs[i])
 		}
 	}
 	produce(ctx, c, records, errs)
@@ -178,7 +178,7 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 	release()
 	cause := watch(waiting, c, topics)
 	if left.Load() > 0 {
-		_ = giveUp(ctx, c, cause) // the records fail now, and get the reason below
+		_ = c.giveUp(ctx, cause) // the records fail now, and get the reason below
 	}
 	<-done
 	for i, r := range records {
@@ -187,9 +187,9 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
 			errs[i] = c.explain(r.Topic, err)
 		case errors.Is(err, kgo.ErrRecordRetries) && c.life.Err() == nil: // which does not say what has failed
-			errs[i] = giveUp(ctx, c, cmp.Or(c.diagnose(ctx, r.Topic), err))
+			errs[i] = c.giveUp(ctx, cmp.Or(c.diagnose(ctx, r.Topic), err))
 		default:
-			errs[i] = giveUp(ctx, c, c.explain(r.Topic, err))
+			errs[i] = c.giveUp(ctx, c.explain(r.Topic, err))
 		}
 	}
 }
@@ -208,17 +208,4 @@ func watch(ctx context.Context, c *client, topics []string) error {
 			}
 		}
 	}
-}
-
-// giveUp closes the client, and returns the first reason that it was closed for. So concurrent calls all report the real cause.
-func giveUp(ctx context.Context, c *client, reason error) error {
-	if ctx.Err() != nil {
-		reason = unconfirmed(ctx)
-	}
-	c.close(reason)
-	return context.Cause(c.life)
-}
-
-func unconfirmed(ctx context.Context) error {
-	return fmt.Errorf("the broker has not confirmed the event: %w", ctx.Err())
 }
