@@ -90,13 +90,12 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	var committer sync.WaitGroup
 	committer.Go(func() { stop(r.explain(c, progress.keepCommitting(running, c.Client))) })
 	stop(r.consume(running, c, progress, sink))
-	committer.Wait()
 
-	// If either step fails, the next member reads some records again, or gets the partitions only after the session timeout.
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
-	defer cancel()
-	_ = progress.commit(leaving, c.Client)
-	_ = c.LeaveGroupContext(leaving)
+	// If one of these steps fails, the next member reads some records again, or gets the partitions only after the session timeout.
+	defer time.AfterFunc(leaveTimeout, func() { c.cancel(nil) }).Stop()
+	committer.Wait()
+	_ = progress.commit(c.life, c.Client)
+	_ = c.LeaveGroupContext(c.life)
 	return context.Cause(running)
 }
 
