@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,13 +55,13 @@ func newRabbit(t testing.TB) *rabbit {
 	r := &rabbit{owner: t, dir: t.TempDir(), plugins: found[0], port: freePort(t), tlsPort: freePort(t), unusedPort: freePort(t), certs: certificates(t)}
 	// Erlang's own format loads faster than rabbitmq.conf. The user holon is also the name in the client certificate.
 	config := fmt.Sprintf(`[{rabbit, [
-		{tcp_listeners, [{"127.0.0.1", %d}]}, {ssl_listeners, [{"127.0.0.1", %d}]},
+		{ssl_listeners, [{"127.0.0.1", %d}]},
 		{ssl_options, [{cacertfile, %q}, {certfile, %q}, {keyfile, %q}, {verify, verify_peer}, {fail_if_no_peer_cert, false}]},
 		{auth_mechanisms, ['PLAIN', 'EXTERNAL']}, {ssl_cert_login_from, common_name},
 		{default_user, <<"holon">>}, {default_pass, <<%q>>}, {max_message_size, %d},
 		{log, [{console, [{enabled, true}, {level, warning}]}, {file, [{file, false}]}]}]},
 		{syslog, [{logger, []}, {syslog_error_logger, false}]}, {kernel, [{prevent_overlapping_partitions, false}]}].`,
-		r.port, r.tlsPort, r.certs.ca, r.certs.serverCert, r.certs.serverKey, rabbitPassword, rabbitMaxSize)
+		r.tlsPort, r.certs.ca, r.certs.serverCert, r.certs.serverKey, rabbitPassword, rabbitMaxSize)
 	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "erlang.config"), []byte(config), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "plugins"), []byte("[rabbitmq_auth_mechanism_ssl, rabbitmq_consistent_hash_exchange]."), 0o600))
 	r.revive(t)
@@ -73,7 +74,7 @@ func newRabbit(t testing.TB) *rabbit {
 }
 
 // rabbitConsole evaluates the expressions on standard input, and ends the server with that input: so it cannot outlive the tests.
-const rabbitConsole = `spawn(fun Loop() -> case io:parse_erl_exprs('') of {ok, E, _} -> erl_eval:exprs(E, []), Loop(); _ -> halt() end end)`
+const rabbitConsole = `spawn(fun Loop() -> case io:parse_erl_exprs('') of {ok, E, _} -> spawn(erl_eval, exprs, [E, []]), Loop(); _ -> halt() end end)`
 
 func (r *rabbit) revive(t testing.TB) {
 	t.Helper()
@@ -84,6 +85,8 @@ func (r *rabbit) revive(t testing.TB) {
 		"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "LANG=C.UTF-8", "ERL_LIBS=" + r.plugins, "ERL_CRASH_DUMP_SECONDS=0",
 		// In a variable, because RabbitMQ runs erl once a minute to start epmd.
 		fmt.Sprint("ERL_AFLAGS=-start_epmd false -dist_listen false -erl_epmd_port ", r.unusedPort), fmt.Sprint("ERL_EPMD_PORT=", r.unusedPort),
+		// The defaults of these two, port 5672 of all addresses, would override tcp_listeners in erlang.config.
+		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", fmt.Sprint("RABBITMQ_NODE_PORT=", r.port),
 		"RABBITMQ_NODENAME=rabbit@localhost", "RABBITMQ_PLUGINS_DIR=" + r.plugins,
 	}
 	for name, file := range map[string]string{
@@ -104,10 +107,18 @@ func (r *rabbit) revive(t testing.TB) {
 
 func (r *rabbit) kill(testing.TB) { killChild(r.cmd) }
 
-// eval has the server evaluate an Erlang expression, and does not wait for it.
-func (r *rabbit) eval(t testing.TB, expression string) {
-	_, err := fmt.Fprintln(r.console, expression+".")
+// eval has the server evaluate Erlang expressions, and returns the value of the last, or the exception.
+func (r *rabbit) eval(t testing.TB, expressions string) (value string) {
+	t.Helper()
+	file := filepath.Join(r.dir, r.name())
+	_, err := fmt.Fprintf(r.console, "file:write_file(%q, io_lib:format(\"~p.\", [catch begin %s end])).\n", file, expressions)
 	require.NoError(t, err)
+	require.Eventually(t, func() (done bool) {
+		text, _ := os.ReadFile(file)
+		value, done = strings.CutSuffix(string(text), ".")
+		return done
+	}, time.Minute, 5*time.Millisecond)
+	return value
 }
 
 // login returns the settings that outlets and inlets share, for a group in YAML's flow style.
@@ -154,6 +165,8 @@ func (r *rabbit) queue(t testing.TB, args amqp.Table) string {
 		_, err := ch.QueueDeclare(name, true, false, false, false, args)
 		return errors.Join(err, ch.ExchangeDeclare(name, "topic", true, false, false, false, nil), ch.QueueBind(name, "#", name, false, nil))
 	})
+	// RabbitMQ 3.10 writes the name of a new quorum queue to disk only after a while, and a kill before that ruins the queue.
+	require.Equal(t, "ok", r.eval(t, "lists:foreach(fun dets:sync/1, dets:all())"))
 	return name
 }
 
@@ -276,16 +289,12 @@ func (r *rabbit) source(t testing.TB) source {
 }
 
 // depth returns how many messages a quorum queue has, with those that a consumer has not acknowledged. AMQP does not tell that.
-func (r *rabbit) depth(t testing.TB, queue string) (n int) {
+// The command makes the query wait until a revived queue has replayed its log.
+func (r *rabbit) depth(t testing.TB, queue string) int {
 	t.Helper()
-	file := filepath.Join(r.dir, r.name())
-	r.eval(t, fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
-		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1),
-		file:write_file(%q, io_lib:format("~b messages", [N]))`, queue, file))
-	require.Eventually(t, func() bool {
-		text, _ := os.ReadFile(file)
-		_, err := fmt.Sscanf(string(text), "%d messages", &n)
-		return err == nil
-	}, time.Minute, 5*time.Millisecond)
+	n, err := strconv.Atoi(r.eval(t, fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
+		{ok, _, _} = ra:process_command(amqqueue:get_pid(Q), rabbit_fifo:make_garbage_collection(), 30000),
+		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N`, queue)))
+	require.NoError(t, err)
 	return n
 }
