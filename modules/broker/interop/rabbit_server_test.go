@@ -254,7 +254,7 @@ func rabbitEvent(d amqp.Delivery) broker.Event {
 	return e
 }
 
-// target has no refuse: RabbitMQ blames a message only for its size.
+// target refuses all keys at once, by removing the queue's binding. That blames no event: RabbitMQ blames a message only for its size.
 func (r *rabbit) target(t testing.TB) target {
 	queue := r.queue(t, rabbitQuorum)
 	var mu sync.Mutex
@@ -268,6 +268,10 @@ func (r *rabbit) target(t testing.TB) target {
 				all = append(all, rabbitEvent(d))
 			}
 			return slices.Clone(all)
+		},
+		refuse: func(t testing.TB, _ string) func() {
+			r.must(t, func(ch *amqp.Channel) error { return ch.QueueUnbind(queue, "#", queue, nil) })
+			return func() { r.must(t, func(ch *amqp.Channel) error { return ch.QueueBind(queue, "#", queue, false, nil) }) }
 		},
 		bare: func(ctx context.Context, all []broker.Event) error { return r.send(ctx, queue, all) },
 	}
