@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -29,6 +30,18 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 		out = append(out, s)
 	}
 	return out
+}
+
+// defaultOutletBacklog is the limit of an outlet that has none.
+const defaultOutletBacklog = 1_000_000
+
+// outletLimits returns the MaxBacklog of each outlet, by subscriber.
+func (p Placement) outletLimits() map[string]int {
+	limits := make(map[string]int, len(p.Outlets))
+	for _, o := range p.Outlets {
+		limits[o.Subscriber()] = cmp.Or(max(o.MaxBacklog, 0), defaultOutletBacklog)
+	}
+	return limits
 }
 
 func hasTopic(topics []contract.AnyTopic, name string) bool {

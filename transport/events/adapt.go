@@ -52,6 +52,7 @@ type logStore struct {
 	compared  ComparedLog
 	timed     TimedLog
 	counter   timerCounter
+	trimmed   trimmedLog
 	// These are also nil for a log in a file.
 	shared      SharedLog
 	polled      PolledLog
@@ -66,6 +67,7 @@ func adaptLog(log Log, m *missing) logStore {
 		compared:  optional[ComparedLog](log, nil, m, comparison),
 		timed:     optional[TimedLog](log, nil, m, "timers"),
 		counter:   optional[timerCounter](log, nil, nil),
+		trimmed:   optional[trimmedLog](log, nil, nil),
 
 		shared:      ifShared[SharedLog](log),
 		checkpoints: ifShared[Checkpointed](log),

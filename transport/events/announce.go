@@ -77,6 +77,14 @@ func (o *Outbox) admit() error {
 	return err
 }
 
+// admitReplay is admit for a replay. One to an outlet adds nothing to the module's backlog.
+func (o *Outbox) admitReplay(subscriber string) error {
+	if o.isOutlet(subscriber) {
+		return o.noRoom()
+	}
+	return o.admit()
+}
+
 func (o *Outbox) inadmissible() error {
 	if open := o.open.Load(); open >= int64(o.settings.MaxBacklog) {
 		return status.New(status.Unavailable, "event_backlog_full",
@@ -84,6 +92,10 @@ func (o *Outbox) inadmissible() error {
 			With(status.DetailRetryAfter, strconv.Itoa(backlogRetryAfter)).
 			With(status.DetailHint, "see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
 	}
+	return o.noRoom()
+}
+
+func (o *Outbox) noRoom() error {
 	if o.diskLow() {
 		return status.New(status.StorageFull, "", "the disk below module %s has less than %d MiB free (data.min_free)", o.module,
 			o.settings.MinFree>>20).

@@ -31,7 +31,9 @@ func (o *Outbox) count(ctx context.Context) error {
 	}
 	open := 0
 	for _, b := range backlog {
-		open += b.Open - b.Replays
+		if !o.isOutlet(b.Subscriber) {
+			open += b.Open - b.Replays
+		}
 	}
 	o.open.Store(int64(open))
 	o.counted.Store(&backlog)
@@ -40,8 +42,8 @@ func (o *Outbox) count(ctx context.Context) error {
 
 // estimate keeps the number of open deliveries up to date between two counts. In a shared log only counts tell: one node announces what
 // another delivers.
-func (o *Outbox) estimate(change int) {
-	if o.share == nil {
+func (o *Outbox) estimate(l *line, change int) {
+	if o.share == nil && l.outlet == nil {
 		o.open.Add(int64(change))
 	}
 }
@@ -65,7 +67,9 @@ func (o *Outbox) keepCount(ctx context.Context) {
 		case <-timer.C:
 		}
 		started := time.Now()
-		if err := o.count(ctx); err != nil {
+		err := o.count(ctx)
+		took := time.Since(started)
+		if err != nil {
 			if ctx.Err() == nil && uncounted.again(err) {
 				o.log.Error("could not count the backlog", "err", err)
 			}
@@ -75,7 +79,10 @@ func (o *Outbox) keepCount(ctx context.Context) {
 		if first {
 			o.tellStrangers()
 		}
-		timer.Reset(max(countEvery, countShare*time.Since(started)))
+		if err == nil {
+			o.trim(ctx, *o.counted.Load())
+		}
+		timer.Reset(max(countEvery, countShare*took))
 	}
 }
 
@@ -86,7 +93,12 @@ func (o *Outbox) tellStrangers() {
 		return
 	}
 	for _, b := range *backlog {
-		if o.lines[b.Subscriber] == nil {
+		switch {
+		case o.lines[b.Subscriber] != nil:
+		case o.isOutlet(b.Subscriber):
+			o.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
+				"hint", "put the outlet back into the configuration; or, if it is gone for good: holon events drop --subscriber "+b.Subscriber)
+		default:
 			o.log.Warn("deliveries wait for a subscriber that this binary does not have", "subscriber", b.Subscriber,
 				"deliveries", b.Open+b.Parked, "hint", "holon events drop --subscriber "+b.Subscriber)
 		}

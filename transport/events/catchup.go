@@ -78,15 +78,21 @@ func (l *line) pause(ctx context.Context) bool {
 // noteEvery is how often the log may move on its note of what the subscriber lacks nothing of: the next start reads what comes after.
 const noteEvery = time.Minute
 
+// keepCaughtUp moves that note on. In a shared log, nodes that do not know the subscriber may have announced events since this one started,
+// and may have left without a successor that would catch up at its start.
 func (l *line) keepCaughtUp(ctx context.Context) {
 	log := l.outbox.store.latecomer
 	if log == nil || time.Since(l.looked) < noteEvery {
 		return
 	}
 	l.looked = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, pollEvery) // the line waits, and a handler may hold the store
+	short, cancel := context.WithTimeout(ctx, pollEvery) // the line waits, and a handler may hold the store
 	defer cancel()
-	if _, err := log.Lacks(ctx, l.name, l.topics); err != nil && ctx.Err() == nil {
+	lacks, err := log.Lacks(short, l.name, l.topics)
+	if lacks && l.outbox.share != nil && l.leads() {
+		err = l.makeLacking(ctx, log)
+	}
+	if err != nil && ctx.Err() == nil {
 		l.outbox.log.DebugContext(ctx, "not noted up to where a subscriber has everything", "subscriber", l.name, "err", err)
 	}
 }
@@ -96,7 +102,14 @@ func (l *line) tryCatchUp(ctx context.Context, log Latecomer) error {
 	if err != nil || !lacks {
 		return err
 	}
-	since, err := l.outbox.publisher.Since(ctx, l.name)
+	return l.makeLacking(ctx, log)
+}
+
+// makeLacking makes the deliveries that the subscriber lacks.
+func (l *line) makeLacking(ctx context.Context, log Latecomer) error {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	since, err := l.outbox.publisher.Since(asking, l.name)
 	if errors.Is(err, errCannotAsk) {
 		return nil
 	}
@@ -111,7 +124,10 @@ func (l *line) tryCatchUp(ctx context.Context, log Latecomer) error {
 	}
 	n, err := log.CatchUp(ctx, l.name, from)
 	if n > 0 {
-		l.outbox.estimate(n)
+		l.outbox.estimate(l, n)
+		if l.outbox.share != nil {
+			l.readAnew() // what is in memory may have a new id
+		}
 		l.outbox.log.InfoContext(ctx, "a new subscriber gets earlier events", "subscriber", l.name,
 			"events", n)
 	}

@@ -44,7 +44,7 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter
 	if len(topics) == 0 {
 		return 0, nil
 	}
-	if err := o.admit(); err != nil {
+	if err := o.admitReplay(subscriber); err != nil {
 		return 0, err
 	}
 	n, err := o.store.Replay(ctx, subscriber, replay, topics, f, o.deliver)
@@ -78,7 +78,7 @@ func (l *line) revive(deliveries []Delivery) {
 	here := l.lanes.revive(asked)
 	l.reads.until = time.Time{}
 	if l.rest.on() {
-		l.rest.until = time.Time{}
+		l.rest.hurry()
 		l.lanes.hurry()
 	}
 	for id := range asked {
@@ -119,7 +119,8 @@ func (l *line) hurry() {
 	l.mu.Lock()
 	waits := l.rest.on() || l.awaitsUpgrade
 	if waits {
-		l.rest.until, l.awaitsUpgrade = time.Time{}, false
+		l.rest.hurry()
+		l.awaitsUpgrade = false
 		l.lanes.hurry()
 	}
 	l.mu.Unlock()

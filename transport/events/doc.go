@@ -25,6 +25,11 @@
 // attempt. It sends a few events from time to time until one is taken. [Office.Lines] lists such pauses with their reasons. If the
 // subscriber takes other events, only the event that it could not take is postponed.
 //
+// # Outlets
+//
+// An outlet is a subscriber outside the program, named in [OutboxParams]. Its deliveries never make a module refuse writes: beyond the
+// outlet's own limit, the oldest are dropped, and a replay brings them back.
+//
 // # Restarts
 //
 // An [Outbox] and an [Intake] belong to one run of a module, and the next run makes new ones. [Local], [Direct], [Clock] and [Metrics]

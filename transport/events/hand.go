@@ -77,9 +77,14 @@ const mayWait, atOnce urgency = false, true
 // one of them only waits for its turn.
 func (l *line) handOnce(relay context.Context, instance string, batch []*item, when urgency) (atWork []*item, waits bool) {
 	ctx := relay
-	if l.spread != nil {
+	switch {
+	case l.spread != nil:
 		ctx = withInstance(ctx, instance)
-	} else {
+	case l.outlet != nil:
+		var end context.CancelFunc
+		ctx, end = withGrace(ctx)
+		defer end()
+	default:
 		// An answer is waited for also when the relay stops: whatever is known then need not be asked again.
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -115,6 +120,7 @@ func (l *line) handOnce(relay context.Context, instance string, batch []*item, w
 		messages[0].Metadata[attrAtOnce] = "true"
 	}
 	failures, err := l.publish(ctx, messages)
+	l.obey(ctx, append(slices.Clip(failures), err)...)
 	took, others := err == nil && !turnedAway(failures), false
 	if l.spread != nil {
 		l.mu.Lock()
@@ -138,6 +144,9 @@ func (l *line) handOnce(relay context.Context, instance string, batch []*item, w
 		l.reached(ctx)
 	case l.nothingNow(sent):
 		l.metrics.postponed(len(sent))
+		if l.outlet != nil && len(sent) == 1 { // it may be the only event, and refused by itself
+			l.noteDelay(sent[0], failures[0])
+		}
 		l.putBack(ctx, sent, failures[0])
 		return nil, false
 	}
@@ -230,6 +239,9 @@ func (l *line) settle(it *item, e *Event, failure error) {
 	o := l.outbox
 	if failure == nil {
 		l.metrics.delivered(now.Sub(e.Time), it.Replay != "")
+		if it.Replay != "" && l.outlet != nil {
+			l.noteReplayed(it)
+		}
 		l.mark(it, Outcome{State: Delivered})
 		l.done(it)
 		return
@@ -241,6 +253,7 @@ func (l *line) settle(it *item, e *Event, failure error) {
 	switch {
 	case v == notNow:
 		l.metrics.postponed(1)
+		l.noteDelay(it, failure)
 		l.later(it, func() time.Time {
 			it.rests++
 			it.off = now
@@ -267,6 +280,21 @@ func (l *line) settle(it *item, e *Event, failure error) {
 			it.Attempts = attempts
 			return due
 		})
+	}
+}
+
+// noteDelay has the reason written down for which a delivery in flight is postponed, unless that is the first time or nothing new. It stays
+// waiting, with no attempt counted.
+func (l *line) noteDelay(it *item, failure error) {
+	reason := brief(failure.Error(), maxReason)
+	l.mu.Lock()
+	attempts, news := it.Attempts, !it.off.IsZero() && it.delay != reason
+	if news {
+		it.delay = reason
+	}
+	l.mu.Unlock()
+	if news {
+		l.mark(it, Outcome{State: Retrying, Attempts: attempts, Reason: reason})
 	}
 }
 

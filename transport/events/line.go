@@ -22,6 +22,8 @@ type line struct {
 	slots, trials chan struct{}
 	// spread is there if the subscriber's events are jobs. They take long, so each is handed over by itself.
 	spread *spread
+	// outlet is there if the subscriber is one.
+	outlet *outlet
 	// batch is how many first-comers are handed over in one Publish at most.
 	batch int
 
@@ -118,6 +120,7 @@ func (l *line) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var fillAt time.Time
 		if l.outbox.share != nil {
+			l.release(ctx)
 			fillAt = l.fillShared(ctx)
 		} else {
 			l.fill(ctx)
@@ -188,6 +191,9 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	wait = pollEvery
 	if pause := l.reads.left(now); l.behind && pause > 0 {
 		wait = min(wait, pause)
+	}
+	if l.outlet != nil && l.outlet.behind {
+		return nil, nil, wait
 	}
 	if pause := max(l.rest.left(now), l.outbox.marks.wait()); pause > 0 {
 		return nil, nil, min(wait, pause)

@@ -101,17 +101,15 @@ func (m *marks) flush(ctx context.Context) time.Duration {
 	if lasted, tell := m.unwritten.over(); tell {
 		m.outbox.log.InfoContext(ctx, "deliveries can be marked again", "after", lasted)
 	}
-	closed := 0
 	for _, out := range batch {
 		if out.State == Retrying {
 			continue
 		}
-		closed++
+		m.outbox.estimate(out.line, -1)
 		if m.outbox.share != nil {
 			out.line.noteLanded(deliveryKey{out.ID, out.event})
 		}
 	}
-	m.outbox.estimate(-closed)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pending = slices.Delete(m.pending, 0, len(batch))

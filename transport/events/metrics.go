@@ -22,6 +22,7 @@ var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5
 type Metrics struct {
 	announcedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
+	droppedTotal   *prometheus.CounterVec
 	outcomes       *prometheus.CounterVec
 	lag            *prometheus.HistogramVec
 	handling       *prometheus.HistogramVec
@@ -47,6 +48,9 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 			Name: "holon_events_refused_total",
 			Help: "Business writes refused because the backlog is full or the disk is low, by module.",
 		}, []string{"module"}),
+		droppedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holon_outlet_dropped_total", Help: "Deliveries dropped because an outlet had more than its max_backlog, by outlet and module.",
+		}, []string{"outlet", "module"}),
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_event_deliveries_total",
 			Help: "Hand-overs of events, by subscriber and outcome (delivered, retried, parked, postponed, unreachable).",
@@ -71,7 +75,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		[]string{"module"}, nil)
 	m.diskFree = prometheus.NewDesc("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.",
 		[]string{"module"}, nil)
-	for _, c := range []prometheus.Collector{m.announcedTotal, m.refusedTotal, m.outcomes, m.lag, m.handling, m, capacity.Collector(m.uses)} {
+	for _, c := range []prometheus.Collector{m.announcedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handling, m, capacity.Collector(m.uses)} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

@@ -199,6 +199,10 @@ type LineState struct {
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
+	// Dropped is how many deliveries of an outlet this node has dropped for its limit, and DroppedSince the time of their oldest event. Both
+	// are zero again after a replay from that time, and when the module restarts.
+	Dropped      int64     `json:"dropped,omitzero"`
+	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
 
 // Lines tells of every subscriber of the module's topics, sorted by name.
@@ -234,9 +238,15 @@ func (l *line) state() LineState {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, r := range []*rest{&l.reads, &l.rest} {
+	rests := []*rest{&l.reads, &l.rest}
+	if out := l.outlet; out != nil {
+		if rests = append(rests, &out.lacking); time.Since(out.dropped.at) < l.outbox.settings.Keep { // later no replay finds them
+			s.Dropped, s.DroppedSince = out.dropped.n, out.dropped.since
+		}
+	}
+	for _, r := range rests {
 		if r.on() {
-			s.Resting, s.Since, s.Reason, s.Until = true, r.since, r.why, r.until
+			s.Resting, s.Since, s.Reason, s.Until = true, r.since, r.why, r.next()
 		}
 	}
 	return s

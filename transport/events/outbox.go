@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,7 +45,7 @@ type Outbox struct {
 	present Present
 	// refused counts what was not admitted.
 	refused prometheus.Counter
-	// open is how many deliveries are not done, as admission counts them: without replays, which nobody's request adds, and
+	// open is how many deliveries are not done, as admission counts them: without those of outlets, without replays, and
 	// near enough between two counts of the backlog. counted is what the last one found.
 	open    atomic.Int64
 	counted atomic.Pointer[[]Backlog]
@@ -106,6 +107,9 @@ type OutboxParams struct {
 	Boot string
 	// Watched has a function for each topic that is watched. It gets the topic's events after their commit, and must not wait.
 	Watched map[string]func(*Event)
+	// Outlets has those of the Subscribers that are outside the program, each with the number of deliveries beyond which its oldest are
+	// dropped. Their deliveries do not count towards Settings.MaxBacklog.
+	Outlets map[string]int
 }
 
 // NewOutbox checks the topics against the subscribers and returns an outbox that delivers from Start on. Announcing
@@ -164,6 +168,10 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	}
 	for name, l := range o.lines {
 		l.topics = o.topicsOf(name)
+		if limit, ok := p.Outlets[name]; ok {
+			counter := p.Metrics.droppedTotal.WithLabelValues(strings.TrimPrefix(name, outletPrefix), p.Module)
+			l.outlet = &outlet{limit: limit, counter: counter, behind: o.share != nil}
+		}
 	}
 	if o.share != nil {
 		o.share.node = nameOf(p.Boot, o.lines)
@@ -253,7 +261,9 @@ func (o *Outbox) SetDraining(on bool) {
 
 // committed takes what was just written to the log. It is called by the store's writer and must not wait.
 func (o *Outbox) committed(deliveries []Delivery) {
-	o.estimate(len(deliveries))
+	for _, d := range deliveries {
+		o.estimate(o.lines[d.Subscriber], 1)
+	}
 	o.deliver(deliveries)
 }
 

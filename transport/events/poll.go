@@ -127,6 +127,9 @@ func (l *line) revise(r Revision) {
 	if s.revision.Epoch != r.Epoch {
 		s.horizon = 0
 	}
+	if s.revision.Changes != r.Changes {
+		l.rest.hurry() // the operator's command may have reached another node
+	}
 	s.revision = r
 	l.forgetRead()
 	for _, lane := range l.lanes.byKey {

@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -13,6 +14,8 @@ type rest struct {
 	// since is when it began, zero while all is well; until is when there is another try, why what went wrong last.
 	since, until time.Time
 	why          string
+	// asked is until when the subscriber's side has asked to be left alone. Only an operator ends that sooner.
+	asked time.Time
 	// times counts the pauses in a row, length is the last of them, ended when it went on after it.
 	times  int
 	length time.Duration
@@ -38,13 +41,24 @@ func (r *rest) more(now time.Time, why string) {
 }
 
 func (r *rest) over(now time.Time) {
-	if r.on() {
+	if r.on() && !now.Before(r.asked) {
 		r.since, r.until, r.why, r.ended = time.Time{}, time.Time{}, "", now
 	}
 }
 
+// hurry lets the next try be now.
+func (r *rest) hurry() { r.until, r.asked = time.Time{}, time.Time{} }
+
+// next returns when there is another try.
+func (r *rest) next() time.Time {
+	if r.asked.After(r.until) {
+		return r.asked
+	}
+	return r.until
+}
+
 // left returns how long it is until the next try, 0 when that may be now.
-func (r *rest) left(now time.Time) time.Duration { return max(r.until.Sub(now), 0) }
+func (r *rest) left(now time.Time) time.Duration { return max(r.next().Sub(now), 0) }
 
 // long reports whether the rest is worth an operator's attention. A pause or two is nothing.
 func (r *rest) long() bool { return r.times > 3 }
@@ -107,13 +121,42 @@ func (l *line) putBack(ctx context.Context, batch []*item, why error) {
 	}
 }
 
+// obey has the line rest for the longest pause that one of the failures asks for with RetryAfter.
+func (l *line) obey(ctx context.Context, failures ...error) {
+	var longest time.Duration
+	var why error
+	for _, failure := range failures {
+		if r, ok := errors.AsType[*RefusedError](failure); ok && r.pause > longest {
+			longest, why = min(r.pause, maxAskedPause), failure
+		}
+	}
+	if why == nil {
+		return
+	}
+	l.mu.Lock()
+	now := time.Now()
+	l.rest.more(now, brief(why.Error(), maxWhy))
+	if until := now.Add(longest); until.After(l.rest.asked) {
+		l.rest.asked = until
+	}
+	l.mu.Unlock()
+	if longest > longPause && l.away.again(why) {
+		l.outbox.log.WarnContext(ctx, "a subscriber has asked for a pause, so its events wait", "subscriber", l.name, "pause", longest, "err", why,
+			"hint", "to end the pause: holon events retry --subscriber "+l.name)
+	}
+}
+
 // reached notes that the subscriber's side has taken something.
 func (l *line) reached(ctx context.Context) {
 	l.mu.Lock()
 	now := time.Now()
 	l.took = now
 	l.rest.over(now)
+	paused := l.rest.on()
 	l.mu.Unlock()
+	if paused {
+		return
+	}
 	if lasted, tell := l.away.over(); tell {
 		l.outbox.log.InfoContext(ctx, "a subscriber accepts events again", "subscriber", l.name, "after", lasted)
 	}
@@ -132,7 +175,7 @@ func (l *line) landed(batch []*item) {
 // endIdle ends the rest of a line that has nothing left to find out with whether it is over, as when an operator has
 // dropped what waited. Nobody is told: nothing was taken. The caller holds mu.
 func (l *line) endIdle(now time.Time) {
-	if l.rest.on() && l.lanes.size == 0 && !l.behind {
+	if l.rest.on() && l.lanes.size == 0 && !l.behind && !now.Before(l.rest.asked) {
 		l.rest.over(now)
 		l.away.over()
 	}

@@ -69,6 +69,8 @@ const (
 	// longPause is the longest such rest.
 	pause     = 250 * time.Millisecond
 	longPause = 10 * time.Second
+	// maxAskedPause bounds the pause of RetryAfter.
+	maxAskedPause = time.Hour
 	// upgradePause is the longest rest of an event that waits for the upgrade of its subscriber's node. It ends when that comes.
 	upgradePause = time.Minute
 	// answerGrace is how much longer than the handler's time the relay waits for an answer.

@@ -62,6 +62,11 @@ func nameOf(id string, lines map[string]*line) string {
 	return id
 }
 
+// lists reports whether a node's name has a subscriber.
+func lists(node, subscriber string) bool {
+	return slices.Contains(strings.Split(node, ",")[1:], subscriber)
+}
+
 // shardOwners returns the node that the hash gives each shard to.
 func shardOwners(nodes []string) (owners [Shards]string) {
 	for shard := range owners {
@@ -76,8 +81,9 @@ func shardsOf(node, subscriber string, nodes []string, owners [Shards]string) (m
 	listing := make(map[string]bool)
 	byID := make(map[string]string)
 	for _, name := range nodes {
-		if parts := strings.Split(name, ","); slices.Contains(parts[1:], subscriber) {
-			listing[name], byID[parts[0]] = true, name
+		if lists(name, subscriber) {
+			id, _, _ := strings.Cut(name, ",")
+			listing[name], byID[id] = true, name
 		}
 	}
 	chosen := byID[rendezvous.Owner("subscriber", subscriber, slices.Collect(maps.Keys(byID)))]
@@ -151,6 +157,12 @@ func (o *Outbox) follow(h Heartbeat) (delivers bool) {
 	was := s.revision.Swap(&h.Revision)
 	for name, l := range o.lines {
 		shards := shardsOf(s.node, name, h.Nodes, owners)
+		if l.outlet != nil && lists(s.node, name) {
+			having := slices.DeleteFunc(slices.Clone(h.Nodes), func(node string) bool { return !lists(node, name) })
+			if l.noteReplicas(len(having), len(h.Nodes)); len(having) < len(h.Nodes) { // one of them must still catch up and trim
+				shards = shardsOf(s.node, name, having, shardOwners(having))
+			}
+		}
 		l.follow(h, shards, was == nil || *was != h.Revision)
 		delivers = delivers || len(shards) > 0
 	}

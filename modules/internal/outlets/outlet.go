@@ -54,12 +54,20 @@ func (o *outlet) open(ctx context.Context) error {
 	return nil
 }
 
-// listen notes in the module's log that the outlet gets its topics from now on, unless another start has done so.
-func (o *outlet) listen(ctx context.Context) (since map[string]time.Time, err error) {
-	since = make(map[string]time.Time, len(o.Topics))
+// maxAbsence is how long an outlet may have been missing from the configuration, and still get the events of that time by itself.
+const maxAbsence = 15 * time.Minute
+
+// listen notes in the module's log that the outlet gets its topics from now on, unless an earlier start or another replica has done so.
+func (o *outlet) listen(ctx context.Context) (map[string]time.Time, error) {
+	since := make(map[string]time.Time, len(o.Topics))
 	for _, topic := range o.Topics {
-		if since[topic], err = o.store.Listen(ctx, o.Subscriber(), topic); err != nil {
+		from, missed, err := o.store.Rejoin(ctx, o.Subscriber(), topic, maxAbsence)
+		if err != nil {
 			return nil, err
+		}
+		if since[topic] = from; !missed.IsZero() {
+			o.env.Log.WarnContext(ctx, "an outlet is back after a long absence, and gets events from now on", "topic", topic, "hint",
+				fmt.Sprintf("to send the missed events: holon events replay --subscriber %s --since %s", o.Subscriber(), missed.UTC().Format(time.RFC3339)))
 		}
 	}
 	return since, nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/modules/storage"
 	"holon/modules/storage/internal/upkeep"
 	"holon/transport/events"
 )
@@ -16,14 +17,26 @@ import (
 const (
 	insertListening = `INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
 		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`
-	selectCaughtUp = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
-	upsertCaughtUp = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
+	updateListening = `UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`
+	selectCaughtUp  = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
+	upsertCaughtUp  = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 	// $2 are topics and $3 the subscriber, both between commas.
 	selectLacking = `SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 		NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`
 	selectOpenAfter   = `SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`
 	updateDeliveryID  = `UPDATE deliveries SET id = ? WHERE id = ?`
 	updateSubscribers = `UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`
+
+	lockDeliveries = `LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`
+	// updateOrder gives new ids to the deliveries of each key, from the first that has a lower id than one of an earlier event.
+	updateOrder = `WITH open AS (
+			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
+			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
+		), marked AS (
+			SELECT id, event, bool_or(early) OVER (PARTITION BY key ORDER BY event) AS moves FROM open
+		), moved AS (
+			SELECT id, nextval('delivery_ids') AS next FROM (SELECT id FROM marked WHERE moves ORDER BY event) AS in_order
+		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`
 )
 
 // Listen returns since when a subscriber of the module listens to a topic: now, when that is heard of for the first time.
@@ -36,6 +49,37 @@ func (l *Log) Listen(ctx context.Context, subscriber, topic string) (since time.
 		return time.Time{}, fmt.Errorf("note since when %s listens to %s: %w", subscriber, topic, err)
 	}
 	return fromMicros(us), nil
+}
+
+// Rejoin is Listen for a subscriber that may have been taken out and put back. If it lacks an event of the topic that is older than absence,
+// it listens from now on, and missed is the time of the first event that it does not get.
+func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
+	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
+		return since, missed, err
+	}
+	var first []events.Event
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		upTo, _, err := l.caughtUp(ctx, q, subscriber)
+		if err != nil {
+			return err
+		}
+		some, err := all(ctx, q.selectLacking, scanLacked, max(upTo, bound(since)), between(topic), between(subscriber), 1)
+		if err == nil && len(some) > 0 && some[0].id < bound(l.now().Add(-absence)) {
+			first, err = all(ctx, q.selectEvents, scanEvent, list([]string{some[0].id}))
+		}
+		return err
+	})
+	if err == nil && len(first) > 0 {
+		since, missed = fromMicros(l.now().UnixMicro()), first[0].Time
+		err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+			_, err := q.updateListening.ExecContext(ctx, subscriber, topic, since.UnixMicro())
+			return err
+		})
+	}
+	if err != nil {
+		return time.Time{}, time.Time{}, fmt.Errorf("find out for how long %s has missed %s: %w", subscriber, topic, err)
+	}
+	return since, missed, nil
 }
 
 // lateEvents is how long after its time an event of another node may still come into a shared log: its transaction was long, or the clocks
@@ -100,6 +144,7 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 	}
 	l.keeping.Lock()
 	defer l.keeping.Unlock()
+	var oldest string
 	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
 		n = 0
 		upTo, newest, err := l.caughtUp(ctx, q, subscriber)
@@ -112,6 +157,7 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 		}
 		lacking = slices.DeleteFunc(lacking, func(e lacked) bool { return e.id < bound(since[e.topic]) })
 		if n = len(lacking); n > 0 {
+			oldest = lacking[0].id
 			if err := errors.Join(l.insertLate(ctx, q, subscriber, lacking), l.tellChange(ctx, q)); err != nil {
 				return err
 			}
@@ -122,7 +168,24 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 	if err != nil {
 		return 0, fmt.Errorf("make the deliveries that %s lacks: %w", subscriber, err)
 	}
+	if l.shared && n > 0 {
+		if err := l.restoreOrder(ctx, subscriber, oldest); err != nil {
+			return n, fmt.Errorf("put the deliveries of %s in order: %w", subscriber, err)
+		}
+	}
 	return n, nil
+}
+
+// restoreOrder moves deliveries behind those of earlier events of their keys, from one event on. In a shared log, what is announced during a
+// catch-up gets its id before some that the catch-up gives. Announcements wait for this one statement, or the same could happen again.
+func (l *Log) restoreOrder(ctx context.Context, subscriber, from string) error {
+	return l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
+		if _, err := q.lockDeliveries.ExecContext(ctx); err != nil {
+			return err
+		}
+		_, err := q.updateOrder.ExecContext(ctx, subscriber, from)
+		return errors.Join(err, l.tellChange(ctx, q))
+	})
 }
 
 // insertLate gives each event a delivery, and open ones of later events their place behind it.

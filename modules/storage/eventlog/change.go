@@ -36,6 +36,10 @@ const (
 		RETURNING id, event, subscriber, key, replay, attempts, due`
 	insertDropped = `INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 		WHERE ` + isListed + ` AND ($2 = '' OR ` + stateOf + ` = $2) ON CONFLICT DO NOTHING`
+	// selectOldest has its conditions in the form that poll.go explains.
+	selectOldest = `SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
+		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
+		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`
 	deleteDropped = `DELETE FROM deliveries AS d
 		WHERE ` + isListed + ` AND ($2 = '' OR ` + stateOf + ` = $2) RETURNING id`
 )
@@ -55,6 +59,9 @@ func (l *Log) Retry(ctx context.Context, f events.Filter) (revived []events.Deli
 		}
 		return err
 	})
+	if err == nil && len(revived) == 0 && l.shared { // the node that delivers must end its pause all the same
+		err = l.queries.Write(ctx, l.tellChange)
+	}
 	if err != nil {
 		return revived, fmt.Errorf("retry deliveries: %w", err)
 	}
@@ -83,6 +90,25 @@ func (l *Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err e
 		return dropped, fmt.Errorf("drop deliveries: %w", err)
 	}
 	return dropped, nil
+}
+
+// Oldest returns a subscriber's first deliveries with ids above after, also parked ones, but no open replays. Of their events they have only
+// the id, and the time if the log still has it.
+func (l *Log) Oldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
+	scan := func(r row) (d events.Delivery, err error) {
+		var at int64
+		err = r.Scan(&d.ID, &d.EventID, &at)
+		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: orZero(at)}
+		return d, err
+	}
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		oldest, err = all(ctx, q.selectOldest, scan, subscriber, after, limit)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the oldest deliveries of %s: %w", subscriber, err)
+	}
+	return oldest, nil
 }
 
 // change calls fn with lists of deliveries that f takes, but for those in the state except. It goes no further than

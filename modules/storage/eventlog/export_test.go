@@ -27,5 +27,5 @@ var Texts = map[string]string{
 	"newest": selectNewest, "taken": selectTaken, "revived": updateRevived, "dropped": deleteDropped,
 	"replayed": selectReplayed, "old events": selectOldEvents, "delete events": deleteEvents,
 	"events ahead": selectAheadEvents, "receipts ahead": selectAheadReceipts,
-	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts,
+	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldest,
 }

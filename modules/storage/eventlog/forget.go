@@ -13,6 +13,7 @@ const (
 	selectOldEvents = `SELECT id FROM events WHERE id < $1 AND id NOT IN (SELECT event FROM deliveries WHERE event < $1)
 		ORDER BY id LIMIT $2`
 	deleteEvents    = `DELETE FROM events WHERE id IN (SELECT value FROM json_each($1))`
+	deleteDroppedOf = `DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1))`
 	updateForgotten = `INSERT INTO forgotten (one, last) VALUES (1, $1)
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`
 
@@ -39,6 +40,9 @@ func (l *Log) Forget(ctx context.Context, before time.Time, limit int) (int, err
 	if err == nil && len(ids) > 0 {
 		err = l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
 			if _, err := q.deleteEvents.ExecContext(ctx, list(ids)); err != nil {
+				return err
+			}
+			if _, err := q.deleteDroppedOf.ExecContext(ctx, list(ids)); err != nil {
 				return err
 			}
 			_, err := q.updateForgotten.ExecContext(ctx, ids[len(ids)-1])

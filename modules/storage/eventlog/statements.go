@@ -17,21 +17,21 @@ type statements struct {
 
 	selectEntries, selectPage, selectOfPage, selectTail, selectNewest *sql.Stmt
 
-	selectLastDelivery, selectTaken, updateRevived, deleteDropped *sql.Stmt
+	selectLastDelivery, selectTaken, updateRevived, deleteDropped, selectOldest *sql.Stmt
 
 	selectLastEvent, selectReplayed *sql.Stmt
 
-	insertListening, selectCaughtUp, upsertCaughtUp, selectLacking, selectOpenAfter, updateDeliveryID, updateSubscribers *sql.Stmt
+	insertListening, updateListening, selectCaughtUp, upsertCaughtUp, selectLacking, selectOpenAfter, updateDeliveryID, updateSubscribers *sql.Stmt
 
 	insertDropped, forgetDropped, insertResumed, deleteResumed, selectGaps, selectDelivered, selectLatest, selectHeard, deleteHeard, selectMissed *sql.Stmt
 
-	selectOldEvents, deleteEvents, updateForgotten, selectOldReceipts, deleteReceipts *sql.Stmt
+	selectOldEvents, deleteEvents, deleteDroppedOf, updateForgotten, selectOldReceipts, deleteReceipts *sql.Stmt
 
 	selectAheadEvents, selectAheadReceipts *sql.Stmt
 
 	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectLastID, selectPoll, updateChanges *sql.Stmt
 
-	selectFirstCounted, countShared *sql.Stmt
+	selectFirstCounted, countShared, lockDeliveries, updateOrder *sql.Stmt
 
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 
@@ -63,9 +63,11 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		selectTaken:         &q.selectTaken,
 		updateRevived:       &q.updateRevived,
 		deleteDropped:       &q.deleteDropped,
+		selectOldest:        &q.selectOldest,
 		selectLastEvent:     &q.selectLastEvent,
 		selectReplayed:      &q.selectReplayed,
 		insertListening:     &q.insertListening,
+		updateListening:     &q.updateListening,
 		selectCaughtUp:      &q.selectCaughtUp,
 		upsertCaughtUp:      &q.upsertCaughtUp,
 		selectOpenAfter:     &q.selectOpenAfter,
@@ -85,6 +87,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		selectHandled:       &q.selectHandled,
 		selectOldEvents:     &q.selectOldEvents,
 		deleteEvents:        &q.deleteEvents,
+		deleteDroppedOf:     &q.deleteDroppedOf,
 		updateForgotten:     &q.updateForgotten,
 		selectOldReceipts:   &q.selectOldReceipts,
 		deleteReceipts:      &q.deleteReceipts,

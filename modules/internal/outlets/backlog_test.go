@@ -1,0 +1,127 @@
+package outlets_test
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/transport/events"
+)
+
+func TestADeadOutletStopsNoWrite(t *testing.T) {
+	t.Parallel()
+	s := onFiles(t)
+	s.broker.fails(errAway)
+	small := func(p *modules.Placement) {
+		if p.Delivery.MaxBacklog = 3; len(p.Outlets) > 0 {
+			p.Outlets[0].Topics = []string{returned.Name}
+		}
+	}
+	n := s.start(t, small)
+	for i := range int64(10) {
+		require.NoError(t, n.announce(returned.Fact(sale{"a", i})))
+	}
+	n.stop()
+
+	n = s.start(t, withoutOutlet, small)
+	await(t, func() bool {
+		return strings.Contains(n.log.String(), "gone for good: holon events drop --subscriber outlet.far")
+	})
+	require.NoError(t, n.announce(audited.Fact(sale{"a", 10})), "nor does one that was removed")
+	n.stop()
+
+	n = s.start(t, small)
+	n.PauseRelays()
+	n.sell("b", 1, 3)
+	_, err := n.Events().Retry(t.Context(), events.Filter{}) // which counts
+	require.NoError(t, err)
+	require.ErrorContains(t, n.announce(sold.Fact(sale{"b", 4})), "3 of its deliveries are waiting", "the limit holds for other subscribers")
+	replayed, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: far})
+	require.NoError(t, err)
+	require.Equal(t, 10, replayed)
+}
+
+// replayHint returns the filter of the first replay that the log suggests.
+func (n *node) replayHint() events.Filter {
+	hint := regexp.MustCompile(`holon events replay --subscriber (\S+) --since ([^"]+)`)
+	await(n.t, func() bool { return hint.MatchString(n.log.String()) })
+	found := hint.FindStringSubmatch(n.log.String())
+	since, err := time.Parse(time.RFC3339, found[2])
+	require.NoError(n.t, err)
+	return events.Filter{Subscriber: found[1], Since: since}
+}
+
+func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		const total, limit = 700, 100 // more than one piece is dropped
+		s.broker.failsFor(map[string]error{"parked": events.Hopeless(errors.New("no"))})
+		n := s.start(t)
+		n.sell("parked", 1, 1)
+		n.settled(far)
+		s.broker.fails(errAway)
+		for first := int64(1); first <= total; first += 100 {
+			require.NoError(t, n.announce(sales(first, first+99)...))
+		}
+		n.stop()
+
+		limited := func(p *modules.Placement) { p.Outlets[0].MaxBacklog = limit }
+		n = s.start(t, limited)
+		hint := n.replayHint()
+		require.Equal(t, []int{limit, 0}, []int{n.backlog(far).Open, n.backlog(far).Parked})
+		require.EqualValues(t, total+1-limit, n.line().Dropped)
+		require.Equal(t, hint.Since, n.line().DroppedSince.Truncate(time.Second))
+		require.InDelta(t, total+1-limit, n.counter("holon_outlet_dropped_total"), 0)
+		require.Zero(t, n.number(`SELECT count(*) FROM dropped`))
+		if s.database != "" {
+			require.Zero(t, n.number(`SELECT n FROM desk_changes`), "no other line has read anew")
+		}
+
+		s.broker.answers(nil)
+		n.ResumeRelays() // which ends the rest
+		n.settled(far)
+		require.Equal(t, span(total-limit+1, total), slices.Sorted(slices.Values(s.broker.versions(""))), "the newest were kept")
+
+		replayed, _, err := n.Events().Replay(t.Context(), hint)
+		require.NoError(t, err)
+		require.Equal(t, total+1, replayed)
+		n.settled(far)
+		require.Len(t, s.broker.events(), limit+total+1)
+		require.Zero(t, n.line().Dropped)
+	})
+}
+
+func TestAReplayIsNotDropped(t *testing.T) {
+	t.Parallel()
+	s := onFiles(t)
+	n := s.start(t)
+	n.sell("a", 1, 10)
+	n.settled(far)
+	s.broker.fails(errAway)
+	_, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: far})
+	require.NoError(t, err)
+	n.sell("a", 11, 15)
+	n.stop()
+
+	n = s.start(t, func(p *modules.Placement) { p.Outlets[0].MaxBacklog = 3 })
+	n.replayHint()
+	s.broker.answers(nil)
+	n.settled(far)
+	require.Equal(t, slices.Concat(span(1, 10), span(1, 10), span(13, 15)), s.broker.versions("a"))
+}
+
+func (n *node) counter(name string) float64 {
+	families, err := n.metrics.Gather()
+	require.NoError(n.t, err)
+	for _, f := range families {
+		if f.GetName() == name {
+			return f.GetMetric()[0].GetCounter().GetValue()
+		}
+	}
+	return -1
+}

@@ -1,0 +1,91 @@
+package outlets_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+)
+
+// nextMillisecond waits until no event so far has an id of the present.
+func nextMillisecond(t *testing.T) {
+	now := time.Now()
+	await(t, func() bool { return time.Since(now) > 2*time.Millisecond })
+}
+
+func TestAnOutletGetsEventsFromItsFirstStartOn(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		run := func(number int64, changes ...func(*modules.Placement)) {
+			nextMillisecond(t)
+			n := s.start(t, changes...)
+			require.NoError(t, n.announce(sold.Fact(sale{"a", number}), returned.Fact(sale{"b", number})))
+			n.settled(far)
+			n.stop()
+		}
+		run(1, withoutOutlet)
+		run(2)
+		run(3, withoutOutlet)
+		run(4, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
+		require.Equal(t, span(2, 4), s.broker.versions("a"), "a short absence loses nothing")
+		require.Equal(t, span(4, 4), s.broker.versions("b"), "a topic that is added begins then")
+	})
+}
+
+func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	s := onServer(t)
+	old := s.start(t, withoutOutlet)
+	old.sell("before", 1, 1)
+	nextMillisecond(t)
+	first := s.start(t)
+	await(t, func() bool { return strings.Contains(first.log.String(), "a replica lacks an outlet") })
+	require.Contains(t, first.line().Reason, "only 1 of the 2 replicas of module shop have this outlet")
+	second := s.start(t) // before the old one leaves, so no start catches up with what that announces
+
+	const keys = 20
+	number := int64(0)
+	round := func(n *node) {
+		number++
+		for key := range keys {
+			n.sell(fmt.Sprint(key), number, number)
+		}
+	}
+	for range 3 {
+		round(old)
+		round(first)
+		round(second)
+	}
+	round(old)
+	require.Empty(t, s.broker.events(), "events would overtake those of the old replica")
+	old.stop()
+
+	ctx, enough := context.WithCancel(t.Context())
+	var selling sync.WaitGroup
+	selling.Go(func() { // also during the catch-up
+		for ctx.Err() == nil {
+			round(first)
+		}
+	})
+	await(t, func() bool { return len(s.broker.events()) > 0 })
+	enough()
+	selling.Wait()
+	first.settled(far)
+	for key := range keys {
+		var seen []int64
+		for _, n := range s.broker.versions(fmt.Sprint(key)) {
+			if !slices.Contains(seen, n) {
+				seen = append(seen, n)
+			}
+		}
+		require.Equal(t, span(1, number), seen)
+	}
+	require.Empty(t, s.broker.versions("before"))
+	require.False(t, first.line().Resting)
+}

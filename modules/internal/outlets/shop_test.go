@@ -1,0 +1,306 @@
+package outlets_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+	"go.uber.org/goleak"
+
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// The tests run the module shop, which hears its own sales, with the outlet far.
+type sale struct {
+	Key string `json:"key"`
+	N   int64  `json:"n"`
+}
+
+func topic(name string) contract.Topic[sale] {
+	return contract.Topic[sale]{Name: name, Schema: 1, Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.N }}
+}
+
+var (
+	sold, returned, audited = topic("shop.sold"), topic("shop.returned"), topic("shop.audited")
+	books                   = contract.Subscriber{Name: "shop.books", Topics: []contract.AnyTopic{sold}}
+)
+
+const far = "outlet.far"
+
+// site is where a shop's data is. Each start of it is a node.
+type site struct {
+	dir, database string
+	broker        fakeBroker
+	// booked counts the events that books has handled.
+	booked atomic.Int64
+}
+
+func onFiles(t testing.TB) *site { return &site{dir: t.TempDir()} }
+
+func onServer(t testing.TB) *site {
+	testenv.SkipIfShort(t)
+	return &site{database: postgrestest.Database(t)}
+}
+
+func onBoth(t *testing.T, test func(*testing.T, *site)) {
+	t.Parallel()
+	t.Run("files", func(t *testing.T) { t.Parallel(); test(t, onFiles(t)) })
+	t.Run("server", func(t *testing.T) { t.Parallel(); test(t, onServer(t)) })
+}
+
+type node struct {
+	*modules.Host
+
+	t       testing.TB
+	log     logBuffer
+	metrics *prometheus.Registry
+	outbox  *events.Outbox
+	sql     *storage.Queries[storage.DBTX]
+	stop    func()
+}
+
+func withoutOutlet(p *modules.Placement) { p.Outlets = nil }
+
+func (s *site) wire(t testing.TB, changes ...func(*modules.Placement)) (*node, error) {
+	n := &node{t: t, metrics: prometheus.NewRegistry()}
+	schema := fstest.MapFS{"00001_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (id text PRIMARY KEY);\n")}}
+	shop := modules.Module{
+		Name: "shop", Contract: contract.Contract{Module: "shop", Major: 1, Topics: []contract.AnyTopic{sold, returned, audited}},
+		Public: []contract.AnyTopic{sold, returned}, Subscribers: []contract.Subscriber{books},
+		Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) { return schema, nil }),
+			modules.Subscriptions(func() []events.Subscription {
+				return []events.Subscription{events.Subscribe(books, events.On(sold, func(context.Context, sale) error { s.booked.Add(1); return nil }))}
+			}),
+			fx.Invoke(func(o *events.Outbox, db *storage.DB) {
+				n.outbox, n.sql = o, storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
+			})),
+	}
+	p := modules.Placement{
+		All: []modules.Module{shop}, Placed: []string{"shop"}, Delivery: events.DefaultSettings(),
+		Outlets: []broker.Outlet{{Name: "far", Topics: []string{sold.Name}, Target: &s.broker}},
+	}
+	p.Delivery.MinFree, p.Delivery.Retry = 0, []time.Duration{time.Millisecond}
+	for _, change := range changes {
+		change(&p)
+	}
+	self := modules.Node{Name: "n1", Program: "test", Version: "1.2.3", Boot: uuid.NewString(), DataDir: s.dir}
+	if s.database != "" {
+		database, err := postgres.Parse(s.database)
+		require.NoError(t, err)
+		self.DataDir, self.Server = t.TempDir(), func(string) *storage.Server { return &storage.Server{Database: database} }
+	}
+	self.Dir = self.DataDir
+	return n, p.Wire(slog.New(slog.NewTextHandler(&n.log, nil)), fx.Populate(&n.Host), fx.Supply(self),
+		fx.Provide(func() prometheus.Registerer { return n.metrics }))
+}
+
+func (s *site) start(t testing.TB, changes ...func(*modules.Placement)) *node {
+	t.Helper()
+	n, err := s.wire(t, changes...)
+	require.NoError(t, err)
+	require.NoError(t, n.StartModules(t.Context(), "shop"))
+	n.stop = sync.OnceFunc(func() { require.NoError(t, n.StopModules(context.Background(), "shop")) })
+	t.Cleanup(n.stop)
+	return n
+}
+
+func (n *node) announce(facts ...contract.Fact) error {
+	return n.sql.Write(n.t.Context(), func(ctx context.Context, _ storage.DBTX) error {
+		for _, f := range facts {
+			if err := n.outbox.Announce(ctx, f); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// sell announces the sales of a key with the numbers from first to last.
+func (n *node) sell(key string, first, last int64) {
+	n.t.Helper()
+	var facts []contract.Fact
+	for _, i := range span(first, last) {
+		facts = append(facts, sold.Fact(sale{key, i}))
+	}
+	require.NoError(n.t, n.announce(facts...))
+}
+
+// sales returns sales with the numbers from first to last, of 200 keys.
+func sales(first, last int64) (facts []contract.Fact) {
+	for _, i := range span(first, last) {
+		facts = append(facts, sold.Fact(sale{fmt.Sprint(i % 200), i}))
+	}
+	return facts
+}
+
+func (n *node) number(query string) (number int) {
+	require.NoError(n.t, n.sql.Read(n.t.Context(), func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, query).Scan(&number)
+	}))
+	return number
+}
+
+func span(first, last int64) (all []int64) {
+	for i := first; i <= last; i++ {
+		all = append(all, i)
+	}
+	return all
+}
+
+func (n *node) line() events.LineState {
+	lines := n.Events().Lines()
+	return lines[slices.IndexFunc(lines, func(l events.LineState) bool { return l.Subscriber == far })]
+}
+
+func (n *node) backlog(subscriber string) events.Backlog {
+	all, err := n.Events().Backlog(n.t.Context())
+	require.NoError(n.t, err)
+	for _, b := range all {
+		if b.Subscriber == subscriber {
+			return b.Backlog
+		}
+	}
+	return events.Backlog{}
+}
+
+// entries returns the outlet's deliveries in a state, by key.
+func (n *node) entries(state events.State) map[string]events.Entry {
+	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: far, State: state})
+	require.NoError(n.t, err)
+	byKey := make(map[string]events.Entry)
+	for _, e := range list {
+		byKey[e.Event.Key] = e
+	}
+	return byKey
+}
+
+func (n *node) settled(subscriber string) {
+	n.t.Helper()
+	await(n.t, func() bool { return n.backlog(subscriber).Open == 0 })
+}
+
+func await(t testing.TB, done func() bool) {
+	t.Helper()
+	require.Eventually(t, done, 2*time.Minute, 5*time.Millisecond)
+}
+
+type logBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// fakeBroker is a Target and its Senders.
+type fakeBroker struct {
+	opened, closed, sends atomic.Int64
+	unopenable            error
+
+	mu sync.Mutex
+	// answer is the result of a Send. Without one, all events are confirmed.
+	answer func(context.Context, []broker.Event) error
+	got    []broker.Event
+}
+
+func (*fakeBroker) String() string { return "fake" }
+
+func (b *fakeBroker) Open(broker.Env) (broker.Sender, error) {
+	b.opened.Add(1)
+	return b, b.unopenable
+}
+
+func (b *fakeBroker) Close() error {
+	b.closed.Add(1)
+	return nil
+}
+
+func (b *fakeBroker) Send(ctx context.Context, batch []broker.Event) error {
+	b.mu.Lock()
+	answer := b.answer
+	b.mu.Unlock()
+	b.sends.Add(1)
+	if answer != nil {
+		return answer(ctx, batch)
+	}
+	b.take(batch...)
+	return nil
+}
+
+func (b *fakeBroker) take(batch ...broker.Event) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.got = append(b.got, batch...)
+}
+
+func (b *fakeBroker) answers(answer func(context.Context, []broker.Event) error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.answer = answer
+}
+
+func (b *fakeBroker) fails(err error) {
+	b.answers(func(context.Context, []broker.Event) error { return err })
+}
+
+// failsFor gives the events of some keys an error, and confirms the others.
+func (b *fakeBroker) failsFor(byKey map[string]error) {
+	b.answers(func(_ context.Context, batch []broker.Event) error {
+		errs := make([]error, len(batch))
+		for i, e := range batch {
+			if errs[i] = byKey[e.Key()]; errs[i] == nil {
+				b.take(e)
+			}
+		}
+		return broker.Results(errs)
+	})
+}
+
+func (b *fakeBroker) events() []broker.Event {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.got)
+}
+
+// versions returns the numbers of a key's events as they have arrived, or of all events for "".
+func (b *fakeBroker) versions(key string) (all []int64) {
+	for _, e := range b.events() {
+		if key == "" || e.Key() == key {
+			var n int64
+			_, _ = fmt.Sscan(e.Attributes["keyversion"], &n)
+			all = append(all, n)
+		}
+	}
+	return all
+}
