@@ -109,6 +109,8 @@ func (c cluster) explain(err error) error {
 		return fmt.Errorf("the broker's certificate is not trusted: check tls.ca_file and tls.server_name: %w", err)
 	case op != nil && op.Op == "remote error": // a TLS alert
 		return fmt.Errorf("the broker refused the TLS handshake: check tls.cert_file and tls.key_file: %w", err)
+	case op != nil && op.Timeout():
+		return fmt.Errorf("the broker does not respond: %w", err)
 	case notTLS, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.suspects(), err)
 	}

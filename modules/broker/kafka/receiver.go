@@ -50,6 +50,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), // so that the committed offset passes a transaction's marker, and the lag reaches 0
 		kgo.FetchMaxBytes(fetchBytes),
+		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition waits for the fetch that is under way
 		kgo.ConsumeStartOffset(start),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // never skip: the inlet recognises repeats
 	)}, nil

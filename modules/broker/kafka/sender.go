@@ -57,6 +57,7 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 		kgo.ProducerBatchCompression(codecs[t.Compression]),
 		kgo.ProducerBatchMaxBytes(int32(t.MaxBytes)), //nolint:gosec // Validate bounds it
 		kgo.RecordRetries(4),
+		kgo.RequestTimeoutOverhead(dialTimeout), // so that a broker that hangs is named before the delivery times out
 	)}, nil
 }
 
