@@ -6,7 +6,8 @@ import (
 )
 
 // HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs and database addresses, join tokens,
-// cluster secrets, API keys, secrets of webhooks, signed access tokens and private keys. It is for errors and log lines, which may repeat whatever a user typed in the wrong place.
+// cluster secrets, API keys, secrets of webhooks, signed access tokens and private keys. It is for errors and log lines, which may
+// repeat whatever a user typed in the wrong place.
 func HideSecrets(text string) string {
 	if strings.Contains(text, "://") {
 		text = anyURL.ReplaceAllStringFunc(text, hideInURL)
