@@ -160,7 +160,7 @@ func (r *Route) checkService(at string, beside *Beside) error {
 	switch {
 	case r.Service != "" && beside.handler(r.Service) && len(r.Weights) > 0:
 		return configs.Invalid(at+".weights", "are not for a module: %s is asked where it is, by version at the most", r.Service)
-	case i < 0 || r.Service == "":
+	case i < 0 || r.Service == "" || beside.handler(r.Service): // a handler's module has routes too, if it has webhook inlets
 		return nil
 	case r.Upgrade || r.Streams || r.EncodedSlashes || len(r.Weights) > 0:
 		return configs.Invalid(at+".service", "is a module: its routes neither stream nor upgrade nor take encoded slashes, and there is one version of it")
