@@ -42,17 +42,27 @@ func (r EventsRequest) Query() url.Values {
 // Everything reports whether this is the first page of all events. Such a page comes with the backlog.
 func (r EventsRequest) Everything() bool { return !r.Narrows() && r.Before == "" }
 
+// Brokers returns those of b that come with the page: all with the backlog, and else the outlet that the request names.
+func (r EventsRequest) Brokers(b Brokers) Brokers {
+	if r.Everything() {
+		return b
+	}
+	return Brokers{Outlets: slices.DeleteFunc(slices.Clone(b.Outlets), func(o OutletStatus) bool { return o.Subscriber() != r.Subscriber })}
+}
+
 // EventsReply is what a node has: the page, and its backlog where that was asked for.
 type EventsReply struct {
 	EventPage
 	Backlog []BacklogStatus `json:"backlog,omitempty"`
+	Brokers
 }
 
 // EventList is what GET /events/cluster answers and `holon events ls -o json` prints: the events of all nodes in one page.
 type EventList struct {
-	// Backlog is there when no filter was given.
+	// Backlog and Brokers are there when no filter was given. A filter for an outlet's subscriber brings that outlet.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
-	Items   []NodeEvent   `json:"items"`
+	Brokers
+	Items []NodeEvent `json:"items"`
 	// Next goes into before for the next page; it is empty on the last one.
 	Next string `json:"next"`
 	// Asked are the nodes whose events these are, Missing says whose events are not among them, and why.
@@ -75,6 +85,7 @@ type NodeEvent struct {
 // Add puts the reply of a node into the list. Call Cut after the last one.
 func (l *EventList) Add(node string, r EventsReply) {
 	l.Asked = append(l.Asked, node)
+	l.Merge(r.Brokers)
 	// Nodes that share a module's data have the same events.
 	for _, b := range r.Backlog {
 		if !slices.ContainsFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber }) {

@@ -53,6 +53,15 @@ type Announcement struct {
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
+// Payload returns an event's data as JSON. An inlet stores a bad message as text, which becomes a JSON string.
+func Payload(data []byte) json.RawMessage {
+	if len(data) == 0 || json.Valid(data) {
+		return data
+	}
+	quoted, _ := json.Marshal(string(data)) // a string always encodes
+	return quoted
+}
+
 // EventDocument is one event and all that is known of it.
 type EventDocument struct {
 	Announcement
@@ -80,6 +89,7 @@ type BacklogStatus struct {
 // BacklogList is what all subscribers have yet to get.
 type BacklogList struct {
 	Items []BacklogStatus `json:"items"`
+	Brokers
 }
 
 // RowOf is an entry of the log as a list shows it.

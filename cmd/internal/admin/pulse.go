@@ -19,6 +19,7 @@ type NodePulse struct {
 	Calls    []CallCount     `json:"calls,omitempty"`
 	Reached  []InstanceCount `json:"reached,omitempty"`
 	Events   []EventCount    `json:"events,omitempty"`
+	Brokers
 }
 
 // CallCount is what one module of a node has asked of another module.
@@ -65,6 +66,7 @@ type Pulse struct {
 	Troubles []PulseTrouble `json:"troubles,omitempty"`
 	Rows     []PulseRow     `json:"rows"`
 	Lines    []PulseLine    `json:"lines"`
+	Brokers
 }
 
 // PulseTrouble is something that somebody should mend, and the command that does.
@@ -105,6 +107,7 @@ const (
 )
 
 // PulseLine is what goes from one module to another. From and To are "<row>/<module>"; the row is empty where the module runs nowhere.
+// The end at an outlet is "/outlet.NAME", and that at an inlet "/inlet.NAME".
 type PulseLine struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`

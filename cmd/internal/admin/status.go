@@ -37,9 +37,10 @@ type NodeStatus struct {
 	Registry *registryfx.State `json:"registry,omitempty"`
 	Events   []BacklogStatus   `json:"events"`
 	// EventsFault says why Events is empty.
-	EventsFault string      `json:"events_fault,omitempty"`
-	Disk        *DiskStatus `json:"disk,omitempty"`
-	Backup      *LastBackup `json:"backup,omitempty"`
+	EventsFault string `json:"events_fault,omitempty"`
+	Brokers
+	Disk   *DiskStatus `json:"disk,omitempty"`
+	Backup *LastBackup `json:"backup,omitempty"`
 	// BackupFault is why the backup that was tried last came to nothing.
 	BackupFault *BackupFault  `json:"backup_fault,omitempty"`
 	Process     ProcessStatus `json:"process"`

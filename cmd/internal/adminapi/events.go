@@ -17,6 +17,7 @@ type EventHandler struct {
 	Modules []modules.Module
 	// Office is asked for each request, because it changes when a module restarts.
 	Office  func() *events.Office
+	Brokers func() admin.Brokers
 	Cluster *cluster.Cluster
 	Fellows admin.Fellows
 	Auth    *Auth
@@ -55,7 +56,7 @@ func (d *EventHandler) list(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := eventsOf(r.Context(), d.Office(), ask)
+	reply, err := d.page(r.Context(), ask)
 	return reply.EventPage, err
 }
 
@@ -69,7 +70,7 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 		out.Deliveries = append(out.Deliveries, admin.DeliveryOf(entry))
 	}
 	if d.trusts(r) {
-		out.Data = e.Data
+		out.Data = admin.Payload(e.Data)
 	} else {
 		out.DataWithheld = d.withheld()
 	}
@@ -78,5 +79,5 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 
 func (d *EventHandler) backlog(r *http.Request) (any, error) {
 	items, err := admin.BacklogOf(r.Context(), d.Office())
-	return admin.BacklogList{Items: items}, err
+	return admin.BacklogList{Items: items, Brokers: d.Brokers()}, err
 }

@@ -11,13 +11,13 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/transport/contract"
-	"holon/transport/events"
 	"holon/transport/status"
 )
 
-// eventsOf is a page of a node's own logs.
-func eventsOf(ctx context.Context, office *events.Office, r admin.EventsRequest) (admin.EventsReply, error) {
-	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}}
+// page is a page of the node's own logs.
+func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
+	office := d.Office()
+	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.Brokers(d.Brokers())}
 	f, err := r.Filter(time.Now())
 	if err != nil {
 		return out, err
@@ -61,7 +61,7 @@ func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
 	for i, at := range nodes {
 		all.Go(func() {
 			if at.Name == d.Node {
-				replies[i], faults[i] = eventsOf(ctx, d.Office(), ask)
+				replies[i], faults[i] = d.page(ctx, ask)
 			} else {
 				replies[i], faults[i] = d.Fellows.Events(ctx, at.Name, ask)
 			}

@@ -26,7 +26,7 @@ func (d *EventHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ReadQuery(r.URL.Query(), map[string]*string{
-		"topic": &f.Topic, "key": &f.Key, "cursor": &cursor, "wait": &wait, "last": &last,
+		"topic": &f.Topic, "key": &f.Key, "subscriber": &f.Subscriber, "cursor": &cursor, "wait": &wait, "last": &last,
 	})
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (d *EventHandler) tail(r *http.Request) (any, error) {
 	for _, e := range found {
 		told := admin.Announcement{Event: e}
 		if full {
-			told.Data = e.Data
+			told.Data = admin.Payload(e.Data)
 		}
 		out.Items = append(out.Items, told)
 	}
@@ -74,8 +74,9 @@ func readWait(text string) (time.Duration, error) {
 	return min(d, maxWait), nil
 }
 
-// next returns events after the cursor that the filter's topic and key take, when there are some or the time is up.
+// next returns events after the cursor that the filter's topic, key and subscriber take, when there are some or the time is up.
 func (d *EventHandler) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
+	heard := d.topicsOf(f.Subscriber)
 	for until := time.Now().Add(patience); ; {
 		if !d.Ready() {
 			return nil, "", status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
@@ -86,12 +87,31 @@ func (d *EventHandler) next(ctx context.Context, f events.Filter, cursor string,
 			return nil, "", err
 		}
 		found = slices.DeleteFunc(found, func(e events.Event) bool {
-			return f.Topic != "" && e.Topic != f.Topic || f.Key != "" && e.Key != f.Key
+			return f.Topic != "" && e.Topic != f.Topic || f.Key != "" && e.Key != f.Key || f.Subscriber != "" && !slices.Contains(heard, e.Topic)
 		})
 		if cursor = after; len(found) > 0 || left <= 0 || ctx.Err() != nil {
 			return found, cursor, nil
 		}
 	}
+}
+
+// topicsOf returns the topics that a module's subscriber or an outlet gets.
+func (d *EventHandler) topicsOf(subscriber string) (topics []string) {
+	for _, m := range d.Modules {
+		for _, s := range m.Subscribers {
+			for _, t := range s.Topics {
+				if s.Name == subscriber {
+					topics = append(topics, t.Info().Name)
+				}
+			}
+		}
+	}
+	for _, o := range d.Brokers().Outlets {
+		if o.Subscriber() == subscriber {
+			topics = append(topics, o.Topics...)
+		}
+	}
+	return topics
 }
 
 // past returns the last f.Limit events that f takes, oldest first, and the cursor behind them.

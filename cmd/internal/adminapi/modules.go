@@ -25,8 +25,9 @@ type ModuleReporter struct {
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
-	Board *modules.Board
-	Log   *slog.Logger
+	Brokers func() admin.Brokers
+	Board   *modules.Board
+	Log     *slog.Logger
 }
 
 // Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
@@ -34,6 +35,7 @@ func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faul
 	office := r.Host.Events()
 	lines, disks := office.Lines(), office.Disks()
 	out.Events, out.EventsFault = r.waiting(ctx, faults)
+	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
 	// One data dir, one disk. A module that has not started has not looked at it.
 	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
@@ -79,6 +81,17 @@ func whyUnwell(module string, faults map[string]error, lines []events.LineState,
 	for _, b := range s.Events {
 		if b.Module == module && b.Parked > 0 {
 			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", text.Counted(b.Parked, "of its events is", "of its events are"), b.Subscriber))
+		}
+	}
+	for _, o := range s.Outlets {
+		if o.Module == module && o.Dropped > 0 {
+			what, replay := o.Drops()
+			why = append(why, what+": holon "+replay)
+		}
+	}
+	for _, in := range s.Inlets {
+		if in.Module == module && in.Failing() {
+			why = append(why, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
 		}
 	}
 	return why

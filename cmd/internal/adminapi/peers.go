@@ -13,7 +13,7 @@ func (a *API) OfferNode(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.AskStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
 		rpc.Handle(admin.AskPulse, func(context.Context, admin.PulseRequest) (admin.NodePulse, error) { return a.Counts(), nil }),
 		rpc.Handle(admin.AskEvents, func(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
-			return eventsOf(ctx, a.Events.Office(), r)
+			return a.Events.page(ctx, r)
 		}),
 		rpc.Handle(admin.AskDesk, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
 			return a.ownDesk(ctx, r, false)

@@ -37,6 +37,9 @@ type description struct {
 	// Watches are the topics that each of its instances hears, SurfaceWatches those that its routes hear on each gateway.
 	Watches        []string `json:"watches,omitempty"`
 	SurfaceWatches []string `json:"surface_watches,omitempty"`
+	// Brokers are the module's outlets and inlets. BrokerKinds are the kinds that they can use, if it has a public or an inbound topic.
+	admin.Brokers
+	BrokerKinds []string `json:"broker_kinds,omitempty"`
 }
 
 type methodDescription struct {
@@ -64,6 +67,9 @@ type topicDescription struct {
 	Subscribers []string `json:"subscribers"`
 	// Watchers are the modules that watch the topic.
 	Watchers []string `json:"watchers,omitempty"`
+	// Public says that outlets may send the topic, Inbound that inlets may feed it.
+	Public  bool `json:"public,omitempty"`
+	Inbound bool `json:"inbound,omitempty"`
 }
 
 type subscriberDescription struct {
@@ -124,7 +130,11 @@ func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []descr
 		d := description{
 			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
 			Needs: append([]string{}, m.Needs...), Methods: methods(m), Routes: []routeDescription{},
-			Topics: topics(m, s.Program), Subscribers: subscribers(m), Now: ModuleOn(now, m.Name),
+			Subscribers: subscribers(m), Now: ModuleOn(now, m.Name), Brokers: brokersOf(m.Name, s, now),
+		}
+		d.Topics = topics(m, s.Program, d.Outlets)
+		if len(m.Public)+len(m.Inbound) > 0 {
+			d.BrokerKinds = brokerKinds(s.Program)
 		}
 		d.Watches, d.SurfaceWatches = watches(m)
 		if m.HTTP != nil {
@@ -182,10 +192,16 @@ func callersInWords(m methodDescription) string {
 		when(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
 }
 
-func topics(m modules.Module, p program.Program) []topicDescription {
+func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) []topicDescription {
 	out := []topicDescription{}
 	for _, t := range m.Contract.Topics {
 		d := topicDescription{Name: t.Info().Name, Schema: t.Info().Schema, Subscribers: []string{}}
+		d.Public, d.Inbound = slices.Contains(namesOfTopics(m.Public), d.Name), slices.Contains(namesOfTopics(m.Inbound), d.Name)
+		for _, o := range outlets {
+			if slices.Contains(o.Topics, d.Name) {
+				d.Subscribers = append(d.Subscribers, o.Subscriber())
+			}
+		}
 		for _, other := range p.Modules {
 			for _, s := range subscribers(other) {
 				if slices.Contains(s.Topics, d.Name) {
@@ -202,6 +218,25 @@ func topics(m modules.Module, p program.Program) []topicDescription {
 	}
 	slices.SortFunc(out, func(x, y topicDescription) int { return strings.Compare(x.Name, y.Name) })
 	return out
+}
+
+// brokersOf returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
+func brokersOf(module string, s *settings.Settings, now *admin.NodeStatus) admin.Brokers {
+	if ModuleOn(now, module) == nil {
+		return admin.BrokersOf(s.Placement(), []string{module})
+	}
+	return admin.Brokers{
+		Outlets: slices.DeleteFunc(slices.Clone(now.Outlets), func(o admin.OutletStatus) bool { return o.Module != module }),
+		Inlets:  slices.DeleteFunc(slices.Clone(now.Inlets), func(in admin.InletStatus) bool { return in.Module != module }),
+	}
+}
+
+func brokerKinds(p program.Program) (names []string) {
+	for _, k := range p.Brokers {
+		names = append(names, k.Name)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // watches returns the topics that a module's Offer and its Surface watch.

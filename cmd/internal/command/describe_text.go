@@ -43,7 +43,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r), when(r.Keyed, "Idempotency-Key"))
 		}
 		for _, topic := range d.Topics {
-			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s\n", topic.Name, topic.Schema, to(topic))
+			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, to(topic), when(topic.Public, "  (public)"), when(topic.Inbound, "  (inbound)"))
 		}
 		for _, s := range d.Subscribers {
 			fmt.Fprintf(t, "  listens\t%s\t%s\tto %s\n", s.Name, replays(s.Replayable), strings.Join(s.Topics, ", "))
@@ -54,6 +54,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 		for _, topic := range d.SurfaceWatches {
 			fmt.Fprintf(t, "  watches\t%s\ton every gateway\t\n", topic)
 		}
+		writeBrokers(t, d)
 		if d.Now != nil {
 			writeComing(t, d.Now)
 		}
@@ -66,6 +67,20 @@ func writeDescriptions(w io.Writer, list []description) error {
 		fmt.Fprintln(w)
 	}
 	return nil
+}
+
+// writeBrokers lists the module's outlets and inlets, and the kinds of brokers that they can use.
+func writeBrokers(w io.Writer, d description) {
+	for _, o := range d.Outlets {
+		fmt.Fprintf(w, "  outlet\t%s\t%s\tto %s\n", o.Name, o.Kind, text.Printable(o.To))
+	}
+	for _, in := range d.Inlets {
+		fmt.Fprintf(w, "  inlet\t%s\t%s\tfrom %s into %s%s\n",
+			in.Name, in.Kind, text.Printable(in.From), strings.Join(in.Topics, ", "), when(in.State != "", ", "+in.State))
+	}
+	if len(d.BrokerKinds) > 0 {
+		fmt.Fprintf(w, "  brokers\t%s\n", strings.Join(d.BrokerKinds, ", "))
+	}
 }
 
 // writeComing tells what the module does at a time.

@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,9 +19,10 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 		short: "retry failed deliveries at once, and reset their attempt count",
 		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
 			"have taken effect: use replay for those.",
-		example: "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
-		none:    "nothing to retry: no matching delivery is retrying or parked",
-		done:    "due at once",
+		example:    "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		none:       "nothing to retry: no matching delivery is retrying or parked",
+		noneOutlet: "; if the outlet was pausing, it tries again now",
+		done:       "due at once",
 	})
 }
 
@@ -40,8 +42,8 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 // changeVerb is a verb that changes the deliveries a filter takes.
 type changeVerb struct {
 	name, path, short, long, example string
-	// none says that there was nothing to do, done what was done.
-	none, done string
+	// none says that there was nothing to do, done what was done. noneOutlet follows none if the subscriber is an outlet.
+	none, noneOutlet, done string
 }
 
 func changing(e program.Environment, v changeVerb) *cobra.Command {
@@ -61,6 +63,7 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 			case len(ids) == 0:
 				ids = []string{o.ID}
 			}
+			t.subscriber = o.Subscriber
 			n, err := t.find(c, e, false)
 			if err != nil {
 				return err
@@ -77,21 +80,21 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 			if err != nil && total.Count == 0 {
 				return err
 			}
-			return firstOf(v.tell(c, output, total), err)
+			return firstOf(v.tell(c, output, o.Subscriber, total), err)
 		},
 	}
 	t.addTo(c)
 	output.AddTo(c)
-	addSelection(&o.Selection, c, e.Program, "id", "topic", "key", "subscriber", "state", "since", "until")
+	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
 	c.Flags().BoolVar(&o.All, "all", false, "all undelivered events of the node's modules")
 	return c
 }
 
-func (v changeVerb) tell(c *cobra.Command, output text.Format, r admin.EventResult) error {
+func (v changeVerb) tell(c *cobra.Command, output text.Format, subscriber string, r admin.EventResult) error {
 	if output == "json" {
 		return text.PrintJSON(c, r)
 	}
-	line := v.none
+	line := v.none + when(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
 	if r.Count > 0 {
 		line = text.Counted(r.Count, "delivery is ", "deliveries are ") + v.done
 	}

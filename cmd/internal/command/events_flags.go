@@ -1,8 +1,11 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,14 +21,14 @@ var filterHelp = []struct{ name, help string }{
 	{"id", "only the event with this id"},
 	{"topic", "only events of this topic, such as order.created"},
 	{"key", "only events with this key: the id of an order or a user"},
-	{"subscriber", "only deliveries to this subscriber, such as user.orders"},
+	{"subscriber", "only deliveries to this subscriber, such as user.orders or outlet.NAME"},
 	{"state", "only deliveries that are waiting, retrying, parked or delivered"},
 	{"since", "only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d"},
 	{"until", "only events before this time, given in the same way"},
 }
 
 // addSelection makes flags of the fields with these names.
-func addSelection(s *admin.Selection, c *cobra.Command, p program.Program, names ...string) {
+func addSelection(s *admin.Selection, c *cobra.Command, e program.Environment, t *targeting, names ...string) {
 	fields := s.Fields()
 	for _, f := range filterHelp {
 		for _, name := range names {
@@ -35,8 +38,12 @@ func addSelection(s *admin.Selection, c *cobra.Command, p program.Program, names
 		}
 	}
 	complete(c, "state", states())
-	complete(c, "topic", topicNames(p))
-	complete(c, "subscriber", subscriberNames(p))
+	complete(c, "topic", topicNames(e.Program))
+	if c.Flags().Lookup("subscriber") != nil {
+		_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // the flag is there
+			return subscriberNames(c, e, t), cobra.ShellCompDirectiveNoFileComp
+		})
+	}
 }
 
 // filterFlag is a field of a selection on the command line.
@@ -112,12 +119,29 @@ func topicNames(p program.Program) []string {
 	return out
 }
 
-func subscriberNames(p program.Program) []string {
+// namesTimeout is how long a completion waits for the nodes.
+const namesTimeout = 2 * time.Second
+
+// subscriberNames returns the program's subscribers, and those of the running nodes if one answers, such as outlets. They are sorted.
+func subscriberNames(c *cobra.Command, e program.Environment, t *targeting) []string {
 	var out []string
-	for _, m := range p.Modules {
+	for _, m := range e.Program.Modules {
 		for _, s := range m.Subscribers {
 			out = append(out, s.Name)
 		}
 	}
-	return out
+	whole := c.Context()
+	ctx, cancel := context.WithTimeout(whole, namesTimeout)
+	defer cancel()
+	c.SetContext(ctx)
+	defer c.SetContext(whole)
+	e.Err = io.Discard // a warning would land in the middle of the command line
+	var l admin.EventList
+	if _, err := t.look(c, e, "/events/cluster?limit=1", &l); err == nil {
+		for _, b := range l.Backlog {
+			out = append(out, b.Subscriber)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
 }

@@ -31,8 +31,8 @@ func newEventsList(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls", Short: "list events and where their deliveries stand, newest first",
 		Long: "ls lists the events of all nodes of the cluster, newest first, a line for each subscriber. Without a filter, it first\n" +
-			"shows how many deliveries each subscriber still waits for. With --node it lists the events of that node only.\n" +
-			"Delivered events are listed for as long as the log keeps them (delivery.keep).",
+			"shows how many deliveries each subscriber still waits for, why an outlet waits, and the inlets. With --node it lists\n" +
+			"the events of that node only. Delivered events are listed for as long as the log keeps them (delivery.keep).",
 		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -55,7 +55,7 @@ func newEventsList(e program.Environment) *cobra.Command {
 	}
 	t.addTo(c)
 	output.AddTo(c)
-	addSelection(&ask.Selection, c, e.Program, "id", "topic", "key", "subscriber", "state", "since", "until")
+	addSelection(&ask.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
 	c.Flags().Var(&filterFlag{into: &ask.Before, check: checkID}, "before", "only events older than the one with this id: the next page")
 	c.Flags().IntVar(&ask.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
 	return c
@@ -71,12 +71,14 @@ func listEvents(n admin.Target, c *cobra.Command, ask admin.EventsRequest, alone
 	if err := viewOf(n, c, "/events?"+ask.Query().Encode(), &own.EventPage); err != nil {
 		return l, err
 	}
-	if ask.Everything() {
+	if ask.Everything() || strings.HasPrefix(ask.Subscriber, admin.OutletPrefix) {
 		var b admin.BacklogList
 		if err := viewOf(n, c, "/events/backlog", &b); err != nil {
 			return l, err
 		}
-		own.Backlog = b.Items
+		if own.Brokers = ask.Brokers(b.Brokers); ask.Everything() {
+			own.Backlog = b.Items
+		}
 	}
 	l.Add(n.Name, own)
 	return l, nil
@@ -103,7 +105,13 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 		if err := t.Print(w); err != nil {
 			return err
 		}
-		fmt.Fprintln(w)
+	}
+	troubles := outletTroubles(l.Outlets, now)
+	if len(l.Backlog) > 0 || troubles != "" {
+		fmt.Fprintln(w, troubles)
+	}
+	if err := writeInlets(w, l.Inlets, now); err != nil {
+		return err
 	}
 	switch {
 	case len(l.Asked) == 0:

@@ -2,7 +2,6 @@ package command
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,23 +12,6 @@ import (
 	"holon/cmd/internal/text"
 )
 
-// announcersFor are the modules whose events a subscriber hears.
-func announcersFor(p program.Program, subscriber string) (names []string) {
-	for _, m := range p.Modules {
-		for _, s := range m.Subscribers {
-			if s.Name != subscriber {
-				continue
-			}
-			for _, topic := range s.Topics {
-				if !slices.Contains(names, topic.Info().Module()) {
-					names = append(names, topic.Info().Module())
-				}
-			}
-		}
-	}
-	return names
-}
-
 func newEventsReplay(e program.Environment) *cobra.Command {
 	var t targeting
 	var o admin.EventOrder
@@ -38,7 +20,7 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
 		Long: "replay delivers events to a subscriber again: all that the log still has (delivery.keep) and that match the\n" +
 			"filters, including those that have taken effect. The deliveries carry the id of the replay, so each event has one effect for\n" +
-			"each replay. `holon describe` shows which subscribers allow replays. Replayed events\n" +
+			"each replay. `holon describe` shows which subscribers allow replays; every outlet does. Replayed events\n" +
 			"appear in the backlog, but do not count for delivery.max_backlog.",
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
 		Args:    cobra.NoArgs,
@@ -48,13 +30,13 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			switch {
 			case o.Subscriber == "":
 				return exit.Misuse(c, "a replay is for one subscriber: --subscriber NAME, one of "+
-					strings.Join(slices.Sorted(slices.Values(subscriberNames(e.Program))), ", "))
+					strings.Join(subscriberNames(c, e, &t), ", "))
 			case !rest.Narrows() && !o.All:
 				return exit.Misuse(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
 			case rest.Narrows() && o.All:
 				return exit.Misuse(c, "--all is every event; with a filter, leave it out")
 			}
-			t.running = announcersFor(e.Program, o.Subscriber)
+			t.subscriber = o.Subscriber
 			var r admin.EventResult
 			err := t.change(c, e, "/events/replay", o, &r)
 			switch {
@@ -73,7 +55,7 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 	}
 	t.addTo(c)
 	output.AddTo(c)
-	addSelection(&o.Selection, c, e.Program, "id", "topic", "key", "subscriber", "since", "until")
+	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "since", "until")
 	c.Flags().BoolVar(&o.All, "all", false, "all events of the subscriber's topics that the log has")
 	return c
 }

@@ -42,7 +42,7 @@ func newEventsShow(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return text.PrintJSON(c, d)
 			}
-			if d.Cause != "" && viewOf(n, c, "/events/"+d.Cause, &cause) != nil {
+			if checkID(d.Cause) == nil && viewOf(n, c, "/events/"+d.Cause, &cause) != nil {
 				cause = admin.EventDocument{} // it is forgotten by now, or in the log of another node
 			}
 			hint := giveDataDir
@@ -86,6 +86,9 @@ func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
+// inletCause begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
+const inletCause = "inlet "
+
 // writeEvent prints an event. hint says what to do where its payload is withheld.
 func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, hint string, now time.Time) error {
 	t := text.NewTable()
@@ -99,6 +102,8 @@ func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, h
 	switch {
 	case cause.ID != "":
 		t.Row("caused by", fmt.Sprintf("%s  (%s of %s)", d.Cause, cause.Topic, cause.Key))
+	case strings.HasPrefix(d.Cause, inletCause):
+		t.Row("received by", d.Cause)
 	case d.Cause != "":
 		t.Row("caused by", d.Cause)
 	}
@@ -127,7 +132,10 @@ func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, h
 		return err
 	}
 	var pretty bytes.Buffer
-	if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
+	var raw string
+	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCause) { // a message that is not JSON
+		pretty.WriteString(raw)
+	} else if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
 		return fmt.Errorf("show the payload: %w", err)
 	}
 	for line := range strings.Lines(pretty.String()) {

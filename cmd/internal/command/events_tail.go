@@ -35,6 +35,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 			if last < 0 || last > admin.MaxLast {
 				return exit.Misuse(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxLast, last))
 			}
+			t.subscriber = s.Subscriber
 			n, err := t.find(c, e, true)
 			if err != nil {
 				return err
@@ -54,7 +55,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 	}
 	t.addTo(c)
 	output.AddTo(c)
-	addSelection(&s, c, e.Program, "topic", "key")
+	addSelection(&s, c, e, &t, "topic", "key", "subscriber")
 	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxLast))
 	return c
 }

@@ -61,7 +61,8 @@ func (t tool) schema(c *cobra.Command) map[string]any {
 			kind = "integer"
 		}
 		var values []string
-		if complete, ok := c.GetFlagCompletionFunc(name); ok {
+		// Subscribers have no fixed list: the outlets among them depend on the configuration of the nodes.
+		if complete, ok := c.GetFlagCompletionFunc(name); ok && name != "subscriber" {
 			values, _ = complete(c, nil, "")
 		}
 		properties[name] = property(kind, f.Usage, values)

@@ -34,6 +34,7 @@ func TestToolsTakeWhatTheirCommandsTake(t *testing.T) {
 		if tool.name == "events" {
 			require.Equal(t, "integer", schema.Properties["limit"].Type)
 			require.Equal(t, []string{"waiting", "retrying", "parked", "delivered"}, schema.Properties["state"].Enum)
+			require.Empty(t, schema.Properties["subscriber"].Enum, "an agent must be able to name an outlet")
 		}
 	}
 	small := tested

@@ -59,7 +59,8 @@ var tools = []tool{
 	{
 		name: "events", title: "Events and their deliveries", verb: []string{"events", "ls"},
 		about: "List events that modules have announced, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
-			"begins with how many deliveries each subscriber waits for. State parked is what has failed too often and waits for a repair.",
+			"begins with how many deliveries each subscriber waits for, why an outlet (the subscriber outlet.NAME) cannot send to its broker, and the state of " +
+			"each inlet. State parked is what has failed too often and waits for a repair.",
 		flags: []string{"state", "subscriber", "topic", "key", "since", "until", "limit", "before"},
 	},
 	{
@@ -90,7 +91,7 @@ var tools = []tool{
 	{
 		name: "replay_events", title: "Replay events", verb: []string{"events", "replay"}, acts: true,
 		about: "Deliver events to one subscriber again that have taken effect already, so that they take effect once more. It needs a filter, or all.",
-		flags: []string{"subscriber", "id", "topic", "key", "since", "until", "all"}, needed: []string{"subscriber"},
+		flags: []string{"subscriber", "id", "topic", "key", "since", "until", "all", "node"}, needed: []string{"subscriber"},
 	},
 	{
 		name: "drain", title: "Take a node out of service", verb: []string{"drain"}, acts: true,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
@@ -105,6 +106,7 @@ func (r *restoring) verify(c *cobra.Command, s *settings.Settings) error {
 		return err
 	}
 	writeLoss(w, m, ahead)
+	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
 	stayed.writeCatchUp(w, m, r.modules(m), now)
 	return nil
 }
@@ -161,6 +163,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, log *slog.Logger)
 		return err
 	}
 	writeLoss(c.OutOrStdout(), done.Manifest, ahead)
+	writeBrokersAhead(c.OutOrStdout(), admin.BrokersOf(s.Placement(), restored), m.TakenAt)
 	stayed.writeCatchUp(c.OutOrStdout(), done.Manifest, restored, now)
 	return nil
 }

@@ -24,6 +24,8 @@ type targeting struct {
 	any bool
 	// running are the modules that the verb is about, where it is about some: of several nodes it is for one that runs any.
 	running []string
+	// subscriber is the one that the verb is about: of several nodes it is for one whose logs have events for it.
+	subscriber string
 }
 
 // addFlags adds them alone, addTo with those that say where the data is.
@@ -76,8 +78,8 @@ func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool)
 		recorded = slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != t.node })
 	}
 	nodes := admin.Alive(c.Context(), recorded)
-	if len(nodes) > 1 && len(t.running) > 0 && t.node == "" {
-		nodes = t.thoseRunning(c.Context(), nodes)
+	if len(nodes) > 1 && (len(t.running) > 0 || t.subscriber != "") && t.node == "" {
+		nodes = t.concerned(c.Context(), nodes)
 	}
 	switch {
 	case len(nodes) == 0 && admin.Hanging(recorded) != nil:
@@ -119,13 +121,19 @@ func (t *targeting) change(c *cobra.Command, e program.Environment, path string,
 	return n.Change(c.Context(), path, order, reply)
 }
 
-// thoseRunning are the nodes that run one of the modules, all of them where none says so.
-func (t *targeting) thoseRunning(ctx context.Context, nodes []admin.Target) []admin.Target {
+// concerned are the nodes that run one of the modules or deliver to the subscriber, all of them where none says so. The nodes are asked
+// because the command may not have their configuration, which names the outlets.
+func (t *targeting) concerned(ctx context.Context, nodes []admin.Target) []admin.Target {
 	var out []admin.Target
 	for _, n := range nodes {
 		var now admin.NodeStatus
-		if n.Look(ctx, "/status", &now) == nil &&
-			slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(t.running, m.Name) }) {
+		if n.Look(ctx, "/status", &now) != nil {
+			continue
+		}
+		// A node that cannot count its backlog may have the subscriber.
+		delivers := t.subscriber != "" && now.EventsFault != "" ||
+			slices.ContainsFunc(now.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == t.subscriber })
+		if delivers || slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(t.running, m.Name) }) {
 			out = append(out, n)
 		}
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -168,7 +169,7 @@ func topTraffic(lines []admin.PulseLine) []string {
 		}
 		f := flow{moduleOf(l.From), "→ " + moduleOf(l.To), l.Place}
 		if l.Kind == admin.LineEvent {
-			f.to = "⇢ " + l.Subscriber
+			f.to = "⇢ " + cmp.Or(l.Subscriber, moduleOf(l.To)) // an inlet's line has no subscriber
 		}
 		sum := sums[f]
 		if sum == nil {

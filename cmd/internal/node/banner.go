@@ -44,6 +44,9 @@ func (b banner) tellReady(e program.Environment, log *slog.Logger) {
 	}
 	log.Info("node ready", "node", b.node.Name, "took", b.took.Round(time.Millisecond).String(),
 		"modules", s.Placed, slog.Group("addresses", attrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
+	if outlets, inlets := b.brokers(); len(outlets)+len(inlets) > 0 {
+		log.Info("outlets and inlets of this node", "outlets", outlets, "inlets", inlets)
+	}
 	for _, text := range exposed(b.node.Ports.All(), b.scheme, s.Config.InsecureNetwork) {
 		log.Warn("reachable by others", "what", text)
 	}
@@ -103,6 +106,13 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		row("Address", "%s   (%s)", found.Addr, found.Why)
 	}
 	row("Modules", "%s", strings.Join(b.settings.Placed, " "))
+	outlets, inlets := b.brokers()
+	for _, text := range outlets {
+		row("Outlet", "%s", text)
+	}
+	for _, text := range inlets {
+		row("Inlet", "%s", text)
+	}
 	row("Cluster", "%s", b.inCluster())
 	if what := b.awaited; what != "" {
 		row("Waits for", "%s   (/readyz answers 503 until then)", what)
@@ -112,6 +122,22 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	}
 	_ = t.Flush() // a terminal that is gone
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
+}
+
+// brokers describes each outlet and inlet of the node in a line.
+func (b banner) brokers() (outlets, inlets []string) {
+	all := admin.BrokersOf(b.settings.Placement(), b.settings.Placed)
+	var topics []string
+	for i, o := range all.Outlets { // it has an entry for each module
+		if topics = append(topics, o.Topics...); i+1 == len(all.Outlets) || all.Outlets[i+1].Name != o.Name {
+			outlets = append(outlets, fmt.Sprintf("%s to %s %s   (%s)", o.Name, o.Kind, o.To, strings.Join(topics, ", ")))
+			topics = nil
+		}
+	}
+	for _, in := range all.Inlets {
+		inlets = append(inlets, fmt.Sprintf("%s from %s %s   (%s)", in.Name, in.Kind, in.From, strings.Join(in.Topics, ", ")))
+	}
+	return outlets, inlets
 }
 
 // inCluster says what is known of other nodes.

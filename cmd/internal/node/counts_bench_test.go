@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/settings"
 	"holon/configs"
@@ -36,6 +37,7 @@ func calledNode(tb testing.TB) *pulse.Counter {
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(tb, err)
 	n := &pulse.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
+	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
 	var host *modules.Host
 	err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)

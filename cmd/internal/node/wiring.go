@@ -53,7 +53,8 @@ func (n *node) wire(ctx context.Context) error {
 	}
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
 	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
-	n.modules = &adminapi.ModuleReporter{Host: g.Host, Board: g.Board, Log: n.log}
+	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Configured: admin.BrokersOf(s.Placement(), s.Placed), Host: g.Host}
+	n.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
 	}, g.Metrics)
@@ -80,7 +81,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Ready: n.state.Ready, Status: n.status,
 	}
 	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
-	counter := &pulse.Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, API: g.API, Routes: g.Routes}
+	counter := &pulse.Counter{Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: n.modules.Brokers, API: g.API, Routes: g.Routes}
 	return &adminapi.API{
 		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
 		Status: n.status, Counts: counter.Pulse, Backup: n.backups.Take,
@@ -96,7 +97,8 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 			Requests: n.public.InFlight, Calls: w.mesh.InFlight, Exit: n.leaveNow,
 		},
 		Events: &adminapi.EventHandler{
-			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
+			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Brokers: n.modules.Brokers,
+			Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
 		},
 		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Public: n.public, Ready: n.state.Ready, Log: n.log},
 		Level:     &adminapi.LevelHandler{Level: n.level},

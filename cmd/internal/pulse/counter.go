@@ -14,10 +14,11 @@ import (
 
 // Counter collects what one node has counted.
 type Counter struct {
-	Node   modules.Node
-	Uptime func() time.Duration
-	Calls  *rpc.Dispatcher
-	Events func() *events.Office
+	Node    modules.Node
+	Uptime  func() time.Duration
+	Calls   *rpc.Dispatcher
+	Events  func() *events.Office
+	Brokers func() admin.Brokers
 	// API and Routes are nil without a gateway.
 	API    *web.API
 	Routes *gatewayfx.Routes
@@ -25,7 +26,7 @@ type Counter struct {
 
 // Pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
 func (n *Counter) Pulse() admin.NodePulse {
-	p := admin.NodePulse{Boot: n.Node.Boot, Up: n.Uptime()}
+	p := admin.NodePulse{Boot: n.Node.Boot, Up: n.Uptime(), Brokers: n.Brokers()}
 	if n.API != nil {
 		for _, c := range n.API.Counts() {
 			p.Requests, p.Errors = p.Requests+c.Requests, p.Errors+c.Errors

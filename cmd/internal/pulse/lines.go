@@ -17,6 +17,8 @@ type drawing struct {
 	// rows are those of the nodes, by name.
 	rows  map[string]string
 	lines map[lineKey]*line
+	// backlogs are those that a line shows already, by module and subscriber. Each replica of a module reports the whole backlog.
+	backlogs map[[2]string]bool
 }
 
 // kinds are in the order in which lines are listed.
@@ -36,12 +38,13 @@ type line struct {
 
 // linesOf draws the lines between the chips.
 func linesOf(nodes []beat, rows map[string]string, now time.Time) []admin.PulseLine {
-	d := drawing{nodes: nodes, rows: rows, lines: make(map[lineKey]*line)}
+	d := drawing{nodes: nodes, rows: rows, lines: make(map[lineKey]*line), backlogs: make(map[[2]string]bool)}
 	for i := range nodes {
 		if n := &nodes[i]; n.now != nil && n.state != admin.StateLost {
 			d.requests(n)
 			d.calls(n)
 			d.events(n)
+			d.brokers(n)
 		}
 	}
 	out := make([]admin.PulseLine, 0, len(d.lines))
@@ -161,16 +164,21 @@ func (d *drawing) events(n *beat) {
 		}
 		module, _, _ := strings.Cut(e.Subscriber, ".")
 		shares, remote := []share{{n.name, 1}}, !n.runs(module)
-		if remote {
+		switch {
+		case strings.HasPrefix(e.Subscriber, admin.OutletPrefix):
+			module, shares = e.Subscriber, []share{{"", 1}}
+		case remote:
 			shares = d.shares(n, module)
 		}
-		for i, s := range shares {
+		backlog := [2]string{e.Module, e.Subscriber}
+		for _, s := range shares {
 			l := d.line(admin.LineEvent, d.chip(n.name, e.Module), d.chip(s.node, module), e.Subscriber)
 			l.remote = l.remote || remote
 			l.calls += s.part * n.perSecond(e.Delivered, before.Delivered)
-			if i > 0 {
+			if d.backlogs[backlog] || e.Open+e.Parked == 0 {
 				continue // what waits has nowhere to go yet, and is shown once
 			}
+			d.backlogs[backlog] = true
 			l.open, l.parked = l.open+e.Open, l.parked+e.Parked
 			if !e.Oldest.IsZero() && (l.oldest.IsZero() || e.Oldest.Before(l.oldest)) {
 				l.oldest = e.Oldest

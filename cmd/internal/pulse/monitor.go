@@ -159,7 +159,8 @@ func (d *Monitor) draw(ctx context.Context, all *seen) *picture {
 	var rows map[string]string
 	p.Rows, rows = rowsOf(nodes)
 	p.Lines = linesOf(nodes, rows, now)
-	p.Troubles = troublesOf(d.Modules, nodes, p.Lines, d.Advice)
+	p.Brokers = brokersOf(nodes)
+	p.Troubles = append(troublesOf(d.Modules, nodes, p.Lines, d.Advice), brokerTroubles(p.Brokers, d.Advice)...)
 	return p
 }
 

@@ -1,0 +1,159 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/text"
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/transport/contract"
+)
+
+// Brokers are the outlets and inlets of one node, or of several after [Brokers.Merge]. A node of an earlier release reports none.
+type Brokers struct {
+	Outlets []OutletStatus `json:"outlets,omitempty"`
+	Inlets  []InletStatus  `json:"inlets,omitempty"`
+}
+
+// OutletStatus is the part of an outlet that sends the events of one module. Its backlog is that of its subscriber.
+type OutletStatus struct {
+	Name   string `json:"name"`
+	Module string `json:"module"`
+	// Kind is the kind of broker, and To the place there.
+	Kind       string   `json:"kind"`
+	To         string   `json:"to"`
+	Topics     []string `json:"topics"`
+	MaxBacklog int      `json:"max_backlog"`
+	// Node reports the fields below. It is empty for an outlet that is only configured.
+	Node string `json:"node,omitempty"`
+	// Reason says why the events have been waiting since Since. It is empty while the broker takes them.
+	Since  time.Time `json:"since,omitzero"`
+	Reason string    `json:"reason,omitempty"`
+	// Dropped counts the deliveries that MaxBacklog has removed. DroppedSince is the time of the oldest of their events.
+	Dropped      int64     `json:"dropped,omitempty"`
+	DroppedSince time.Time `json:"dropped_since,omitzero"`
+}
+
+// InletStatus is an inlet. Its counts begin when the node starts.
+type InletStatus struct {
+	Name   string `json:"name"`
+	Module string `json:"module"`
+	// Kind is the kind of broker, and From the place there.
+	Kind   string   `json:"kind"`
+	From   string   `json:"from"`
+	Topics []string `json:"topics"`
+	// Node reports the state. It is empty for an inlet that is only configured.
+	Node     string    `json:"node,omitempty"`
+	State    string    `json:"state,omitempty"`
+	Since    time.Time `json:"since,omitzero"`
+	Reason   string    `json:"reason,omitempty"`
+	Stored   int64     `json:"stored"`
+	Repeated int64     `json:"repeated"`
+	Parked   int64     `json:"parked"`
+	Ignored  int64     `json:"ignored"`
+}
+
+// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet on the map. No module has such a name.
+const (
+	OutletPrefix = "outlet."
+	InletPrefix  = "inlet."
+)
+
+// inletStates are in the order in which they stand for an inlet with several replicas: a later one hides an earlier one.
+var inletStates = []string{"standby", "paused", "connecting", "receiving", inletFailing}
+
+const inletFailing = "failing"
+
+// BrokersOf returns the configured outlets and inlets that run with the modules of these names, without any state.
+func BrokersOf(p modules.Placement, names []string) (b Brokers) {
+	for _, module := range names {
+		for _, o := range p.Outlets {
+			topics := slices.DeleteFunc(slices.Clone(o.Topics), func(t string) bool { return contract.TopicInfo{Name: t}.Module() != module })
+			if len(topics) > 0 {
+				b.Outlets = append(b.Outlets, OutletStatus{Name: o.Name, Module: module, Kind: o.Kind, To: o.Target.String(), Topics: topics, MaxBacklog: o.MaxBacklog})
+			}
+		}
+		for _, in := range p.Inlets {
+			if in.Module == module {
+				b.Inlets = append(b.Inlets, inletOf(in))
+			}
+		}
+	}
+	b.sort()
+	return b
+}
+
+func inletOf(in broker.Inlet) InletStatus {
+	s := InletStatus{Name: in.Name, Module: in.Module, Kind: in.Kind, Topics: []string{in.Topic}}
+	for _, topic := range in.Types {
+		s.Topics = append(s.Topics, topic)
+	}
+	slices.Sort(s.Topics)
+	s.Topics = slices.DeleteFunc(slices.Compact(s.Topics), func(topic string) bool { return topic == "" })
+	if in.Source != nil {
+		s.From = in.Source.String()
+	} else {
+		s.From = "POST /hooks/" + in.Name + " (" + in.Hook.String() + ")"
+	}
+	return s
+}
+
+// Merge adds what another node reports. Counts add up, and a node with a problem hides those without one.
+func (b *Brokers) Merge(other Brokers) {
+	for _, o := range other.Outlets {
+		at := slices.IndexFunc(b.Outlets, func(k OutletStatus) bool { return k.Name == o.Name && k.Module == o.Module })
+		if at < 0 {
+			b.Outlets = append(b.Outlets, o)
+			continue
+		}
+		known := &b.Outlets[at]
+		if known.Reason == "" && o.Reason != "" {
+			known.Node, known.Since, known.Reason = o.Node, o.Since, o.Reason
+		}
+		if o.Dropped > 0 && (known.Dropped == 0 || o.DroppedSince.Before(known.DroppedSince)) {
+			known.DroppedSince = o.DroppedSince
+		}
+		known.Dropped += o.Dropped
+	}
+	for _, in := range other.Inlets {
+		at := slices.IndexFunc(b.Inlets, func(k InletStatus) bool { return k.Name == in.Name })
+		if at < 0 {
+			b.Inlets = append(b.Inlets, in)
+			continue
+		}
+		known := &b.Inlets[at]
+		if slices.Index(inletStates, in.State) > slices.Index(inletStates, known.State) {
+			known.Node, known.State, known.Since, known.Reason = in.Node, in.State, in.Since, in.Reason
+		}
+		known.Stored, known.Repeated = known.Stored+in.Stored, known.Repeated+in.Repeated
+		known.Parked, known.Ignored = known.Parked+in.Parked, known.Ignored+in.Ignored
+	}
+	b.sort()
+}
+
+func (b *Brokers) sort() {
+	slices.SortFunc(b.Outlets, func(x, y OutletStatus) int {
+		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Module, y.Module))
+	})
+	slices.SortFunc(b.Inlets, func(x, y InletStatus) int { return strings.Compare(x.Name, y.Name) })
+}
+
+// Subscriber returns the name that --subscriber takes for the outlet.
+func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
+
+// Drops describes the dropped deliveries, and returns the arguments of the command that sends them again.
+func (o OutletStatus) Drops() (what, replay string) {
+	what = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
+		o.Name, text.Counted(int(o.Dropped), "event", "events"), o.Module)
+	return what, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), text.Stamp(o.DroppedSince), o.Node)
+}
+
+// Failing reports whether the inlet cannot receive because of an error.
+func (in InletStatus) Failing() bool { return in.State == inletFailing }
+
+// Messages returns how many messages the inlet has acknowledged.
+func (in InletStatus) Messages() int64 { return in.Stored + in.Repeated + in.Parked + in.Ignored }

@@ -1,0 +1,43 @@
+package adminapi
+
+import (
+	"slices"
+
+	"holon/cmd/internal/admin"
+	"holon/modules"
+	"holon/transport/events"
+)
+
+// BrokerReporter describes the outlets and inlets of a node.
+type BrokerReporter struct {
+	Node       string
+	Configured admin.Brokers
+	Host       interface {
+		Events() *events.Office
+		Inlets() []modules.InletState
+	}
+}
+
+// Report returns them with their present state. It reads no disk, because the map calls it every second.
+func (r *BrokerReporter) Report() admin.Brokers {
+	b := admin.Brokers{Outlets: slices.Clone(r.Configured.Outlets), Inlets: slices.Clone(r.Configured.Inlets)}
+	lines, inlets := r.Host.Events().Lines(), r.Host.Inlets()
+	for i := range b.Outlets {
+		o := &b.Outlets[i]
+		o.Node = r.Node
+		if at := slices.IndexFunc(lines, func(l events.LineState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
+			l := lines[at]
+			o.Since, o.Reason, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Dropped, l.DroppedSince
+		}
+	}
+	for i := range b.Inlets {
+		in := &b.Inlets[i]
+		in.Node = r.Node
+		if at := slices.IndexFunc(inlets, func(s modules.InletState) bool { return s.Name == in.Name }); at >= 0 {
+			s := inlets[at]
+			in.State, in.Since, in.Reason = s.State, s.Since, s.Reason
+			in.Stored, in.Repeated, in.Parked, in.Ignored = s.Stored, s.Repeated, s.Parked, s.Ignored
+		}
+	}
+	return b
+}
