@@ -5,7 +5,11 @@ type Module = {name: string, state: string, home?: boolean}
 type Row = {id: string, nodes: number, state: string, since?: string, why?: string, modules: Module[]}
 type Line = {kind: string, from?: string, to: string, place?: string, subscriber?: string, per_second: number, failed_per_second?: number,
   mean_ms?: number, waiting?: number, open?: number, parked?: number, oldest_seconds?: number}
-type Picture = {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], troubles?: {text: string, since?: string, command?: string}[]}
+type Outlet = {name: string, module: string, kind: string, to: string, topics: string[], since?: string, reason?: string, dropped?: number}
+type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
+  parked: number, ignored: number}
+type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}
+type Picture = Brokers & {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], troubles?: {text: string, since?: string, command?: string}[]}
 
 // /requests
 type Call = {method: string, place: string, start_ns: number, took_ns: number, code: string}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -27,6 +28,8 @@ type (
 		Rows     []row     `json:"rows"`
 		Lines    []line    `json:"lines"`
 		Troubles []trouble `json:"troubles,omitempty"`
+		Outlets  []object  `json:"outlets,omitempty"`
+		Inlets   []object  `json:"inlets,omitempty"`
 	}
 	row struct {
 		ID      string   `json:"id"`
@@ -177,6 +180,28 @@ func three() picture {
 			{Kind: "event", From: "users/user", To: "orders/order", Subscriber: "order.customers", Place: "remote", PerSecond: 0.3},
 		},
 	}
+}
+
+// withBrokers is three with an outlet whose broker is away, one that works, and an inlet.
+func withBrokers() picture {
+	p := three()
+	const away = "dial tcp 127.0.0.1:9093: connection refused"
+	since := time.Now().Add(-time.Minute).Format(time.RFC3339)
+	p.Outlets = []object{
+		{"name": "partner", "module": "order", "kind": "webhook", "to": "https://partner.example/hooks", "topics": []string{"order.confirmed"}},
+		{"name": "warehouse", "module": "order", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"order.created"}},
+		{"name": "warehouse", "module": "user", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"user.created"},
+			"since": since, "reason": away + markup, "dropped": 3},
+	}
+	p.Inlets = []object{{"name": "payments", "module": "order", "kind": "rabbitmq", "from": "queue payments", "topics": []string{"order.paid"},
+		"state": "receiving", "stored": 1200, "repeated": 2, "parked": 1, "ignored": 0}}
+	p.Lines = append(p.Lines,
+		line{Kind: "event", From: "/inlet.payments", To: "orders/order", Place: "remote", PerSecond: 4},
+		line{Kind: "event", From: "orders/order", To: "/outlet.partner", Subscriber: "outlet.partner", Place: "remote", PerSecond: 9, Parked: 2},
+		line{Kind: "event", From: "orders/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", PerSecond: 12},
+		line{Kind: "event", From: "users/user", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 52})
+	p.Troubles = []trouble{{Text: "outlet warehouse cannot send: " + away, Since: since, Command: "holon events ls --subscriber outlet.warehouse"}}
+	return p
 }
 
 // together is the same on one node.

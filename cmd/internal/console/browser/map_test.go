@@ -23,6 +23,33 @@ func TestMap(t *testing.T) {
 	}
 }
 
+// TestMapOfBrokers shows outlets and inlets on the map, in its side panel and on the page of events.
+func TestMapOfBrokers(t *testing.T) {
+	t.Parallel()
+	p := withBrokers()
+	s := invent(t, common, p, map[string]any{"/events/cluster": object{"items": []object{}, "outlets": p.Outlets, "inlets": p.Inlets,
+		"backlog": []object{{"node": "users", "module": "user", "subscriber": "outlet.warehouse", "open": 52, "parked": 0}}}})
+	b := newTab(t, 1280, false)
+	b.open(s.URL + "/console/")
+	b.until("() => document.querySelectorAll('.map .line').length === 10")
+	b.sees("[data-chip='/outlet.warehouse'].failing", "cannot send")
+	b.sees("[data-chip='/inlet.payments']", "receiving")
+	require.Subset(t, value[[]string](b, "[...document.querySelectorAll('.map text')].map(t => t.textContent)"), []string{"52 waiting", "× 2 parked", "4/s"})
+	b.picture("brokers")
+
+	value[any](b, "document.querySelector('[data-chip=\"/outlet.warehouse\"]').click()")
+	b.sees("aside", "connection refused")
+	b.sees("aside", "52 events waiting")
+	b.picture("brokers-outlet")
+
+	value[any](b, "location.hash = '#/events'")
+	b.sees("main", "3 events dropped")
+	b.sees("main", "1,200")
+	b.picture("brokers-events")
+	require.Zero(t, value[int](b, "document.querySelectorAll('main img').length"))
+	require.Empty(t, b.heard())
+}
+
 // user makes an account and returns its token.
 func user(t *testing.T, n *node) string {
 	t.Helper()

@@ -1,4 +1,5 @@
 // Events: what waits for whom, what is stuck and why, and what became of each.
+import { inletTable, outletTrouble } from './brokers.js'
 import { desk, get, mayChange } from './node.js'
 import { act, address, age, at, columns, command, empty, head, many, only, quoted, refusal, tabs, watched } from './parts.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
@@ -21,7 +22,7 @@ export function open(query, again) {
     const on = filter.id && found.items[0]?.node
     const event = on && await get(desk(on, `/events/${encodeURIComponent(filter.id)}`))
     if (!older.length) next = (found || all).next
-    return { asked: live.node, on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, parked: /** @type {Entry[]} */ (parked) }
+    return { asked: live.node, on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, outlets: all.outlets || [], inlets: all.inlets || [], parked: /** @type {Entry[]} */ (parked) }
   }, again, data => data.items.map(rowID))
   const more = () => get('/events/cluster', { ...filter, before: next }).then(page => {
     older = [...older, ...page.items]
@@ -30,7 +31,7 @@ export function open(query, again) {
 
   function view() {
     if (!list.data) return list.fault && html`${head('Events', list.tools())}${refusal(list.fault)}`
-    const { asked, backlog, event, items, missing, on, parked } = list.data
+    const { asked, backlog, event, inlets, items, missing, on, outlets, parked } = list.data
     const place = node => ({ node, flag: node === asked ? '' : ` --node ${quoted(node)}` })
     const states = /** @type {[string, string][]} */ (['all', 'waiting', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
     const known = new Set(items.map(rowID))
@@ -39,7 +40,8 @@ export function open(query, again) {
     return html`${head('Events', list.tools())}
       ${list.fault ? refusal(list.fault) : nothing}
       ${missing.map(text => html`<p class="refusal">Not all events are here. <bdi>${text}</bdi></p>`)}
-      ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, place, list.refresh)}${only()}</section>`}
+      ${filter.id ? detail(event, filter.id, place(on || ''), list.refresh) : html`<section class="sheet stack"><h2>Subscribers</h2>${subscribers(backlog, parked, outlets, place, list.refresh)}${only()}</section>`}
+      ${filter.id || !inlets.length ? nothing : html`<section class="sheet stack"><h2>Inlets</h2>${inletTable(inlets)}</section>`}
       ${filter.id ? nothing : html`<section class="sheet stack">
         <div class="head">${tabs('State', states, filter.state || 'all')}
           ${narrowed.length ? html`<span>only ${narrowed.map(name => html`${name} <code>${filter[name]}</code> `)}<a href=${address('events', { state: filter.state })}>all events</a></span>` : nothing}</div>
@@ -65,8 +67,8 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 
 /** @typedef {{node: string, flag: string}} Place the node that has the events, and how a verb names it */
 
-/** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {(node: string) => Place} place */
-function subscribers(backlog, parked, place, then) {
+/** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {Outlet[]} outlets @param {(node: string) => Place} place */
+function subscribers(backlog, parked, outlets, place, then) {
   if (!backlog.length) return empty('No module subscribes to events.')
   return html`<table class="list flow">${columns('Subscriber | Hears from | Waiting> | Oldest> | Parked> | Why')}
     <tbody>${repeat(backlog, b => `${b.module} ${b.subscriber}`, b => {
@@ -80,7 +82,7 @@ function subscribers(backlog, parked, place, then) {
     return html`<tr><td><a href=${address('events', { subscriber: b.subscriber })}>${b.subscriber}</a></td><td>${b.module} <small class="soft">on <bdi>${b.node}</bdi></small></td>
       <td data-name="waiting" class="n ${b.open ? 'waiting' : ''}">${b.open.toLocaleString('en')}</td><td data-name="oldest" class="n">${b.oldest && b.open ? age(b.oldest) : '–'}</td>
       <td data-name="parked" class="n">${b.parked ? html`<a class="failing" href=${address('events', filter)}>${b.parked.toLocaleString('en')}</a>` : 0}</td>
-      <td>${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
+      <td>${outletTrouble(outlets.find(o => `outlet.${o.name}` === b.subscriber && o.module === b.module))}${[...reasons].sort((x, y) => y[1] - x[1]).slice(0, 5).map(([reason, n]) => html`<p class="reason">${n} × <bdi>${reason}</bdi></p>`)}
         ${b.parked ? html`<div class="buttons">${retry(filter, taken, there, then)} ${drop(filter, taken, there, then)}</div>${command(`holon events retry${flags(filter)}${there.flag}`)}` : nothing}</td></tr>`
   })}</tbody></table>`
 }
@@ -107,7 +109,8 @@ function detail(e, id, there, refresh) {
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>
     <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code></dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>
       ${trace ? html`<div><dt>Trace</dt><dd><a href=${address('requests', { trace_id: trace })}><code>${trace}</code></a></dd></div>` : nothing}
-      ${e.cause ? html`<div><dt>Caused by</dt><dd><a href=${address('events', { id: e.cause })}><code>${e.cause}</code></a></dd></div>` : nothing}</dl>
+      ${e.cause?.startsWith('inlet ') ? html`<div><dt>Received by</dt><dd><bdi>${e.cause}</bdi></dd></div>`
+    : e.cause ? html`<div><dt>Caused by</dt><dd><a href=${address('events', { id: e.cause })}><code>${e.cause}</code></a></dd></div>` : nothing}</dl>
     ${e.deliveries.length ? html`<table class="list">${columns('For | State | Next try | ')}<tbody>
       ${e.deliveries.map(d => {
     const filter = { id: e.id, subscriber: d.subscriber }

@@ -1,6 +1,7 @@
 // The map: a table of nodes and modules, with lines over it. What crosses a line between rows crosses the network.
 import { feed, get } from './node.js'
 import { address, age, columns, command, empty, many, number, rate, refusal, span } from './parts.js'
+import { outsideDetails, outsides } from './brokers.js'
 import { ends, path, step } from './lines.js'
 import { html, nothing, render, svg } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
@@ -12,6 +13,8 @@ import { repeat } from './vendor/lit-html/directives/repeat.js'
 
 const silent = ['silent', 'lost']
 const beats = 120
+/** isOutside reports whether the end of a line is an outlet or an inlet. No module has a dot in its name. */
+const isOutside = end => ends(end)[1].includes('.')
 
 /** @param {URLSearchParams} query @param {(name: string) => void} named */
 export function open(query, again, named) {
@@ -36,7 +39,7 @@ export function open(query, again, named) {
   const show = (/** @type {Picture} */ next) => {
     quiet = 0
     version ||= next.version
-    const now = JSON.stringify([next.modules, next.rows])
+    const now = JSON.stringify([next.modules, next.rows, outsides(next).map(o => [o.id, o.column])])
     if (now !== shape) {
       before = map ? places() : new Map()
       measured = false
@@ -60,7 +63,7 @@ export function open(query, again, named) {
   /** look asks for what the feed does not say of the chosen module. */
   function look() {
     const [row, module] = ends(chosen)
-    if (!chosen) return
+    if (!chosen || isOutside(chosen)) return
     const found = more // another module may be chosen before the answers come
     get('/candidates', { module }).then(l => { found.candidates = l.candidates }, fault => { found.fault = fault }).then(again)
     get('/cluster').then(l => {
@@ -208,17 +211,26 @@ function sparkline(past) {
 function table(map, chosen) {
   const runs = name => map.rows.some(r => !silent.includes(r.state) && r.modules.some(m => m.name === name))
   const http = new Map(map.lines.filter(l => l.kind === 'http').map(l => [ends(l.to)[0], l]))
+  const outside = outsides(map)
+  const beyond = outside.some(o => o.column > map.modules.length) // outlets need a column after the last module
+  const cells = ['clients', ...map.modules, ...beyond ? ['outlets'] : []]
   return html`<table role="table">
     <thead role="rowgroup"><tr role="row">
       <th scope="col">Node</th><th scope="col">Clients</th>
       ${repeat(map.modules, m => m, (m, i) => html`<th scope="col">${m}${runs(m) ? nothing
     : html` <span class="nowhere" data-chip="/${m}" data-row="-1" data-column=${i + 1}>runs nowhere</span>`}</th>`)}
+      ${beyond ? html`<th scope="col">Outlets</th>` : nothing}
     </tr></thead>
     <tbody role="rowgroup">${repeat(map.rows, r => r.id, (r, i) => html`<tr role="row" class=${r.state}>
       <th scope="row" role="rowheader">${r.nodes === 1 ? html`<a href=${address('nodes', { node: r.id })}><bdi>${r.id}</bdi></a>` : html`<bdi>${r.id}</bdi>`}
         <small>${r.nodes > 1 ? `${r.nodes} nodes, ` : ''}${stateOf(r)}</small>${r.why ? html`<small>${r.why}</small>` : nothing}</th>
       <td role="cell" class="clients">${clients(http.get(r.id), r, i)}</td>
       ${map.modules.map((name, column) => html`<td role="cell">${chip(r, r.modules.find(m => m.name === name), i, column + 1, chosen)}</td>`)}
+      ${beyond ? html`<td role="cell"></td>` : nothing}
+    </tr>`)}
+    ${repeat(outside, o => o.id, (o, i) => html`<tr role="row" class="outside">
+      <th scope="row" role="rowheader">${o.name}<small>${o.what}</small></th>
+      ${cells.map((_, column) => html`<td role="cell">${column === o.column ? outsideChip(o, map.rows.length + i, chosen) : nothing}</td>`)}
     </tr>`)}</tbody>
   </table>`
 }
@@ -242,6 +254,10 @@ function chip(row, m, at, column, chosen) {
     href=${address('', id === chosen ? {} : { at: id })}>${m.name}<small>${m.state}${m.home ? html` · <span title="The data of ${m.name} is here">data</span>` : nothing}</small></a>`
 }
 
+/** @param {import('./brokers.js').Outside} o */
+const outsideChip = (o, at, chosen) => html`<a class="chip ${o.mood}" data-chip=${o.id} data-row=${at} data-column=${o.column} title=${o.place}
+  aria-current=${o.id === chosen ? 'true' : nothing} href=${address('', o.id === chosen ? {} : { at: o.id })}>${o.name}<small>${o.state}</small></a>`
+
 const legend = html`<p class="legend soft" aria-hidden="true">
   <svg viewBox="0 0 34 10"><path class="line call two" d="M0 5H32"></path></svg> call
   <svg viewBox="0 0 34 10"><path class="line event two" d="M0 5H32"></path></svg> event
@@ -259,7 +275,7 @@ function drawing(map, boxes, over) {
     return {
       l, failing, near, id: `${l.kind} ${l.from} ${l.to} ${l.subscriber || ''}`, kind: failing ? 'failing' : event ? 'event' : 'call',
       p: path(/** @type {any} */ (boxes.get(l.from)), /** @type {any} */ (boxes.get(l.to)), l.kind),
-      told: l.kind !== 'http' && (near || failing || Boolean(l.waiting || l.open) || l.kind === 'call' && l.per_second >= busiest),
+      told: l.kind !== 'http' && (near || failing || Boolean(l.waiting || l.open) || l.kind === 'call' && l.per_second >= busiest || l.per_second > 0 && (isOutside(l.from) || isOutside(l.to))),
     }
   })
   return svg`<defs>${['call', 'event', 'failing'].map(kind => svg`<marker id="to-${kind}" class=${kind} viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" markerHeight="8"
@@ -299,7 +315,7 @@ function traffic(map) {
   }
   // Its place has nothing to do with its numbers.
   const order = (/** @type {{kind: string, caller: string, callee: string}} */ p) =>
-    (p.kind === 'event' ? 1e4 : 0) + map.modules.indexOf(p.caller) * 100 + map.modules.indexOf(p.callee)
+    (p.kind === 'event' ? 1e4 : 0) + (isOutside(p.caller) || isOutside(p.callee) ? 2e4 : 0) + map.modules.indexOf(p.caller) * 100 + map.modules.indexOf(p.callee)
   return html`<h2>Between modules</h2>
     ${pairs.size ? lineTable([...pairs.values()].sort((a, b) => order(a) - order(b)).map(p => ({ ...p, mean_ms: p.per_second ? p.worked / p.per_second : 0 })), p => html`${p.caller} ${p.kind === 'event' ? '⇢' : '→'} ${p.callee}`)
     : empty('No module has called another one yet.', 'Place an order, and a line appears.')}
@@ -327,13 +343,15 @@ function details(map, chosen, more) {
   const events = map.lines.filter(l => l.kind === 'event' && (l.from === chosen || l.to === chosen))
   const part = (title, /** @type {Line[]} */ lines, /** @type {(l: Line) => unknown} */ name) =>
     lines.length ? html`<section><h3>${title}</h3>${lineTable(lines, name)}</section>` : nothing
+  const eventPart = part('Events', events, l => l.from === chosen ? html`to ${other(l.to)}` : html`from ${other(l.from || '/')}`)
+  if (isOutside(chosen)) return outsideDetails(outsides(map).find(o => o.id === chosen), eventPart)
   const [callers, called] = [calls.filter(l => l.to === chosen), calls.filter(l => l.from === chosen)]
   return html`<div class="head"><h2>${module} <span class="soft">on</span> <bdi>${row || 'no node'}</bdi></h2><a class="button quiet" href="#/">Close</a></div>
     <p>${here ? html`<span class="state ${here.state}">${here.state}</span>${here.home ? ' Its data is here.' : ''}` : 'It does not run here any more.'}</p>
     ${more.why?.map(why => html`<p class="refusal">${why}</p>`)}
     <div class="parts">${part('Called by', callers, l => other(l.from || '/'))}
     ${part('Calls', called, l => other(l.to))}
-    ${part('Events', events, l => l.from === chosen ? html`to ${other(l.to)}` : html`from ${other(l.from || '/')}`)}
+    ${eventPart}
     ${callers.length + called.length + events.length ? nothing : empty('No calls and no events so far.')}
     <section><h3>Where <bdi>${map.asked}</bdi> takes calls of it</h3>
     ${more.fault ? refusal(more.fault) : more.candidates?.length ? html`<table class="list"><tbody>${more.candidates.map(c => html`<tr><td><bdi>${c.node}</bdi> <small class="soft">${c.place}</small></td>
