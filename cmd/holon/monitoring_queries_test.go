@@ -98,7 +98,10 @@ func TestShippedQueries(t *testing.T) {
 	m.requireSeries(orders)
 	m.requireSeries(backlog)
 	for _, rule := range shippedAlerts(t) {
-		m.requireSeries(rule.Expr)
+		// This program has no brokers. TestOperatorSeesBrokers in cmd/internal/command looks for those series.
+		if !strings.Contains(rule.Expr, "holon_outlet_") && !strings.Contains(rule.Expr, "holon_inlet_") {
+			m.requireSeries(rule.Expr)
+		}
 	}
 	for query, labels := range dashboardQueries(t) {
 		m.requireSeries(query)

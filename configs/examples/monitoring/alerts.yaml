@@ -57,7 +57,24 @@ groups:
           summary: An event of {{ $labels.module }} has waited {{ $value | humanizeDuration }} for {{ $labels.subscriber }}.
           description: >-
             Type "holon events ls". If the subscriber's module runs nowhere, start it. If its jobs are all busy, add replicas.
-            If a handler hangs, the log of the subscriber's node names it.
+            If a handler hangs, the log of the subscriber's node names it. For an outlet, the command shows why its broker takes nothing.
+
+      - alert: HolonOutletDrops
+        expr: sum by (namespace, outlet, module) (increase(holon_outlet_dropped_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Outlet {{ $labels.outlet }} drops events of {{ $labels.module }}, because its backlog is full.
+          description: >-
+            Type "holon events ls" for the reason, and for the replay that sends the dropped events once the broker is back.
+            The log keeps them only for delivery.keep.
+
+      - alert: HolonInletFails
+        expr: max by (namespace, inlet) (holon_inlet_failing) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Inlet {{ $labels.inlet }} cannot receive messages.
+          description: Type "holon events ls" for the reason. The messages wait at the broker for as long as it keeps them.
 
       - alert: HolonDiskFills
         # The gauge is 0 for a module on PostgreSQL: watch that server's disk yourself.
