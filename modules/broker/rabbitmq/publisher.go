@@ -72,6 +72,8 @@ func (p *publisher) publish(batch []broker.Event) []error {
 			errs[i] = p.interrupted(sizes[i])
 		case confirm != nil:
 			errs[i] = errNacked
+		default:
+			errs[i] = readable(errs[i])
 		}
 	}
 	// RabbitMQ also confirms a message that no queue takes, after it has returned it.

@@ -133,6 +133,8 @@ func (d dialer) explain(err error, auth amqp.Authentication) error {
 		return fmt.Errorf("RabbitMQ refused the user %s: check user and the password", d.server.user)
 	case errors.Is(err, amqp.ErrVhost), hasCode(err, amqp.NotAllowed):
 		return fmt.Errorf("%w: check the virtual host in url, and the user's permissions for it", readable(err))
+	case hasCode(err, amqp.FrameError), errors.As(err, new(tls.RecordHeaderError)):
+		return fmt.Errorf("the handshake failed: check the port, and amqp:// or amqps:// in url (%w)", readable(err))
 	}
 	return readable(err)
 }
