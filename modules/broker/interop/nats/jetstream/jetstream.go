@@ -1,0 +1,54 @@
+// Package jetstream makes a kind of broker from the stock package watermill-nats. docs/brokers/other.md quotes it.
+package jetstream
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	wm "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/nats-io/nats.go"
+
+	"holon/modules/broker"
+)
+
+// Kind returns the kind of broker named nats.
+func Kind() broker.Kind {
+	return broker.Watermill{Name: "nats", Publisher: publisher, Subscriber: subscriber}.Kind()
+}
+
+func options(c broker.WatermillConfig) []nats.Option {
+	all := []nats.Option{nats.UserInfo(c.User, c.Password), nats.NoReconnect()} // holon reconnects, and shows the cause
+	if c.TLS != nil {
+		all = append(all, nats.Secure(c.TLS))
+	}
+	return all
+}
+
+func publisher(_ context.Context, c broker.WatermillConfig) (message.Publisher, error) {
+	return wm.NewPublisher(wm.PublisherConfig{URL: c.URL, NatsOptions: options(c)}, c.Log)
+}
+
+func subscriber(ctx context.Context, c broker.WatermillConfig) (message.Subscriber, error) {
+	conn, err := nats.Connect(c.URL, options(c)...)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, conn.Close)
+	js, _ := conn.JetStream() // fails only for a bad option
+	stream, err := js.StreamNameBySubject(c.Topic)
+	if err == nil {
+		_, err = js.ConsumerInfo(stream, c.Group)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the consumer %q: %w", c.Group, err)
+	}
+	s, err := wm.NewSubscriberWithNatsConn(conn, wm.SubscriberSubscriptionConfig{CloseTimeout: time.Second, JetStream: wm.JetStreamConfig{
+		DurablePrefix: c.Group, SubscribeOptions: []nats.SubOpt{nats.Bind(stream, c.Group), nats.ManualAck()},
+	}}, c.Log)
+	if err == nil {
+		conn.SetClosedHandler(func(*nats.Conn) { _ = s.Close() })
+	}
+	return s, err
+}

@@ -1,0 +1,176 @@
+package broker
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/configs"
+)
+
+// Watermill makes a [Kind] from the Publisher and Subscriber of any watermill package. docs/brokers/other.md has an example, and lists the
+// guarantees that depend on the package.
+//
+// The functions may connect. They are first called when the client is needed, and again after a failure. Their context ends when the
+// client is no longer used, also if they return an error.
+type Watermill struct {
+	// Name is the key of the broker's settings in an outlet or an inlet, such as nats.
+	Name string
+	// Publisher is nil if the broker has no outlets. Publish must return nil only when the broker has stored the message. It is called
+	// concurrently, with one message at a time. An error made by events.Refused or events.Hopeless blames the message.
+	Publisher func(context.Context, WatermillConfig) (message.Publisher, error)
+	// Subscriber is nil if the broker has no inlets. It must deliver again what was not acknowledged, and close its channel when it gives up.
+	Subscriber func(context.Context, WatermillConfig) (message.Subscriber, error)
+}
+
+// WatermillConfig is what the settings of an outlet or inlet give the functions of a [Watermill].
+type WatermillConfig struct {
+	// URL is the broker's address, without credentials.
+	URL string
+	// Password has been read from its file, if the settings name one.
+	User, Password string
+	// TLS is nil unless the settings ask for TLS. Otherwise the function must use it.
+	TLS *tls.Config
+	// Topic is the setting topic. That of an outlet may contain {topic}.
+	Topic string
+	// Group is an inlet's consumer group or durable subscription.
+	Group string
+	// Create allows the client to create topics and subscriptions.
+	Create bool
+	Log    watermill.LoggerAdapter
+}
+
+// Kind returns the kind for a program's Brokers.
+func (w Watermill) Kind() Kind {
+	k := Kind{Name: w.Name}
+	if w.Publisher != nil {
+		k.Target = func() Target { return &watermillTarget{Mode: Structured, construct: w.Publisher} }
+	}
+	if w.Subscriber != nil {
+		k.Source = func() Source { return &watermillSource{construct: w.Subscriber} }
+	}
+	return k
+}
+
+// watermillTarget is the settings of an outlet.
+type watermillTarget struct {
+	URL          string `yaml:"url" help:"address of the broker, without credentials"`
+	User         string `yaml:"user" help:"user to log in as"`
+	Password     string `yaml:"password" secret:"optional" help:"password or token"`
+	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it"`
+	TLS          TLS    `yaml:"tls"`
+	Insecure     bool   `yaml:"insecure" help:"allow credentials to be sent without TLS to a host that is not loopback"`
+	Topic        string `yaml:"topic" help:"the broker's topic to publish to; {topic} in it stands for the event's topic"`
+	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
+	Mode         Mode   `yaml:"mode" help:"structured puts the CloudEvents attributes into the payload, and binary puts them into the metadata"`
+
+	construct func(context.Context, WatermillConfig) (message.Publisher, error)
+}
+
+func (t *watermillTarget) shared() watermillSettings {
+	return watermillSettings{t.URL, t.User, t.Password, t.PasswordFile, t.UseTLS, t.TLS, t.Insecure, t.Topic, "", t.Create}
+}
+
+func (t *watermillTarget) Validate() error {
+	return errors.Join(t.shared().validate(), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
+}
+
+func (t *watermillTarget) String() string { return t.shared().String() }
+
+// watermillSource is the settings of an inlet.
+type watermillSource struct {
+	URL          string `yaml:"url" help:"address of the broker, without credentials"`
+	User         string `yaml:"user" help:"user to log in as"`
+	Password     string `yaml:"password" secret:"optional" help:"password or token"`
+	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it"`
+	TLS          TLS    `yaml:"tls"`
+	Insecure     bool   `yaml:"insecure" help:"allow credentials to be sent without TLS to a host that is not loopback"`
+	Topic        string `yaml:"topic" help:"the broker's topic to subscribe to"`
+	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
+	Group        string `yaml:"group" help:"consumer group or durable subscription, if the broker has those"`
+
+	construct func(context.Context, WatermillConfig) (message.Subscriber, error)
+}
+
+func (s *watermillSource) shared() watermillSettings {
+	return watermillSettings{s.URL, s.User, s.Password, s.PasswordFile, s.UseTLS, s.TLS, s.Insecure, s.Topic, s.Group, s.Create}
+}
+
+func (s *watermillSource) Validate() error { return s.shared().validate() }
+
+func (s *watermillSource) String() string { return s.shared().String() }
+
+// watermillSettings is what the settings of outlets and inlets have in common.
+type watermillSettings struct {
+	url, user, password, passwordFile string
+	useTLS                            bool
+	tls                               TLS
+	insecure                          bool
+	topic, group                      string
+	create                            bool
+}
+
+func (s watermillSettings) encrypted() bool { return s.useTLS || s.tls != TLS{} }
+
+func (s watermillSettings) validate() error {
+	var errs []error
+	switch {
+	case strings.Contains(s.url, "@"):
+		errs = append(errs, configs.Invalid("url", "must have no user or password: move them to the settings user and password_file"))
+	case s.user+s.password+s.passwordFile != "" && !s.encrypted() && !s.insecure && !onLoopback(s.url):
+		errs = append(errs, configs.Invalid("use_tls", "is off, so credentials would cross the network in the clear: set use_tls or insecure to true"))
+	}
+	if s.topic == "" {
+		errs = append(errs, configs.Invalid("topic", "is missing: name the broker's topic"))
+	}
+	return errors.Join(errs...)
+}
+
+// onLoopback reports whether all addresses in a list with commas are on loopback. Each is a URL or host:port.
+func onLoopback(addresses string) bool {
+	for address := range strings.SplitSeq(addresses, ",") {
+		if !strings.Contains(address, "://") {
+			address = "//" + address
+		}
+		u, err := url.Parse(address)
+		if err != nil || !strings.EqualFold(u.Hostname(), "localhost") && !net.ParseIP(u.Hostname()).IsLoopback() {
+			return false
+		}
+	}
+	return true
+}
+
+func (s watermillSettings) String() string {
+	if s.url == "" || strings.Contains(s.url, "@") {
+		return "topic " + s.topic
+	}
+	address, _, _ := strings.Cut(s.url, "?")
+	return fmt.Sprintf("topic %s at %s", s.topic, address)
+}
+
+// config reads the password and the certificates.
+func (s watermillSettings) config(env Env) (c WatermillConfig, err error) {
+	c = WatermillConfig{URL: s.url, User: s.user, Topic: s.topic, Group: s.group, Create: s.create, Log: watermill.NewSlogLogger(env.Log)}
+	if c.Password, err = Secret("password", s.password, s.passwordFile); err != nil || !s.encrypted() {
+		return c, err
+	}
+	c.TLS, err = s.tls.Config(env)
+	return c, err
+}
+
+// mask removes the password from an error: a package may quote a URL that it has been put into.
+func (c WatermillConfig) mask(err error) error {
+	if err == nil || c.Password == "" || !strings.Contains(err.Error(), c.Password) {
+		return err
+	}
+	return errors.New(strings.ReplaceAll(err.Error(), c.Password, "***"))
+}

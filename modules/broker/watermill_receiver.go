@@ -1,0 +1,139 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+)
+
+// watermillBatch is the most messages that are stored at once.
+const watermillBatch = 256
+
+// watermillReceiver makes a new Subscriber for each Receive.
+type watermillReceiver struct {
+	source *watermillSource
+	env    Env
+}
+
+func (s *watermillSource) Open(env Env) (Receiver, error) {
+	if _, err := s.shared().config(env); err != nil {
+		return nil, err
+	}
+	return watermillReceiver{s, env}, nil
+}
+
+// Shared is false because watermill does not say whether a broker gives each key to one subscriber.
+func (watermillReceiver) Shared() bool { return false }
+
+func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
+	config, err := r.source.shared().config(r.env)
+	if err != nil {
+		return err
+	}
+	if err := config.mask(recovered(func() error { return r.subscribe(ctx, config, sink) })); err != nil {
+		return fmt.Errorf("read %s: %w", r.source, err)
+	}
+	return nil
+}
+
+func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig, sink Sink) error {
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	// Once subscribed, the subscriber's context ends only after Close: watermill-nats can panic in the other order.
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	detach := context.AfterFunc(ctx, end)
+	defer detach()
+	subscriber, err := r.source.construct(life, config)
+	if err != nil {
+		return err
+	}
+	stopping := make(chan struct{})
+	defer func() {
+		close(stopping)
+		if err := subscriber.Close(); err != nil {
+			config.Log.Error("could not close the subscriber", config.mask(err), nil)
+		}
+	}()
+	messages, err := subscriber.Subscribe(life, config.Topic)
+	if err != nil {
+		return err
+	}
+	detach()
+	sink.Connected()
+	// Messages that a subscriber delivers during a Store collect here.
+	arrived := make(chan *message.Message, watermillBatch)
+	reading.Go(func() { forward(messages, arrived, stopping) })
+	return storeAll(ctx, arrived, sink)
+}
+
+// forward passes messages on until from or stop is closed.
+func forward(from <-chan *message.Message, to chan<- *message.Message, stop <-chan struct{}) {
+	defer close(to)
+	for {
+		select {
+		case <-stop:
+			return
+		case m, ok := <-from:
+			if !ok {
+				return
+			}
+			select {
+			case <-stop:
+				return
+			case to <- m:
+			}
+		}
+	}
+}
+
+// storeAll never waits for a batch to fill: many subscribers deliver the next message only after the last one's Ack. Nor does it Nack,
+// which would have a message delivered again behind newer ones.
+func storeAll(ctx context.Context, arrived <-chan *message.Message, sink Sink) error {
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case first, ok := <-arrived:
+			if !ok {
+				return errors.New("the subscriber has closed its channel: check that the broker is running")
+			}
+			taken, batch := []*message.Message{first}, []Message{fromWatermill(first)}
+			for len(taken) < watermillBatch && len(arrived) > 0 {
+				m := <-arrived
+				taken, batch = append(taken, m), append(batch, fromWatermill(m))
+			}
+			if err := sink.Store(ctx, batch); err != nil {
+				return err
+			}
+			for _, m := range taken {
+				m.Ack()
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// fromWatermill accepts the prefixes of the CloudEvents bindings for HTTP, NATS, Kafka and AMQP.
+func fromWatermill(from *message.Message) Message {
+	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata))}
+	for name, value := range from.Metadata {
+		switch name = strings.ToLower(name); name {
+		case "content-type":
+			m.ContentType = value
+		case "partitionkey":
+			m.Key = value
+		case "traceparent":
+			m.Attributes[name] = value
+		}
+		for _, prefix := range [...]string{"ce-", "ce_", "cloudevents_", "cloudevents:"} {
+			if attribute, ok := strings.CutPrefix(name, prefix); ok {
+				m.Attributes[attribute] = value
+			}
+		}
+	}
+	return m
+}
