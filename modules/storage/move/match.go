@@ -14,6 +14,7 @@ import (
 
 // matchFile notes the file's types in the server's tables. Its error has an *UnlikeError for each table or column that the two sides do
 // not keep alike, and the tables that it returns have all other columns. toFile says that the file gets the rows.
+// Receipts of inlets that only one side has are left out: the module has no Inbound topics any more.
 func matchFile(ctx context.Context, file storage.DBTX, module string, tables []*table, toFile bool) (alike []*table, err error) {
 	inFile, err := fileTables(ctx, file, module)
 	if err != nil {
@@ -23,7 +24,9 @@ func matchFile(ctx context.Context, file storage.DBTX, module string, tables []*
 	for _, t := range tables {
 		f := inFile[t.name]
 		if delete(inFile, t.name); f == nil {
-			errs = append(errs, t.unlike("only the server has it"))
+			if t.name != inletReceipts {
+				errs = append(errs, t.unlike("only the server has it"))
+			}
 			continue
 		}
 		if !slices.Equal(f.names(), t.names()) {
@@ -31,7 +34,7 @@ func matchFile(ctx context.Context, file storage.DBTX, module string, tables []*
 				strings.Join(f.names(), ", "), strings.Join(t.names(), ", "))))
 			continue
 		}
-		rest := &table{module: module, name: t.name}
+		rest := &table{module: module, name: t.name, shard: t.shard}
 		for i := range t.columns {
 			c := &t.columns[i]
 			c.inFile = f.columns[i].inFile
@@ -46,7 +49,7 @@ func matchFile(ctx context.Context, file storage.DBTX, module string, tables []*
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(inFile)) {
-		if f := inFile[name]; !f.isBook() {
+		if f := inFile[name]; !f.isBook() && name != inletReceipts {
 			errs = append(errs, f.unlike("only the file has it"))
 		}
 	}

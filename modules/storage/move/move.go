@@ -207,7 +207,8 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 	}
 	differ := &DifferError{Module: module, File: filepath.Join(m.DataDir, storage.FileOf(module)), Where: m.Server.Where()}
 	err = storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-		if _, err := matchFile(ctx, file, module, tables, false); err != nil {
+		tables, err := matchFile(ctx, file, module, tables, false)
+		if err != nil {
 			return err
 		}
 		for _, t := range tables {

@@ -186,11 +186,12 @@ func (m *Mover) fillFile(ctx context.Context, server storage.DBTX, module, store
 	if err := m.makeEmptyFile(ctx, module); err != nil {
 		return nil, err
 	}
-	sent := make([]*sum, len(tables))
+	var sent []*sum
 	err = storage.Fill(ctx, m.stage(), module, storeID, func(ctx context.Context, file storage.DBTX) error {
-		if _, err := matchFile(ctx, file, module, tables, true); err != nil {
+		if tables, err = matchFile(ctx, file, module, tables, true); err != nil {
 			return err
 		}
+		sent = make([]*sum, len(tables))
 		for i, t := range tables {
 			if err := m.before("fill " + t.name); err != nil {
 				return err

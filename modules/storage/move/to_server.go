@@ -91,7 +91,8 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 	}
 	err = within(ctx, conn, func(tx *sql.Tx) error {
 		err := storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-			if _, err := matchFile(ctx, file, module, tables, false); err != nil {
+			tables, err := matchFile(ctx, file, module, tables, false)
+			if err != nil {
 				return err
 			}
 			done, err = m.fillTables(ctx, file, conn, tx, tables)
