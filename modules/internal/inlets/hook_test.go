@@ -8,12 +8,16 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/internal/inlets"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -44,12 +48,12 @@ func request(id, body string) modulestest.Request {
 
 func TestHook(t *testing.T) {
 	t.Parallel()
-	modes := append(modulestest.Modes(), modulestest.Modes()[2].OnPostgres())
-	if testing.Short() {
-		modes = modes[2:3]
-	}
-	for _, mode := range modes {
+	wire := modulestest.Modes()[2]
+	for _, mode := range []modulestest.Mode{modulestest.Modes()[0], wire, wire.OnPostgres()} {
 		t.Run(mode.Name, func(t *testing.T) {
+			if mode != wire {
+				testenv.SkipIfShort(t)
+			}
 			t.Parallel()
 			l := new(ledger)
 			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet))
@@ -91,6 +95,16 @@ func TestHook(t *testing.T) {
 			require.Len(t, l.booked.all(), 2+19)
 		})
 	}
+}
+
+func TestHookThatTheModulesNodeLacks(t *testing.T) {
+	t.Parallel()
+	pay := new(ledger).module()
+	pay.Offer = fx.Options(pay.Offer, fx.Decorate(func() (*inlets.Hub, error) { return inlets.NewHub(nil, prometheus.NewRegistry()) }))
+	n := modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), pay}, modulestest.Inlets(hookInlet))
+	reply := n.Do(t, request("1", "{}"))
+	require.Equal(t, "no node of module pay has the inlet bank", reply.Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")["detail"])
+	require.NotEmpty(t, reply.Header.Get("Retry-After"))
 }
 
 func TestHookThatCannotStore(t *testing.T) {

@@ -6,18 +6,26 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/formats/formatstest"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/wire"
 )
 
 // scripted is a broker whose Receive is a function of the number of the call.
@@ -79,9 +87,127 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 	})
 }
 
+type named struct{ Name string }
+
+var topic = contract.Topic[named]{Name: "pay.named", Schema: 1, Key: func(n named) string { return n.Name }}
+
+// recorder notes what an inlet asks of its store. Each write waits for release.
+type recorder struct {
+	release chan error
+	writes  [][]*events.Arrival
+	// kept is the age of the receipts that were last to be forgotten.
+	kept atomic.Int64
+}
+
+func (r *recorder) Receive(_ context.Context, batch []*events.Arrival, _ func(*events.Arrival, []events.Delivery)) error {
+	r.writes = append(r.writes, batch)
+	return <-r.release
+}
+
+func (r *recorder) ForgetReceipts(_ context.Context, before time.Time, _ int) (int, error) {
+	r.kept.Store(int64(time.Since(before)))
+	return 0, nil
+}
+
+func (r *recorder) sizes() (sizes []int) {
+	for _, w := range r.writes {
+		sizes = append(sizes, len(w))
+	}
+	return sizes
+}
+
+// anybody is a hook that takes every request.
+type anybody struct{}
+
+func (anybody) String() string { return "no signature" }
+
+func (anybody) Open(broker.Env) (broker.Verifier, error) {
+	return func(h http.Header, body []byte) (broker.Message, error) {
+		return broker.Message{ID: h.Get("Id"), Body: body}, nil
+	}, nil
+}
+
+// recorded returns an open run with one hook.
+func recorded(t *testing.T) (*Run, *recorder) {
+	t.Helper()
+	log, registry, store := slog.New(slog.DiscardHandler), prometheus.NewRegistry(), &recorder{release: make(chan error)}
+	metrics, err := events.NewMetrics(registry)
+	require.NoError(t, err)
+	topics := []contract.AnyTopic{topic}
+	outbox, err := events.NewOutbox(events.OutboxParams{
+		Module: "pay", Topics: topics, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics,
+	})
+	require.NoError(t, err)
+	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: anybody{}}}, registry)
+	require.NoError(t, err)
+	run, err := hub.NewRun(Params{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
+	require.NoError(t, err)
+	require.NoError(t, run.Open())
+	return run, store
+}
+
+func TestRequestsShareATransaction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		run, store := recorded(t)
+		answers := make(chan error, 10)
+		for range cap(answers) {
+			go func() {
+				_, err := run.hooks[0].handle(t.Context(), hookRequest{Header: []headerField{{"Id", []byte("1")}}, Body: []byte(`{"Name":"ada"}`)})
+				answers <- err
+			}()
+			synctest.Wait()
+		}
+		require.Empty(t, answers, "nothing is stored yet")
+		store.release <- nil
+		require.NoError(t, <-answers)
+		store.release <- errors.New("a bad sector")
+		for range 9 {
+			require.Equal(t, status.Unavailable, status.CodeOf(<-answers))
+		}
+		require.Equal(t, []int{1, 9}, store.sizes())
+	})
+}
+
+func TestBatchesAreWrittenInPieces(t *testing.T) {
+	t.Parallel()
+	run, store := recorded(t)
+	close(store.release)
+	small := &events.Arrival{Event: events.Event{Topic: topic.Name}}
+	large := &events.Arrival{Event: events.Event{Topic: topic.Name, Data: make([]byte, events.MaxPayload)}}
+	_, err := run.hooks[0].write(t.Context(), slices.Concat(slices.Repeat([]*events.Arrival{small}, 600), slices.Repeat([]*events.Arrival{large}, 20)))
+	require.NoError(t, err)
+	require.Equal(t, []int{512, 88 + 16, 4}, store.sizes())
+}
+
+func TestReceiptsOutliveTheirEventsByADay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		run, store := recorded(t)
+		run.Start()
+		defer run.Stop()
+		sleep(t.Context(), 11*time.Minute)
+		require.InDelta(t, (events.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.kept.Load()).Hours(), 0.5)
+	})
+}
+
+func TestRequestOfAnEarlierGateway(t *testing.T) {
+	t.Parallel()
+	run, store := recorded(t)
+	close(store.release)
+	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	require.NoError(t, err)
+	methods, handlers := run.Hooks()
+	require.NoError(t, d.Register(contract.Contract{Module: "pay", Methods: methods}, handlers...))
+	d.Serve("pay")
+	request := &wire.Request{Method: "pay.bank#hook", Caller: "gateway", Body: formatstest.Kept(t, "ef92411")["hook"]}
+	require.NoError(t, d.Answer(t.Context(), request, new(bytes.Buffer)))
+	require.Equal(t, [2]string{"1", "ada"}, [2]string{store.writes[0][0].ID, store.writes[0][0].Event.Key})
+	request.Caller = "order"
+	require.Equal(t, status.PermissionDenied, status.CodeOf(d.Answer(t.Context(), request, new(bytes.Buffer))))
+}
+
 func FuzzRead(f *testing.F) {
-	type named struct{ Name string }
-	topic := contract.Topic[named]{Name: "m.named", Schema: 1, Key: func(n named) string { return n.Name }}
 	r, err := newReader(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))

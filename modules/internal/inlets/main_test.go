@@ -67,6 +67,12 @@ func (l *list[T]) add(item T) {
 	l.items = append(l.items, item)
 }
 
+func (l *list[T]) len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.items)
+}
+
 func (l *list[T]) all() []T {
 	l.mu.Lock()
 	defer l.mu.Unlock()

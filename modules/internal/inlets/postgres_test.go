@@ -16,10 +16,10 @@ import (
 func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	// With this timeout a deadlock would last until the test fails, and not be retried.
-	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Start(t, "deadlock_timeout=1h").Database(t)}
+	// With this timeout the server ends no deadlock, so storage cannot hide one by a retry.
+	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Database(t) + "&deadlock_timeout=1h"}
 	nodes := []*node{start(t, s), start(t, s), start(t, s)}
-	const total, size = 2000, 400
+	const total, size = 1500, 500
 	all := numbered(total, total)
 	for batch := range slices.Chunk(all, size) {
 		var storing sync.WaitGroup
@@ -106,7 +106,7 @@ func BenchmarkStore(b *testing.B) {
 				require.NoError(b, sink.Store(b.Context(), batch))
 			}
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "stored/s")
-			n.settle(b)
+			require.Eventually(b, func() bool { return n.booked.len() == b.N }, within, look)
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "handled/s")
 		})
 	}

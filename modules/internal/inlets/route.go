@@ -3,7 +3,6 @@ package inlets
 import (
 	"bytes"
 	"context"
-	"errors"
 	"net/http"
 	"strings"
 
@@ -60,7 +59,7 @@ func Surface(link rpc.Link, in broker.Inlet) web.Surface {
 // forSender makes 503 of every failure that a retry may mend: senders give up on other statuses, and a retry is always safe.
 func forSender(in broker.Inlet, err error) error {
 	switch e := status.From(err); {
-	case errors.Is(err, rpc.ErrUnknownMethod) || e.Name() == "module_incompatible":
+	case e.Name() == "module_incompatible":
 		return status.New(status.Unavailable, "inlet_unavailable", "no node of module %s has the inlet %s", in.Module, in.Name).
 			With(status.DetailRetryAfter, "30").
 			With(status.DetailHint, "give the module's nodes the setting inlets."+in.Name+" too, and restart them")

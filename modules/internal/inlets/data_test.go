@@ -1,0 +1,158 @@
+package inlets_test
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+	"holon/modules/storage/eventlog"
+	"holon/modules/storage/move"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/events"
+)
+
+// withoutInbound makes the module one that knows nothing of receipts.
+func withoutInbound(p *modules.Placement) { p.All[0].Inbound, p.Inlets = nil, nil }
+
+// TestKeptReceipts creates the table as a release has left it, in a store that must not have it yet.
+func TestKeptReceipts(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		s.dir = t.TempDir()
+		before := s
+		before.change = withoutInbound
+		first := start(t, before)
+		first.stop(t)
+		driver, address, kept := "sqlite", filepath.Join(s.dir, "pay.db"), "ef92411.sqlite.sql"
+		if s.database != "" {
+			driver, address, kept = "pgx", s.database, "ef92411.postgres.sql"
+		}
+		statements, err := os.ReadFile(filepath.Join("testdata", "releases", kept))
+		require.NoError(t, err)
+		db, err := sql.Open(driver, address)
+		require.NoError(t, err)
+		_, err = db.ExecContext(t.Context(), string(statements))
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+
+		n := start(t, s)
+		bad := plain("2", "", 0)
+		bad.Body = []byte("{")
+		n.store(t, plain("1", "ada", 1), cloud("/bank", "1", "any", `{"account":"ada"}`), plain(strings.Repeat("L", 600), "ada", 3), bad, plain("3", "ada", 4))
+		require.Equal(t, [4]int64{1, 4, 0, 0}, n.counts())
+		n.stop(t)
+		require.Equal(t, first.logged("level=WARN"), start(t, before).logged("level=WARN"), "going back")
+	})
+}
+
+func TestRestoreKeepsReceipts(t *testing.T) {
+	t.Parallel()
+	n, to, dir := start(t, setup{}), t.TempDir(), t.TempDir()
+	n.store(t, plain("1", "ada", 1))
+	_, err := backup.Take(t.Context(), backup.Params{Stores: n.host.Stores(), To: to})
+	require.NoError(t, err)
+	n.store(t, plain("2", "ada", 2))
+	_, err = backup.Restore(t.Context(), backup.RestoreParams{From: to, DataDir: dir})
+	require.NoError(t, err)
+	n = start(t, setup{dir: dir})
+	n.store(t, plain("1", "ada", 1), plain("2", "ada", 2))
+	require.Equal(t, [4]int64{1, 1, 0, 0}, n.counts())
+}
+
+// newStore returns the database of the module pay, with receipts if it has Inbound topics.
+func newStore(dir string, server *storage.Server, inbound bool) (db *storage.DB, arrivals *eventlog.Arrivals, err error) {
+	db, err = storage.New(storage.Params{
+		Module: "pay", Dir: dir, Server: server, Migrations: fstest.MapFS{}, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if log := eventlog.New(db); inbound {
+		arrivals = eventlog.NewArrivals(db, log)
+	}
+	return db, arrivals, nil
+}
+
+func TestCopyKeepsReceipts(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, database := t.TempDir(), postgrestest.Database(t)
+	config, err := postgres.Parse(database)
+	require.NoError(t, err)
+	copyData := func(way func(*move.Mover, context.Context, string) (move.Result, error), inbound bool) {
+		t.Helper()
+		m, err := move.Begin(move.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
+			db, _, err := newStore(dir, server, inbound)
+			return db, err
+		}})
+		require.NoError(t, err)
+		_, err = way(m, t.Context(), "pay")
+		require.NoError(t, err)
+		require.NoError(t, m.Close())
+	}
+	requireRepeats := func(s setup, repeats int64) {
+		t.Helper()
+		s.dir, s.shared = dir, true
+		n := start(t, s)
+		n.store(t, plain("1", "ada", 1), plain("\x00", "\xff", 2))
+		require.Equal(t, repeats, n.state().Repeated)
+		n.stop(t)
+	}
+	requireRepeats(setup{}, 0)
+	copyData((*move.Mover).ToServer, true)
+	requireRepeats(setup{database: database}, 2)
+	copyData((*move.Mover).ToFiles, true)
+	requireRepeats(setup{}, 2)
+
+	// A module that has no Inbound topics any more leaves its receipts behind.
+	copyData((*move.Mover).ToServer, false)
+	requireRepeats(setup{database: database}, 0)
+	copyData((*move.Mover).ToFiles, false)
+}
+
+func TestOldReceiptsAreForgotten(t *testing.T) {
+	onBoth(t, func(t *testing.T, s setup) {
+		var server *storage.Server
+		if s.database != "" {
+			config, err := postgres.Parse(s.database)
+			require.NoError(t, err)
+			server = &storage.Server{Database: config}
+		}
+		db, arrivals, err := newStore(t.TempDir(), server, true)
+		require.NoError(t, err)
+		require.NoError(t, db.Open(t.Context()))
+		defer func() { require.NoError(t, db.Close(t.Context())) }()
+		receive := func(ids ...string) (fresh []string) {
+			var batch []*events.Arrival
+			for _, id := range ids {
+				batch = append(batch, &events.Arrival{Inlet: "bank", ID: id})
+			}
+			require.NoError(t, arrivals.Receive(t.Context(), batch, func(a *events.Arrival, _ []events.Delivery) { fresh = append(fresh, a.ID) }))
+			return fresh
+		}
+		receive("z", "y", "x")
+		between := time.Now()
+		receive("a")
+		for _, want := range []int{2, 1, 0} {
+			n, err := arrivals.ForgetReceipts(t.Context(), between, 2)
+			require.NoError(t, err)
+			require.Equal(t, want, n)
+		}
+		require.Equal(t, []string{"x", "z"}, receive("x", "a", "z"))
+	})
+}
