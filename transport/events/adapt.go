@@ -45,6 +45,11 @@ type lastAppender interface {
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 }
 
+// skipper is a Log that finds a subscriber's next open delivery without returning those of others.
+type skipper interface {
+	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
+}
+
 // logStore is a Log with the other parts of Store that an Outbox uses. A part that the log lacks is nil.
 type logStore struct {
 	Log
@@ -53,6 +58,7 @@ type logStore struct {
 	timed     TimedLog
 	counter   timerCounter
 	trimmed   trimmedLog
+	skipper   skipper
 	// These are also nil for a log in a file.
 	shared      SharedLog
 	polled      PolledLog
@@ -68,6 +74,7 @@ func adaptLog(log Log, m *missing) logStore {
 		timed:     optional[TimedLog](log, nil, m, "timers"),
 		counter:   optional[timerCounter](log, nil, nil),
 		trimmed:   optional[trimmedLog](log, nil, nil),
+		skipper:   optional[skipper](log, nil, nil),
 
 		shared:      ifShared[SharedLog](log),
 		checkpoints: ifShared[Checkpointed](log),

@@ -236,7 +236,7 @@ func (l *line) fill(ctx context.Context) {
 		after, told, changes := l.cursor, l.latest, l.changes
 		l.mu.Unlock()
 		// Whatever the line was told of before was committed before this reads.
-		open, err := l.read(ctx, after)
+		open, skipped, err := l.read(ctx, after)
 		if err != nil {
 			return
 		}
@@ -257,6 +257,7 @@ func (l *line) fill(ctx context.Context) {
 			}
 			l.cursor = d.ID
 		}
+		l.cursor = max(l.cursor, skipped)
 		if all {
 			l.cursor = max(l.cursor, told)
 			if l.behind = l.latest != told; !l.behind {
@@ -267,11 +268,16 @@ func (l *line) fill(ctx context.Context) {
 	}
 }
 
-// read reads open deliveries above an id, those of other lines among them. When that fails there is a pause.
-func (l *line) read(ctx context.Context, after int64) ([]Delivery, error) {
-	open, err := l.outbox.store.Open(ctx, after, fillBatch)
+// read reads open deliveries above an id, those of other lines among them. When that fails there is a pause. A full page without one of
+// this line is the beginning of another's backlog: skipped is then the id at which that ends.
+func (l *line) read(ctx context.Context, after int64) (open []Delivery, skipped int64, err error) {
+	open, err = l.outbox.store.Open(ctx, after, fillBatch)
+	own := func(d Delivery) bool { return d.Subscriber == l.name }
+	if log := l.outbox.store.skipper; err == nil && log != nil && len(open) == fillBatch && !slices.ContainsFunc(open, own) {
+		skipped, err = log.Skip(ctx, l.name, open[len(open)-1].ID)
+	}
 	l.noteRead(ctx, err)
-	return open, err
+	return open, skipped, err
 }
 
 // noteRead notes whether a read of the log went well.

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/contract"
 	"holon/transport/events"
 )
 
@@ -58,6 +60,7 @@ func (n *node) replayHint() events.Filter {
 }
 
 func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
+	testenv.SkipIfShort(t)
 	onBoth(t, func(t *testing.T, s *site) {
 		const total, limit = 700, 100 // more than one piece is dropped
 		s.broker.failsFor(map[string]error{"parked": events.Hopeless(errors.New("no"))})
@@ -124,4 +127,21 @@ func (n *node) counter(name string) float64 {
 		}
 	}
 	return -1
+}
+
+func TestASubscriberFindsItsEventsAmongThoseOfADeadOutlet(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := onFiles(t)
+	s.broker.fails(errAway)
+	returns := func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name} }
+	n := s.start(t, returns)
+	n.PauseRelays()
+	for i := range int64(2) {
+		require.NoError(t, n.announce(slices.Repeat([]contract.Fact{returned.Fact(sale{"b", 1})}, 2100)...)) // two pages
+		n.sell("a", i, i)
+	}
+	n.stop()
+	s.start(t, returns).settled(books.Name)
+	require.EqualValues(t, 2, s.booked.Load())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules"
+	"holon/modules/modulestest/testenv"
 )
 
 // nextMillisecond waits until no event so far has an id of the present.
@@ -88,4 +89,24 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 	}
 	require.Empty(t, s.broker.versions("before"))
 	require.False(t, first.line().Resting)
+}
+
+// A replica that drains is not among those that deliver, so nobody sees that it lacks the outlet.
+func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
+	if !testenv.Proving() {
+		t.Skip("it may wait a minute: set HOLON_TEST_LONG")
+	}
+	t.Parallel()
+	s := onServer(t)
+	old, err := s.wire(t, withoutOutlet)
+	require.NoError(t, err)
+	old.PauseRelays()
+	n := s.start(t)
+	require.NoError(t, old.StartModules(t.Context(), "shop"))
+	n.sell("a", 1, 1)
+	n.settled(far)
+	old.sell("a", 2, 3)
+	require.NoError(t, old.StopModules(t.Context(), "shop"))
+	await(t, func() bool { return len(s.broker.events()) == 3 })
+	require.Equal(t, span(1, 3), s.broker.versions("a"))
 }

@@ -160,6 +160,7 @@ func TestAPostponedEventShowsItsReason(t *testing.T) {
 }
 
 func TestRetryEndsThePauseThatABrokerAskedFor(t *testing.T) {
+	testenv.SkipIfShort(t)
 	onBoth(t, func(t *testing.T, s *site) {
 		nodes := []*node{s.start(t)}
 		if s.database != "" { // the command reaches the node that does not deliver
@@ -207,6 +208,7 @@ func TestAStopEndsASendThatHangs(t *testing.T) {
 }
 
 func TestATopicThatIsNoLongerPublicStays(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := onFiles(t)
 	s.broker.fails(errAway)

@@ -66,7 +66,7 @@ func onServer(t testing.TB) *site {
 func onBoth(t *testing.T, test func(*testing.T, *site)) {
 	t.Parallel()
 	t.Run("files", func(t *testing.T) { t.Parallel(); test(t, onFiles(t)) })
-	t.Run("server", func(t *testing.T) { t.Parallel(); test(t, onServer(t)) })
+	t.Run("server", func(t *testing.T) { testenv.SkipIfRace(t); t.Parallel(); test(t, onServer(t)) })
 }
 
 type node struct {

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math"
@@ -27,6 +28,7 @@ const (
 	updateDeliveryID  = `UPDATE deliveries SET id = ? WHERE id = ?`
 	updateSubscribers = `UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`
 
+	limitLockWait  = `SET LOCAL lock_timeout = '250ms'`
 	lockDeliveries = `LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`
 	// updateOrder gives new ids to the deliveries of each key, from the first that has a lower id than one of an earlier event.
 	updateOrder = `WITH open AS (
@@ -176,16 +178,34 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 	return n, nil
 }
 
+// orderTries is how often restoreOrder asks for its lock, a second apart.
+const orderTries = 60
+
 // restoreOrder moves deliveries behind those of earlier events of their keys, from one event on. In a shared log, what is announced during a
-// catch-up gets its id before some that the catch-up gives. Announcements wait for this one statement, or the same could happen again.
+// catch-up gets its id before some that the catch-up gives. Announcements wait for this one statement, or the same could happen again. They
+// also wait while it waits for its lock, so it soon gives up and comes back.
 func (l *Log) restoreOrder(ctx context.Context, subscriber, from string) error {
-	return l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
-		if _, err := q.lockDeliveries.ExecContext(ctx); err != nil {
+	for try := 1; ; try++ {
+		err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
+			for _, lock := range []*sql.Stmt{q.limitLockWait, q.lockDeliveries} {
+				if _, err := lock.ExecContext(ctx); err != nil {
+					return err
+				}
+			}
+			if _, err := q.updateOrder.ExecContext(ctx, subscriber, from); err != nil {
+				return err
+			}
+			return l.tellChange(ctx, q)
+		})
+		if err == nil || try == orderTries {
 			return err
 		}
-		_, err := q.updateOrder.ExecContext(ctx, subscriber, from)
-		return errors.Join(err, l.tellChange(ctx, q))
-	})
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // insertLate gives each event a delivery, and open ones of later events their place behind it.

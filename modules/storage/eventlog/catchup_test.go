@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/eventlog"
 )
 
 // TestSubscriberOfALaterRelease gets what was announced by releases that did not know it, in its order with what is open.
@@ -61,4 +62,62 @@ func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 		return err
 	}))
 	require.True(t, lacks())
+}
+
+func TestRejoinAfterALongAbsence(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		ctx := t.Context()
+		began, missed, err := m.Rejoin(ctx, counter, created, time.Hour)
+		require.NoError(t, err)
+		require.Zero(t, missed)
+		m.announce(t, ctx, order(created, 1), counter)
+		lacked := order(created, 2)
+		m.announce(t, ctx, lacked, mailer)
+
+		rejoin := func(after time.Duration) (since, missed time.Time) {
+			eventlog.SetClock(m.Log, func() time.Time { return began.Add(after) })
+			since, missed, err := m.Rejoin(ctx, counter, created, time.Hour)
+			require.NoError(t, err)
+			return since, missed
+		}
+		since, missed := rejoin(59 * time.Minute)
+		require.Equal(t, began, since)
+		require.Zero(t, missed)
+		since, missed = rejoin(2 * time.Hour)
+		require.Equal(t, began.Add(2*time.Hour), since)
+		require.WithinDuration(t, lacked.Time, missed, time.Microsecond)
+		since, missed = rejoin(4 * time.Hour)
+		require.Equal(t, began.Add(2*time.Hour), since, "that is noted in the log")
+		require.Zero(t, missed)
+	})
+}
+
+// TestCatchUpLetsWritersPass holds that a catch-up which cannot get its lock keeps no announcement waiting behind it.
+func TestCatchUpLetsWritersPass(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		if !m.Shared() {
+			t.Skip("a file has one writer")
+		}
+		ctx := t.Context()
+		m.announce(t, ctx, order(created, 1), mailer)
+		caughtUp := make(chan error, 1)
+		require.NoError(t, m.write(ctx, func(holding context.Context) error {
+			db, err := m.sql.Within(holding)
+			require.NoError(t, err)
+			var n int
+			require.NoError(t, db.QueryRowContext(holding, `WITH none AS (DELETE FROM deliveries WHERE id < 0 RETURNING id) SELECT count(*) FROM none`).Scan(&n))
+			go func() {
+				_, err := m.CatchUp(ctx, counter, map[string]time.Time{created: time.Now().Add(-time.Minute)})
+				caughtUp <- err
+			}()
+			require.Eventually(t, func() bool {
+				return m.count(t, ctx, `SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'deliveries'::regclass
+					AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`) > 0
+			}, time.Minute, 5*time.Millisecond)
+			m.announce(t, ctx, order(created, 2), counter)
+			require.Empty(t, caughtUp)
+			return nil
+		}))
+		require.NoError(t, <-caughtUp)
+	})
 }

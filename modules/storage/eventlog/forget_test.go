@@ -86,3 +86,15 @@ func TestForgetAndReplayAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestForgetRemovesWhatWasDropped(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		ctx := t.Context()
+		m.fill(t, ctx, 3, mailer)
+		_, err := m.Drop(ctx, events.Filter{})
+		require.NoError(t, err)
+		_, err = m.Forget(ctx, time.Now().Add(time.Minute), 2)
+		require.NoError(t, err)
+		require.Equal(t, 1, m.count(t, ctx, `SELECT count(*) FROM dropped`))
+	})
+}

@@ -12,6 +12,8 @@ import (
 const (
 	selectOpen = `SELECT id, event, subscriber, key, replay, attempts, due
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`
+	selectSkipped = `SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
+		(SELECT max(id) FROM deliveries), 0)`
 	selectEvents = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 		FROM events WHERE id IN (SELECT value FROM json_each($1))`
 	backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
@@ -32,6 +34,17 @@ func (l *Log) Open(ctx context.Context, after int64, limit int) (open []events.D
 		return nil, fmt.Errorf("read open deliveries: %w", err)
 	}
 	return open, nil
+}
+
+// Skip returns the id up to which none of the deliveries above after is open for a subscriber. It is for a log in a file.
+func (l *Log) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
+	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectSkipped.QueryRowContext(ctx, subscriber, after).Scan(&upTo)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
+	}
+	return max(upTo, after), nil
 }
 
 // loadChunk is how many events one statement of Load reads at most.

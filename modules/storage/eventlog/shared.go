@@ -58,7 +58,8 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 		enlist: &q.enlist, selectLastID: &q.selectLastID, selectPoll: &q.selectPoll, updateChanges: &q.updateChanges,
 		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
 		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim, insertReceipts: &q.insertReceipts,
-		selectFirstCounted: &q.selectFirstCounted, countShared: &q.countShared, lockDeliveries: &q.lockDeliveries, updateOrder: &q.updateOrder,
+		selectFirstCounted: &q.selectFirstCounted, countShared: &q.countShared,
+		limitLockWait: &q.limitLockWait, lockDeliveries: &q.lockDeliveries, updateOrder: &q.updateOrder,
 	}
 }
 

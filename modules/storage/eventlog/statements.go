@@ -13,7 +13,7 @@ import (
 type statements struct {
 	selectLast, insertEvent, insertDelivery, deleteDone, updateRefused, insertReceipt *sql.Stmt
 
-	selectOpen, selectEvents, selectBacklog *sql.Stmt
+	selectOpen, selectSkipped, selectEvents, selectBacklog *sql.Stmt
 
 	selectEntries, selectPage, selectOfPage, selectTail, selectNewest *sql.Stmt
 
@@ -31,7 +31,7 @@ type statements struct {
 
 	appendShared, selectNextDelivery, selectMine, selectNext, enlist, selectLastID, selectPoll, updateChanges *sql.Stmt
 
-	selectFirstCounted, countShared, lockDeliveries, updateOrder *sql.Stmt
+	selectFirstCounted, countShared, limitLockWait, lockDeliveries, updateOrder *sql.Stmt
 
 	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
 
@@ -52,6 +52,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		insertReceipt:       &q.insertReceipt,
 		selectReceipt:       &q.selectReceipt,
 		selectOpen:          &q.selectOpen,
+		selectSkipped:       &q.selectSkipped,
 		selectEvents:        &q.selectEvents,
 		selectBacklog:       &q.selectBacklog,
 		selectEntries:       &q.selectEntries,
