@@ -182,7 +182,8 @@ func TestEventRefusals(t *testing.T) {
 		"/events/tail?last=1001":                      "last must be a number",
 		"/events/tail?cursor=x":                       "not a cursor",
 		"/events/tail?topic=order.made":               "the topics are clerk.reminded, order.cancelled",
-		"/events/tail?subscriber=user.orders":         "unknown parameter",
+		"/events/tail?subscriber=outlet.nobody":       "unknown subscriber",
+		"/events/tail?state=parked":                   "unknown parameter",
 		"/events/tail?cursor=order=0&wait=-1s":        "wait must be",
 		"/events?" + url.Values{"a b": {""}}.Encode(): `unknown parameter "a b"`,
 	} {
