@@ -29,6 +29,15 @@ import (
 // withoutInbound makes the module one that knows nothing of receipts.
 func withoutInbound(p *modules.Placement) { p.All[0].Inbound, p.Inlets = nil, nil }
 
+func execute(t *testing.T, driver, address, statements string) {
+	t.Helper()
+	db, err := sql.Open(driver, address)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), statements)
+	require.NoError(t, err)
+}
+
 // TestKeptReceipts creates the table as a release has left it, in a store that must not have it yet.
 func TestKeptReceipts(t *testing.T) {
 	onBoth(t, func(t *testing.T, s setup) {
@@ -43,11 +52,7 @@ func TestKeptReceipts(t *testing.T) {
 		}
 		statements, err := os.ReadFile(filepath.Join("testdata", "releases", kept))
 		require.NoError(t, err)
-		db, err := sql.Open(driver, address)
-		require.NoError(t, err)
-		_, err = db.ExecContext(t.Context(), string(statements))
-		require.NoError(t, err)
-		require.NoError(t, db.Close())
+		execute(t, driver, address, string(statements))
 
 		n := start(t, s)
 		bad := plain("2", "", 0)
@@ -90,8 +95,8 @@ func newStore(dir string, server *storage.Server, inbound bool) (db *storage.DB,
 func TestCopyKeepsReceipts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	dir, database := t.TempDir(), postgrestest.Database(t)
+	t.Parallel()
 	config, err := postgres.Parse(database)
 	require.NoError(t, err)
 	copyData := func(way func(*move.Mover, context.Context, string) (move.Result, error), inbound bool) {

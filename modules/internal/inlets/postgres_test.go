@@ -15,9 +15,10 @@ import (
 
 func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	testenv.SkipIfShort(t)
+	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Database(t)} // before Parallel, so that all tests share a server
 	t.Parallel()
 	// With this timeout the server ends no deadlock, so storage cannot hide one by a retry.
-	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Database(t) + "&deadlock_timeout=1h"}
+	execute(t, "pgx", s.database, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET deadlock_timeout = 3600000', current_database()); END $$`)
 	nodes := []*node{start(t, s), start(t, s), start(t, s)}
 	const total, size = 1500, 500
 	all := numbered(total, total)
@@ -46,8 +47,8 @@ func TestReplicasStoreOverlappingBatches(t *testing.T) {
 
 func TestOneReplicaReceives(t *testing.T) {
 	testenv.SkipIfShort(t)
-	t.Parallel()
 	s := setup{database: postgrestest.Database(t)}
+	t.Parallel()
 	first, second := start(t, s), start(t, s)
 	require.Eventually(t, func() bool {
 		if first.state().State == "standby" {

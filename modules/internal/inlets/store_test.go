@@ -116,7 +116,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 	})
 }
 
-func TestHostileTextsAreStored(t *testing.T) {
+func TestHostileTextsAndLargeBatches(t *testing.T) {
 	onBoth(t, func(t *testing.T, s setup) {
 		n := start(t, s)
 		var huge, longest string // random, so that PostgreSQL cannot compress them
@@ -141,16 +141,11 @@ func TestHostileTextsAreStored(t *testing.T) {
 			require.True(t, utf8.ValidString(e.Event.Key+e.Event.Cause))
 			require.NotContains(t, e.Event.Key+e.Event.Cause, "\x1b")
 		}
-	})
-}
 
-func TestLargeBatchKeepsItsOrder(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
-		n := start(t, s)
-		batch := numbered(600, 50)
+		batch = numbered(600, 50)
 		n.store(t, batch...)
 		n.settle(t)
-		requireInOrder(t, n.booked.all(), len(batch))
+		requireInOrder(t, n.booked.all()[20:], len(batch))
 	})
 }
 
