@@ -1,6 +1,11 @@
 package browser
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -42,11 +47,34 @@ func TestMapOfBrokers(t *testing.T) {
 	b.sees("aside", "52 events waiting")
 	b.picture("brokers-outlet")
 
+	p.Modules = p.Modules[:3] // user is the last module now
+	s.show(p)
+	b.sees(".map thead", "Outlets")
+	b.picture("brokers-beyond")
+
 	value[any](b, "location.hash = '#/events'")
 	b.sees("main", "3 events dropped")
 	b.sees("main", "1,200")
 	b.picture("brokers-events")
 	require.Zero(t, value[int](b, "document.querySelectorAll('main img').length"))
+	require.Empty(t, b.heard())
+}
+
+// TestMapOfAnOutlet has a real node whose webhook takes nothing.
+func TestMapOfAnOutlet(t *testing.T) {
+	t.Parallel()
+	busy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	t.Cleanup(busy.Close)
+	dir := t.TempDir()
+	config := fmt.Sprintf(`outlets: {partner: {topics: ["*"], webhook: {url: %q, secret: whsec_%s}}}`, busy.URL, strings.Repeat("abcd", 8))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "holon.yaml"), []byte(config), 0o600))
+	n := startNode(t, dir, "laptop", "--config", "holon.yaml")
+	user(t, n)
+	b := newTab(t, 1280, false)
+	b.open(n.admin + "/console/#/?at=%2Foutlet.partner")
+	b.sees(".verdict", "outlet partner cannot send")
+	b.sees("aside", "1 event waiting")
+	b.picture("real-outlet")
 	require.Empty(t, b.heard())
 }
 
