@@ -112,10 +112,13 @@ func (b *Brokers) Merge(other Brokers) {
 		}
 		known := &b.Outlets[at]
 		if known.Reason == "" && o.Reason != "" {
-			known.Node, known.Since, known.Reason = o.Node, o.Since, o.Reason
+			if known.Dropped == 0 {
+				known.Node = o.Node
+			}
+			known.Since, known.Reason = o.Since, o.Reason
 		}
 		if o.Dropped > 0 && (known.Dropped == 0 || o.DroppedSince.Before(known.DroppedSince)) {
-			known.DroppedSince = o.DroppedSince
+			known.Node, known.DroppedSince = o.Node, o.DroppedSince // a replay there clears its count
 		}
 		known.Dropped += o.Dropped
 	}
