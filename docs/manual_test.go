@@ -21,7 +21,7 @@ var (
 	quoted      = regexp.MustCompile("`([^`]+)`")
 )
 
-// TestRecipes finds each block of recipes.md in the program in recipes/, whose own tests compile and run it.
+// TestRecipes finds each block of code of two pages in the program in recipes/, whose own tests compile and run it.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	source := "\n"
@@ -31,11 +31,13 @@ func TestRecipes(t *testing.T) {
 		}
 		return err
 	}))
-	blocks := codeBlock.FindAllStringSubmatch(read(t, "recipes.md"), -1)
-	require.NotEmpty(t, blocks)
-	for _, block := range blocks {
-		if !strings.Contains(source, "\n"+indentation.ReplaceAllString(block[1], "")) {
-			t.Errorf("no file in docs/recipes has this block of recipes.md:\n%s", block[1])
+	for _, page := range []string{"recipes.md", "brokers.md"} {
+		blocks := codeBlock.FindAllStringSubmatch(read(t, page), -1)
+		require.NotEmpty(t, blocks)
+		for _, block := range blocks {
+			if !strings.Contains(source, "\n"+indentation.ReplaceAllString(block[1], "")) {
+				t.Errorf("no file in docs/recipes has this block of %s:\n%s", page, block[1])
+			}
 		}
 	}
 }

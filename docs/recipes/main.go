@@ -8,14 +8,20 @@ import (
 	"holon/cmd"
 	"holon/docs/recipes/internal/note"
 	"holon/docs/recipes/internal/note/notefx"
+	"holon/docs/recipes/internal/payment"
 	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/broker/webhook"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/user"
 	"holon/modules/user/userfx"
 )
 
 func main() {
-	os.Exit(cmd.Program{Name: "notes", Modules: all(), Commands: []cmd.Command{purge}}.Main())
+	os.Exit(cmd.Program{
+		Name: "notes", Modules: all(), Commands: []cmd.Command{purge},
+		Brokers: []broker.Kind{webhook.Kind()},
+	}.Main())
 }
 
 func all() []modules.Module {
@@ -24,6 +30,7 @@ func all() []modules.Module {
 		userfx.With(userfx.Options{Roles: []string{"editor"}, NoRoutes: true}).
 			Allow(user.Get, "note").Grant(user.Find, "note"),
 		notefx.Module(),
+		payment.Module(),
 	}
 }
 

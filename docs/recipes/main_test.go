@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"mime/multipart"
@@ -18,6 +19,7 @@ import (
 
 	"holon/docs/recipes/internal/note"
 	"holon/docs/recipes/internal/note/notefx"
+	"holon/docs/recipes/internal/payment"
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
@@ -151,4 +153,21 @@ func TestRecipes(t *testing.T) {
 	_, err = modulestest.Client[note.Service](n, "note", contract.Node).Purge(t.Context(), note.PurgeRequest{Email: ada["email"]})
 	require.NoError(t, err)
 	require.Equal(t, http.StatusNotFound, do(http.MethodGet, "/notes/3", "", nil).Status)
+}
+
+func TestPayments(t *testing.T) {
+	t.Parallel()
+	var db *sql.DB
+	m := payment.Module()
+	m.Offer = fx.Options(m.Offer, fx.Populate(&db))
+	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{m})
+
+	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500})
+	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500}) // a repeat
+	n.Feed(t, payment.WasSettled, "p-2", payment.Payment{Account: "ada", Cents: 70})
+	n.Settled(t)
+
+	var cents int64
+	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT cents FROM balances WHERE account = 'ada'`).Scan(&cents))
+	require.EqualValues(t, 570, cents)
 }

@@ -26,6 +26,7 @@ func Module() modules.Module {
 		Settings:       func() any { return &Settings{KeepDrafts: 30 * 24 * time.Hour} },
 		Subscribers:    []contract.Subscriber{cleanup},
 		SurfaceWatches: []contract.AnyTopic{note.WasAdded},
+		Public:         []contract.AnyTopic{note.WasAdded},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 			fx.Provide(newService, newCounter),
