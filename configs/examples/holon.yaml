@@ -612,8 +612,11 @@ user:
 
     #webhook:
       # where each event is posted; it is masked, as its path or query may be a secret
-      # HOLON_OUTLETS_NAME_WEBHOOK_URL, HOLON_OUTLETS_NAME_WEBHOOK_URL_FILE
+      # HOLON_OUTLETS_NAME_WEBHOOK_URL
       #url: ""
+      # file with the URL
+      # HOLON_OUTLETS_NAME_WEBHOOK_URL_FILE
+      #url_file: ""
       # whsec_ and base64, which signs the requests; several, separated by commas, all sign
       # HOLON_OUTLETS_NAME_WEBHOOK_SECRET
       #secret: ""

@@ -193,6 +193,16 @@ func TestWebhookSecretsRotateWhileItRuns(t *testing.T) {
 	require.Equal(t, "waits", webhookVerdict(err))
 }
 
+func TestWebhookURLChangesWhileItRuns(t *testing.T) {
+	t.Parallel()
+	file := webhookFile(t, "http://127.0.0.1:1")
+	sender := webhookOpen(t, webhook.Kind(), fmt.Sprintf("webhook: {url_file: %q, secret: %q}", file, webhookSecret))
+	url, requests := webhookRecorder(t)
+	require.NoError(t, os.WriteFile(file, []byte(url+" \r\n"), 0o600))
+	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
+	require.Len(t, requests, 1)
+}
+
 func TestWebhookStatuses(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
@@ -384,8 +394,11 @@ func TestWebhookRefusesBadSettings(t *testing.T) {
 	const url = `url: "http://127.0.0.1:1/hunter2", `
 	secret := fmt.Sprintf("secret: %q, ", webhookSecret)
 	for settings, want := range map[string]string{
-		secret: "url is not set",
-		url:    "neither secret nor secret_file is set",
+		secret:                        "neither url nor url_file is set",
+		url + secret + "url_file: /x": "url and url_file are both set",
+		secret + `url_file: "https://partner.invalid/hunter2"`:                   "takes the path of a file",
+		secret + "url_file: " + webhookFile(t, "http://partner.invalid/hunter2"): "url_file: the content would send events to partner.invalid without TLS",
+		url: "neither secret nor secret_file is set",
 		secret + `url: "partner.invalid/hunter2"`:                                "must be a URL that begins with https://",
 		secret + `url: "https://partner.invalid/hunter2%zz"`:                     "must be a URL that begins with https://",
 		secret + `url: "https://me:hunter2@partner.invalid"`:                     "must not have a user or a password",

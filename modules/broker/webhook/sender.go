@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +23,6 @@ const maxResponse = 64 << 10
 
 type sender struct {
 	target    *target
-	url       *url.URL
 	agent     string
 	transport *http.Transport
 	limiter   *fanout.Limiter
@@ -60,16 +58,16 @@ func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (gener
 	response, err := s.transport.RoundTrip(request)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return true, fmt.Errorf("%s has not responded in time (timeout is %s)", s.url.Host, s.target.Timeout)
+		return true, fmt.Errorf("%s has not responded in time (timeout is %s)", c.url.Host, s.target.Timeout)
 	case err != nil:
-		return true, fmt.Errorf("no response from %s: %s", s.url.Host, mask(err.Error(), s.url, c.authorization))
+		return true, fmt.Errorf("no response from %s: %s", c.url.Host, mask(err.Error(), c.url, c.authorization))
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status decides, also if the body breaks off
 	if response.StatusCode/100 == 2 {
 		return false, nil
 	}
-	return failure(s.url.Host, response, firstLine(mask(string(body), s.url, c.authorization)))
+	return failure(c.url.Host, response, firstLine(mask(string(body), c.url, c.authorization)))
 }
 
 func (s *sender) request(ctx context.Context, e broker.Event, c credentials) (*http.Request, error) {
@@ -91,7 +89,7 @@ func (s *sender) request(ctx context.Context, e broker.Event, c credentials) (*h
 	}
 	// This header is not sent. It lets the transport repeat a request whose kept connection the receiver had just closed.
 	header["Idempotency-Key"] = nil
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.target.URL, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, errors.New("url is not a valid URL") // err repeats it
 	}

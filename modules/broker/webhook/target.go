@@ -17,6 +17,7 @@ import (
 // target is the settings of an outlet.
 type target struct {
 	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
+	URLFile           string        `yaml:"url_file" help:"file with the URL"`
 	Secret            string        `yaml:"secret" secret:"optional" help:"whsec_ and base64, which signs the requests; several, separated by commas, all sign"`
 	SecretFile        string        `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	Authorization     string        `yaml:"authorization" secret:"optional" help:"value of an Authorization header, such as Bearer and a token"`
@@ -41,23 +42,19 @@ func (t *target) Validate() error {
 		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute))
 }
 
-// String leaves out the path and the query.
+// String leaves out the path and the query, and reads no file.
 func (t *target) String() string {
 	u, err := url.Parse(t.URL)
-	if err != nil || u.Host == "" {
+	switch {
+	case t.URLFile != "":
+		return "the URL in url_file" // not the path: the URL may stand there by mistake
+	case err != nil || u.Host == "":
 		return "a webhook"
 	}
 	return u.Scheme + "://" + u.Host
 }
 
 func (t *target) Open(env broker.Env) (broker.Sender, error) {
-	if t.URL == "" {
-		return nil, errors.New("url is not set: give the receiver's address, such as https://partner.example.com/hooks")
-	}
-	u, err := endpoint.Parse("url", t.URL, t.Insecure)
-	if err != nil {
-		return nil, err
-	}
 	if _, err := t.credentials(); err != nil {
 		return nil, err
 	}
@@ -66,19 +63,23 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 		return nil, err
 	}
 	return &sender{
-		target: t, url: u, agent: env.Program,
+		target: t, agent: env.Program,
 		transport: endpoint.Transport(config, t.Concurrency, t.Proxy),
 		limiter:   fanout.New(t.Concurrency, t.Timeout),
 	}, nil
 }
 
-// credentials prove the sender of a request.
+// credentials are the secrets of a request.
 type credentials struct {
+	url           *url.URL
 	keys          keys
 	authorization string
 }
 
 func (t *target) credentials() (c credentials, err error) {
+	if c.url, err = t.readURL(); err != nil {
+		return c, err
+	}
 	if c.keys, err = readKeys(t.Secret, t.SecretFile); err != nil {
 		return c, err
 	}
@@ -89,4 +90,18 @@ func (t *target) credentials() (c credentials, err error) {
 		return c, errors.New("authorization cannot be sent as a header: it must be one line, such as Bearer and a token")
 	}
 	return c, nil
+}
+
+// readURL reads the settings url and url_file.
+func (t *target) readURL() (*url.URL, error) {
+	text, err := broker.Secret("url", t.URL, t.URLFile)
+	switch {
+	case err != nil:
+		return nil, err
+	case text == "":
+		return nil, errors.New("neither url nor url_file is set: give the receiver's address, such as https://partner.example.com/hooks")
+	case t.URLFile != "":
+		return endpoint.Parse("url_file: the content", strings.TrimSpace(text), t.Insecure)
+	}
+	return endpoint.Parse("url", text, t.Insecure)
 }
