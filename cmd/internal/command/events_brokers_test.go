@@ -235,12 +235,18 @@ inlets:
 	require.NotContains(t, top, "nowhere")
 	requireAlertSeries(t, first[1])
 
-	// It is back. Only node b has events for the outlet small, so the commands need no --node.
+	// It is back. The commands find the nodes that have events for an outlet, and name a module that they leave out.
 	b.away.Store(false)
 	require.Contains(t, o.typed(exit.OK, "events retry --subscriber outlet.small"), "it tries again now")
-	require.Contains(t, o.typed(exit.Failed, "events retry --subscriber outlet.both"), "choose one with --node")
-	o.typed(exit.OK, "events retry --subscriber outlet.both --node a")
-	o.typed(exit.OK, "events retry --subscriber outlet.both --node b")
+	require.NotContains(t, o.typed(exit.OK, "events retry --subscriber outlet.both"), "not done")
+	require.Contains(t, o.typed(exit.Failed, "events retry --all"), "choose one with --node")
+	require.Contains(t, o.typed(exit.Failed, "events drop --subscriber outlet.bohh"), "unknown subscriber")
+	require.Regexp(t, `^1201 events go to outlet.both again, as replay \S+,\S+\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --all"))
+	require.Regexp(t, `^1 event goes .*\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --topic shop.noted"))
+	require.Regexp(t, `^1 event goes .*\n!! not done for module stock: .* --node b\n$`, o.typed(exit.OK, "events replay --subscriber outlet.both --all --node a"))
+	require.Regexp(t, `"missing": \[\s+"module stock`, o.typed(exit.OK, "events retry --subscriber outlet.both --node a -o json"))
+	ofStock := o.sees("events ls --topic stock.noted", `(\S+) +stock.noted`)[1]
+	require.Contains(t, o.typed(exit.OK, "events replay --subscriber outlet.both --id "+ofStock), "1 event goes")
 	o.sees("events ls --state waiting", "no such events")
 	before := b.sent.Load()
 	require.Contains(t, o.typed(exit.OK, strings.TrimSuffix(replay, " --node b")), "1200 events go to outlet.small again")

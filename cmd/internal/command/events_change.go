@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -19,10 +18,11 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 		short: "retry failed deliveries at once, and reset their attempt count",
 		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
 			"have taken effect: use replay for those.",
-		example:    "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
-		none:       "nothing to retry: no matching delivery is retrying or parked",
-		noneOutlet: "; if the outlet was pausing, it tries again now",
-		done:       "due at once",
+		example:      "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		none:         "nothing to retry: no matching delivery is retrying or parked",
+		noneOutlet:   "; if the outlet was pausing, it tries again now",
+		done:         "due at once",
+		everyReplica: true, // each has its own pause
 	})
 }
 
@@ -44,6 +44,7 @@ type changeVerb struct {
 	name, path, short, long, example string
 	// none says that there was nothing to do, done what was done. noneOutlet follows none if the subscriber is an outlet.
 	none, noneOutlet, done string
+	everyReplica           bool
 }
 
 func changing(e program.Environment, v changeVerb) *cobra.Command {
@@ -63,24 +64,16 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 			case len(ids) == 0:
 				ids = []string{o.ID}
 			}
-			t.subscriber = o.Subscriber
-			n, err := t.find(c, e, false)
-			if err != nil {
+			var orders []admin.EventOrder
+			for _, o.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
+				orders = append(orders, o)
+			}
+			change := eventChange{path: v.path, everyReplica: v.everyReplica}
+			err := change.send(c, e, &t, orders...)
+			if err != nil && change.Count == 0 {
 				return err
 			}
-			total := admin.EventResult{}
-			for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
-				var one admin.EventResult
-				o.ID = id
-				if err = n.Change(c.Context(), v.path, o, &one); err != nil {
-					break
-				}
-				total.Count += one.Count
-			}
-			if err != nil && total.Count == 0 {
-				return err
-			}
-			return firstOf(v.tell(c, output, o.Subscriber, total), err)
+			return firstOf(change.tell(c, output, v.outcome(o.Subscriber, change.Count)), err)
 		},
 	}
 	t.addTo(c)
@@ -90,16 +83,11 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 	return c
 }
 
-func (v changeVerb) tell(c *cobra.Command, output text.Format, subscriber string, r admin.EventResult) error {
-	if output == "json" {
-		return text.PrintJSON(c, r)
+func (v changeVerb) outcome(subscriber string, count int) string {
+	if count == 0 {
+		return v.none + when(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
 	}
-	line := v.none + when(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
-	if r.Count > 0 {
-		line = text.Counted(r.Count, "delivery is ", "deliveries are ") + v.done
-	}
-	_, err := fmt.Fprintln(c.OutOrStdout(), line)
-	return err
+	return text.Counted(count, "delivery is ", "deliveries are ") + v.done
 }
 
 // firstOf is the first error there is.

@@ -36,21 +36,16 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			case rest.Narrows() && o.All:
 				return exit.Misuse(c, "--all is every event; with a filter, leave it out")
 			}
-			t.subscriber = o.Subscriber
-			var r admin.EventResult
-			err := t.change(c, e, "/events/replay", o, &r)
-			switch {
-			case err != nil:
+			change := eventChange{path: "/events/replay"}
+			err := change.send(c, e, &t, o)
+			if err != nil && change.Count == 0 {
 				return err
-			case output == "json":
-				return text.PrintJSON(c, r)
-			case r.Count == 0:
-				_, err = fmt.Fprintf(c.OutOrStdout(), "nothing to replay: the log has no matching event for %s\n", o.Subscriber)
-			default:
-				_, err = fmt.Fprintf(c.OutOrStdout(), "%s to %s again, as replay %s\n",
-					text.Counted(r.Count, "event goes", "events go"), o.Subscriber, r.Replay)
 			}
-			return err
+			line := "nothing to replay: the log has no matching event for " + o.Subscriber
+			if change.Count > 0 {
+				line = fmt.Sprintf("%s to %s again, as replay %s", text.Counted(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
+			}
+			return firstOf(change.tell(c, output, line), err)
 		},
 	}
 	t.addTo(c)

@@ -46,14 +46,38 @@ func (t *targeting) addTo(c *cobra.Command) {
 // find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is
 // alive. A looking verb takes any.
 func (t *targeting) find(c *cobra.Command, e program.Environment, looking bool) (admin.Target, error) {
-	n, err := t.found(c, e, looking)
-	if e.Withhold {
-		n.Token = ""
+	all, err := t.findAll(c, e, looking)
+	if err != nil {
+		return admin.Target{}, err
 	}
-	return n, err
+	if len(all.nodes) > 1 && (len(t.running) > 0 || t.subscriber != "") {
+		all.nodes = t.concerned(c.Context(), all.nodes)
+	}
+	if looking {
+		return all.nodes[0], nil
+	}
+	return all.only()
 }
 
-func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool) (admin.Target, error) {
+// foundNodes are the nodes that a command may talk to. There is at least one.
+type foundNodes struct {
+	nodes   []admin.Target
+	dataDir string
+}
+
+func (all foundNodes) only() (admin.Target, error) {
+	if len(all.nodes) > 1 {
+		return admin.Target{}, all.several()
+	}
+	return all.nodes[0], nil
+}
+
+func (all foundNodes) several() error {
+	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", all.dataDir, strings.Join(namesOf(all.nodes), ", "))
+}
+
+// findAll returns the node that is named, or else all that are alive.
+func (t *targeting) findAll(c *cobra.Command, e program.Environment, looking bool) (foundNodes, error) {
 	s, err := settings.LoadSettings(c, e)
 	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
 		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
@@ -61,46 +85,52 @@ func (t *targeting) found(c *cobra.Command, e program.Environment, looking bool)
 		err = nil
 	}
 	if err != nil {
-		return admin.Target{}, err
+		return foundNodes{}, err
 	}
+	nodes, err := t.found(c, e, s)
+	if e.Withhold {
+		for i := range nodes {
+			nodes[i].Token = ""
+		}
+	}
+	return foundNodes{nodes, s.Config.Data.Dir}, err
+}
+
+func (t *targeting) found(c *cobra.Command, e program.Environment, s *settings.Settings) ([]admin.Target, error) {
 	addr := t.admin
 	if addr == "" && t.node == "" {
 		addr = program.Lookup(e.Env, settings.AdminVariable)
 	}
 	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 	if err != nil {
-		return admin.Target{}, err
+		return nil, err
 	}
 	if addr != "" {
-		return byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
+		n, err := byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
+		return []admin.Target{n}, err
 	}
 	if t.node != "" {
 		recorded = slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != t.node })
 	}
 	nodes := admin.Alive(c.Context(), recorded)
-	if len(nodes) > 1 && (len(t.running) > 0 || t.subscriber != "") && t.node == "" {
-		nodes = t.concerned(c.Context(), nodes)
-	}
 	switch {
 	case len(nodes) == 0 && admin.Hanging(recorded) != nil:
-		return admin.Target{}, admin.Hanging(recorded)
+		return nil, admin.Hanging(recorded)
 	case len(nodes) == 0 && t.node != "":
 		others, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
-			return admin.Target{}, err
+			return nil, err
 		}
 		next := "holon run --name " + t.node
 		if names := namesOf(admin.Alive(c.Context(), others)); len(names) > 0 {
 			next = "one that runs: --node " + strings.Join(names, ", --node ")
 		}
-		return admin.Target{}, exit.Errorf(next, "no node %q runs in %s", t.node, s.Config.Data.Dir)
+		return nil, exit.Errorf(next, "no node %q runs in %s", t.node, s.Config.Data.Dir)
 	case len(nodes) == 0:
-		return admin.Target{}, exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
+		return nil, exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
 			"no node runs in %s", s.Config.Data.Dir)
-	case len(nodes) > 1 && !looking:
-		return admin.Target{}, exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", s.Config.Data.Dir, strings.Join(namesOf(nodes), ", "))
 	}
-	return nodes[0], nil
+	return nodes, nil
 }
 
 // look finds a node and asks it for what it has at a path of its admin port.
