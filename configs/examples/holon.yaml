@@ -783,3 +783,6 @@ user:
       # file with the secret, or with one secret on each line
       # HOLON_INLETS_NAME_WEBHOOK_SECRET_FILE
       #secret_file: ""
+      # take CloudEvents in binary mode, although the signature does not cover their ce- headers
+      # HOLON_INLETS_NAME_WEBHOOK_TRUST_HEADERS
+      #trust_headers: false

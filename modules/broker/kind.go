@@ -97,5 +97,6 @@ type Hook interface {
 }
 
 // Verifier returns the message of a request, or an error if the request does not prove its sender. The sender sees the error, with
-// status 401.
+// status 401. If the request cannot be checked now, return a status.Error with the code Unavailable: the sender then gets 503, and only
+// operators see the error.
 type Verifier func(header http.Header, body []byte) (Message, error)

@@ -1,9 +1,7 @@
 package interop
 
 import (
-	"bytes"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"os"
 	"strings"
@@ -15,20 +13,21 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/broker/webhook"
+	"holon/transport/status"
 )
 
-func webhookVerifier(t testing.TB, settings string, log *slog.Logger) broker.Verifier {
+func webhookVerifier(t testing.TB, settings string) broker.Verifier {
 	t.Helper()
 	hook := webhook.Kind().Hook()
 	require.NoError(t, webhookLoad(t, hook, "webhook: {"+settings+"}"))
-	verify, err := hook.Open(broker.Env{Name: "payments", Log: log})
+	verify, err := hook.Open(broker.Env{Name: "payments"})
 	require.NoError(t, err)
 	return verify
 }
 
 func TestWebhookInletChecksSignatures(t *testing.T) {
 	t.Parallel()
-	verify := webhookVerifier(t, fmt.Sprintf("secret: %q", webhookOtherSecret+","+webhookSecret), nil)
+	verify := webhookVerifier(t, fmt.Sprintf("secret: %q", webhookOtherSecret+","+webhookSecret))
 	body, now := []byte(`{"type":"invoice.paid","data":{}}`), time.Now()
 	with := func(name, value string) http.Header {
 		header := webhookSigned(webhookSecret, "m1", now, body)
@@ -69,9 +68,32 @@ func TestWebhookInletChecksSignatures(t *testing.T) {
 	}
 }
 
+func TestWebhookInletTakesTypeAndKeyFromWhatIsSigned(t *testing.T) {
+	t.Parallel()
+	verify := webhookVerifier(t, "secret: "+webhookSecret)
+	copied := func(body []byte, headers ...string) (broker.Message, error) {
+		header := webhookSigned(webhookSecret, "m1", time.Now(), body)
+		for i := 0; i < len(headers); i += 2 {
+			header.Set(headers[i], headers[i+1])
+		}
+		return verify(header, body)
+	}
+	pending := []byte(`{"type":"pending"}`)
+	_, err := copied(pending, "Content-Type", "application/json", "ce-type", "paid")
+	require.ErrorContains(t, err, "send the CloudEvent in structured mode, or have the receiver set trust_headers")
+	for _, contentType := range []string{"application/json", broker.StructuredType} {
+		m, err := copied(pending, "Content-Type", contentType, "ce-subject", "eve", "ce-partitionkey", "eve", "traceparent", "00-1")
+		require.NoError(t, err)
+		require.Equal(t, map[string]string{"type": "pending", "traceparent": "00-1"}, m.Attributes)
+	}
+	m, err := copied(pending, "Content-Type", broker.StructuredType, "ce-type", "paid")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"type": "pending"}, m.Attributes)
+}
+
 func TestWebhookInletIdentifiesAMessageByWhatIsSigned(t *testing.T) {
 	t.Parallel()
-	verify := webhookVerifier(t, fmt.Sprintf("secret: %q", webhookSecret), nil)
+	verify := webhookVerifier(t, "trust_headers: true, secret: "+webhookSecret)
 	plain, structured := []byte(`{"type":"visa"}`), webhookEvents(1)[0].Structured()
 	for body, want := range map[string][2]string{string(plain): {"m1", ""}, string(structured): {"e0", "shop/order"}} {
 		header := webhookSigned(webhookSecret, "m1", time.Now(), []byte(body))
@@ -91,19 +113,16 @@ func TestWebhookInletIdentifiesAMessageByWhatIsSigned(t *testing.T) {
 
 func TestWebhookInletFollowsItsSecretFile(t *testing.T) {
 	t.Parallel()
-	var logged bytes.Buffer
 	file := webhookFile(t, webhookOtherSecret)
-	verify := webhookVerifier(t, "secret_file: "+file, slog.New(slog.NewTextHandler(&logged, nil)))
+	verify := webhookVerifier(t, "secret_file: "+file)
 	try := func() error {
 		_, err := verify(webhookSigned(webhookSecret, "m1", time.Now(), nil), nil)
 		return err
 	}
 	require.ErrorContains(t, try(), "no signature")
 	require.NoError(t, os.Remove(file))
-	for range 3 {
-		require.EqualError(t, try(), "the receiver cannot read its secret: try again later")
-	}
-	require.Equal(t, 1, strings.Count(logged.String(), file))
+	require.ErrorContains(t, try(), file)
+	require.Equal(t, status.Unavailable, status.CodeOf(try()))
 	require.NoError(t, os.WriteFile(file, []byte(webhookSecret), 0o600))
 	require.NoError(t, try())
 
@@ -115,7 +134,7 @@ func TestWebhookInletFollowsItsSecretFile(t *testing.T) {
 func FuzzWebhookKey(f *testing.F) {
 	url, requests := webhookRecorder(f)
 	senders := []broker.Sender{webhookSender(f, url, "mode: binary"), webhookSender(f, url, "mode: structured")}
-	verify := webhookVerifier(f, fmt.Sprintf("secret: %q", webhookSecret), nil)
+	verify := webhookVerifier(f, "trust_headers: true, secret: "+webhookSecret)
 	f.Add(" \"ü\" %41 +\r\n\x00")
 	f.Fuzz(func(t *testing.T, key string) {
 		if !utf8.ValidString(key) {

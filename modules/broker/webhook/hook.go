@@ -4,18 +4,21 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
-	"sync/atomic"
+	"strings"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"holon/modules/broker"
+	"holon/transport/status"
 )
 
 // hook is the settings of an inlet.
 type hook struct {
-	Secret     string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
-	SecretFile string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
+	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
+	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
+	TrustHeaders bool   `yaml:"trust_headers" help:"take CloudEvents in binary mode, although the signature does not cover their ce- headers"`
 }
 
 func (h *hook) Validate() error { return validateSecret(h.Secret) }
@@ -23,24 +26,20 @@ func (h *hook) Validate() error { return validateSecret(h.Secret) }
 func (h *hook) String() string { return "Standard Webhooks" }
 
 // Open returns a Verifier that reads the secrets for each request, so that their file can be replaced while the node runs.
-func (h *hook) Open(env broker.Env) (broker.Verifier, error) {
+func (h *hook) Open(broker.Env) (broker.Verifier, error) {
 	if _, err := readKeys(h.Secret, h.SecretFile); err != nil {
 		return nil, err
 	}
-	var unreadable atomic.Bool
 	return func(header http.Header, body []byte) (broker.Message, error) {
 		all, err := readKeys(h.Secret, h.SecretFile)
-		if logged := unreadable.Swap(err != nil); err != nil {
-			if !logged {
-				env.Log.Error("an inlet cannot read its secret, so it refuses all requests", "inlet", env.Name, "err", err)
-			}
-			return broker.Message{}, errors.New("the receiver cannot read its secret: try again later")
+		if err != nil {
+			return broker.Message{}, status.New(status.Unavailable, "", "%v", err)
 		}
 		signed := signatureHeaders(header)
 		if err := verify(all, signed, body); err != nil {
 			return broker.Message{}, err
 		}
-		return message(signed.Get(standardwebhooks.HeaderWebhookID), header, body), nil
+		return h.message(signed.Get(standardwebhooks.HeaderWebhookID), header, body)
 	}, nil
 }
 
@@ -70,12 +69,21 @@ func verify(all keys, signed http.Header, body []byte) error {
 	return errors.New("no signature in webhook-signature matches: check the secret, and sign the exact bytes of the body")
 }
 
-func message(id string, header http.Header, body []byte) broker.Message {
-	found := attributes(header)
-	// The signature does not cover ce- headers. If they identified the message, a copy of a request with another ce-id would have a second
-	// effect.
-	for _, name := range []string{"specversion", "id", "source"} {
-		delete(found, name)
+// message reads a request whose signature is right. That does not cover the ce- headers, so whoever has seen the request can send it again
+// with others.
+func (h *hook) message(id string, header http.Header, body []byte) (broker.Message, error) {
+	found, contentType := attributes(header), header.Get("Content-Type")
+	switch {
+	case h.TrustHeaders: // but not to identify the message, or a copy with another ce-id would have a second effect
+		delete(found, "specversion")
+		delete(found, "id")
+		delete(found, "source")
+	case found["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
+		// Without its headers, the event could go to the wrong topic.
+		return broker.Message{}, errors.New("the signature does not cover the header ce-type: send the CloudEvent in structured mode, " +
+			"or have the receiver set trust_headers")
+	default:
+		maps.DeleteFunc(found, func(name, _ string) bool { return name != "traceparent" })
 	}
 	if found["type"] == "" {
 		// Standard Webhooks recommends a body with a member "type".
@@ -86,5 +94,5 @@ func message(id string, header http.Header, body []byte) broker.Message {
 			found["type"] = payload.Type
 		}
 	}
-	return broker.Message{ID: id, ContentType: header.Get("Content-Type"), Attributes: found, Body: body}
+	return broker.Message{ID: id, ContentType: contentType, Attributes: found, Body: body}, nil
 }

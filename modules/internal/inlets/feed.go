@@ -53,7 +53,7 @@ func (f *feed) write(ctx context.Context, arrivals []*events.Arrival) (left []*e
 			size += len(arrivals[n].Event.Data)
 		}
 		if err := f.writePiece(ctx, arrivals[:n]); err != nil {
-			if ctx.Err() == nil && f.block(err.Error()) {
+			if ctx.Err() == nil && f.block("messages cannot be stored: "+err.Error()) {
 				f.log.Warn("the inlet cannot store messages, and acknowledges none", "err", err)
 			}
 			return arrivals, err

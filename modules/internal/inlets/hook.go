@@ -64,6 +64,12 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 		header.Add(field.Name, string(field.Value))
 	}
 	m, err := h.verify(header, req.Body)
+	if status.CodeOf(err) == status.Unavailable {
+		if h.block("requests cannot be checked: " + err.Error()) {
+			h.log.WarnContext(ctx, "the inlet cannot check requests, and takes none", "err", err)
+		}
+		return none, notNow(h.Name)
+	}
 	if err != nil {
 		total := h.unverified.Add(1)
 		h.unverifiedLog.Do(func() {

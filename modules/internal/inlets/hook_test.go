@@ -19,6 +19,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/status"
 )
 
 // signed is a hook whose requests prove their sender by the length of their body.
@@ -31,6 +32,8 @@ func (signed) Open(broker.Env) (broker.Verifier, error) {
 		switch {
 		case h.Get("Id") == "boom":
 			panic("boom")
+		case h.Get("Id") == "no secret":
+			return broker.Message{}, status.New(status.Unavailable, "", "there is no file /run/secret")
 		case h.Get("Signature") != fmt.Sprint(len(body)) || h.Get("Cookie") != "":
 			return broker.Message{}, errors.New("the signature is wrong")
 		}
@@ -74,6 +77,7 @@ func TestHook(t *testing.T) {
 			forged.Header["Signature"] = "0"
 			require.Equal(t, "the signature is wrong", n.Do(t, forged).Problem(t, http.StatusUnauthorized, "hook_unverified")["detail"])
 			n.Do(t, request("boom", "{}")).Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")
+			require.NotContains(t, n.Do(t, request("no secret", "{}")).Problem(t, http.StatusServiceUnavailable, "inlet_unavailable")["detail"], "/run")
 			n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/hooks/other"}).Problem(t, http.StatusNotFound, "no_route")
 			require.Contains(t, string(n.API.Document()), `"/hooks/bank"`)
 
@@ -113,10 +117,10 @@ func TestHookThatCannotStore(t *testing.T) {
 		return modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), l.module()},
 			modulestest.Inlets(hookInlet), modulestest.Delivery(change))
 	}
-	refused := func(n *modulestest.Node, status int, code string) {
+	refused := func(n *modulestest.Node, httpStatus int, code string) {
 		t.Helper()
 		reply := n.Do(t, request("last", `{"account":"ada"}`))
-		reply.Problem(t, status, code)
+		reply.Problem(t, httpStatus, code)
 		require.NotEmpty(t, reply.Header.Get("Retry-After"))
 	}
 	refused(start(new(ledger), func(s *events.Settings) { s.MinFree = 1 << 61 }), http.StatusInsufficientStorage, "storage_full")

@@ -73,7 +73,7 @@ func (in *inlet) block(reason string) (began bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	began = in.blocked.state == ""
-	in.blocked.set(failing, "messages cannot be stored: "+reason)
+	in.blocked.set(failing, reason)
 	in.blockedUntil = time.Now().Add(blockedFor)
 	return began
 }
