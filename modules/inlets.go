@@ -62,6 +62,16 @@ func newInletRun(
 	return hub.NewRun(params)
 }
 
+// sourcesOf returns the names of a module's inlets that read from a broker.
+func (p Placement) sourcesOf(module string) (names []string) {
+	for _, in := range p.Inlets {
+		if in.Module == module && in.Source != nil {
+			names = append(names, in.Name)
+		}
+	}
+	return names
+}
+
 // hookSurfaces returns the routes of the inlets that get their messages by HTTP, if the gateway is placed.
 func (p Placement) hookSurfaces() (parts []*part, err error) {
 	for _, in := range p.Inlets {

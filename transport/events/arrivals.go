@@ -3,9 +3,12 @@ package events
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"holon/transport/rendezvous"
 )
 
 // MaxPayload is the size of the largest payload that an event may have, in bytes.
@@ -56,6 +59,33 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		e := a.Event
 		o.topics[e.Topic].afterCommit(&e)(deliveries)
 	})
+}
+
+// inletMark stands before an inlet in the name of a node. No subscriber begins with it.
+const inletMark = "#"
+
+// withInlets adds to a node's name the inlets that fit.
+func withInlets(node string, inlets []string) string {
+	for _, inlet := range inlets {
+		if len(node)+len(inletMark)+len(inlet) < maxName {
+			node += "," + inletMark + inlet
+		}
+	}
+	return node
+}
+
+// Reads reports whether this node is the one that reads an inlet for all nodes that have it. For some seconds after one of them has
+// started, died or was frozen there may be none, or two.
+func (o *Outbox) Reads(inlet string) bool {
+	if o.share == nil || !lists(o.share.node, inletMark+inlet) {
+		return o.leads()
+	}
+	nodes := o.share.nodes.Load()
+	if nodes == nil {
+		return false
+	}
+	having := slices.DeleteFunc(slices.Clone(*nodes), func(node string) bool { return !lists(node, inletMark+inlet) })
+	return rendezvous.Owner("inlet", inlet, having) == o.share.node
 }
 
 // TidyArrivals removes old receipts until ctx ends. They are kept as long as those of the inbox. One node does it for all.

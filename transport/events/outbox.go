@@ -110,6 +110,8 @@ type OutboxParams struct {
 	// Outlets has those of the Subscribers that are outside the program, each with the number of deliveries beyond which its oldest are
 	// dropped. Their deliveries do not count towards Settings.MaxBacklog.
 	Outlets map[string]int
+	// Inlets are the names of the module's inlets on this node.
+	Inlets []string
 }
 
 // NewOutbox checks the topics against the subscribers and returns an outbox that delivers from Start on. Announcing
@@ -174,7 +176,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		}
 	}
 	if o.share != nil {
-		o.share.node = nameOf(p.Boot, o.lines)
+		o.share.node = withInlets(nameOf(p.Boot, o.lines), p.Inlets)
 	}
 	return o, errors.Join(errs...)
 }

@@ -29,10 +29,12 @@ const (
 // share is an outbox's part in a shared log.
 type share struct {
 	log PolledLog
-	// node names this run of the outbox: an id and subscribers, with commas between them.
+	// node names this run of the outbox: an id, subscribers and inlets, with commas between them.
 	node string
 	// leads says that this node has the first shard, which stands for work that one node is to do.
 	leads atomic.Bool
+	// nodes are those that delivered at the last heartbeat, nil before the first.
+	nodes atomic.Pointer[[]string]
 	// revision is the log's at the last heartbeat, nil before the first.
 	revision atomic.Pointer[Revision]
 }
@@ -167,6 +169,7 @@ func (o *Outbox) follow(h Heartbeat) (delivers bool) {
 		delivers = delivers || len(shards) > 0
 	}
 	s.leads.Store(owners[0] == s.node)
+	s.nodes.Store(&h.Nodes)
 	if !h.NextTimer.IsZero() && h.NextTimer.Sub(o.clock.now()) < 2*enlistEvery {
 		o.timers.now() // another node may have set it
 	}

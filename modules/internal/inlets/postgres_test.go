@@ -6,9 +6,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -60,6 +62,18 @@ func TestOneReplicaReceives(t *testing.T) {
 	first.host.PauseRelays()
 	first.await(t, "paused")
 	second.await(t, "receiving")
+}
+
+// Only one of the two can lead, and each has an inlet that the other lacks.
+func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
+	testenv.SkipIfShort(t)
+	s := setup{database: postgrestest.Database(t)}
+	t.Parallel()
+	first := start(t, s)
+	first.await(t, "receiving")
+	s.change = func(p *modules.Placement) { p.Inlets[0].Name = "shop" }
+	start(t, s).await(t, "receiving")
+	require.Never(t, func() bool { return first.state().State != "receiving" }, 1200*time.Millisecond, look, "beyond its next heartbeat")
 }
 
 func TestStoreOutlastsTheDatabase(t *testing.T) {

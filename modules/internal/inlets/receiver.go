@@ -16,7 +16,7 @@ const (
 	firstPause   = 250 * time.Millisecond
 	longestPause = 10 * time.Second
 	steadyAfter  = 5 * time.Second
-	// leaderEvery is how often a receiver looks whether its node leads.
+	// leaderEvery is how often a receiver looks whether it is its node's turn.
 	leaderEvery = 100 * time.Millisecond
 	// The pause after a failed write doubles between these two.
 	firstWritePause   = 50 * time.Millisecond
@@ -76,7 +76,7 @@ func (r *receiver) idle() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
 		return paused, "this node is draining (holon undrain)"
-	case !r.client.Shared() && !r.outbox.Leads():
+	case !r.client.Shared() && !r.outbox.Reads(r.Name):
 		return standby, "only one replica of the module receives, and it is not this one"
 	}
 	return "", ""
