@@ -82,7 +82,7 @@ func (s Sources) readSecret(path string) (string, error) {
 	text = trimLineEnd(strings.ReplaceAll(strings.TrimPrefix(fromUTF16(text), "\uFEFF"), "\r\n", "\n"))
 	switch {
 	case err != nil && !looksLikePath(path):
-		return "", errors.New("there is no such file: the variable takes the path of a file, not the secret itself")
+		return "", errors.New("there is no such file: this setting takes the path of a file, not the secret itself")
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("there is no file %q", path)
 	case errors.Is(err, syscall.EISDIR):

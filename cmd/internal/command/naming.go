@@ -30,7 +30,7 @@ func verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
 func explain(p program.Program, err error) (string, int) {
 	line, code := exit.Explain(err)
 	if rest, ok := strings.CutPrefix(line, "holon: "); ok {
-		line = p.Name + ": " + rest
+		line = p.Name + ": " + strings.ReplaceAll(rest, "\nholon: config error", "\n"+p.Name+": config error")
 	}
 	return text.Rename(line, p.Name), code
 }

@@ -73,7 +73,7 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	if err != nil {
 		total := h.unverified.Add(1)
 		h.unverifiedLog.Do(func() {
-			h.log.WarnContext(ctx, "a request to the inlet is refused, because it does not prove its sender", "err", err, "refused_so_far", total)
+			h.log.WarnContext(ctx, "the inlet refused a request that it could not verify", "err", err, "refused_so_far", total)
 		})
 		return none, status.New(status.Unauthenticated, "hook_unverified", "%s", err)
 	}
