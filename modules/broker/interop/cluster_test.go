@@ -125,18 +125,26 @@ func (c *cluster) deliveries(t testing.TB, filter url.Values) []deliveryRow {
 	return r.Items
 }
 
-// settled returns an error unless the subscriber has no open delivery.
-func (c *cluster) settled(ctx context.Context, subscriber string) error {
+// open returns the number of a subscriber's open deliveries.
+func (c *cluster) open(t testing.TB, subscriber string) (n int) {
+	t.Helper()
 	var backlog struct{ Items []backlogRow }
-	if err := c.get(ctx, c.any().admin+"/events/backlog", &backlog); err != nil {
-		return err
-	}
+	require.NoError(t, c.get(t.Context(), c.any().admin+"/events/backlog", &backlog))
 	for _, b := range backlog.Items {
-		if b.Subscriber == subscriber && b.Open > 0 {
-			return fmt.Errorf("%s has %d open deliveries", subscriber, b.Open)
+		if b.Subscriber == subscriber {
+			n += b.Open
 		}
 	}
-	return nil
+	return n
+}
+
+// awaitNone returns when a count has gone down to 0.
+func awaitNone(t testing.TB, what string, count func() int) {
+	t.Helper()
+	await(t, "the last of the "+what, func() error {
+		n := count()
+		return unless(n == 0, "%d are left", n)
+	})
 }
 
 // metric returns the sum of the series that have the name and a label with the value, over all nodes.

@@ -17,18 +17,18 @@ import (
 // The servers for webhooks and EventBridge run in this process, and have their connections cut instead.
 func TestKills(t *testing.T) {
 	testenv.Proof(t)
-	rounds, pace := 1, 100*time.Millisecond
+	rounds := 1
 	if testenv.Proving() {
-		rounds, pace = 5, 40*time.Millisecond
+		rounds = 5
 	}
 	s := startStage(t, "", false)
 	out, in := map[*link]*load{}, map[*link]*load{}
 	var all loads
 	for _, l := range s.links {
-		out[l] = l.loadOutlet(t, pace)
+		out[l] = l.loadOutlet(t)
 		all = append(all, out[l])
 		if l.source != nil {
-			in[l] = l.loadInlet(t, pace)
+			in[l] = l.loadInlet(t)
 			all = append(all, in[l])
 		}
 	}
@@ -66,6 +66,9 @@ func TestKills(t *testing.T) {
 	})
 }
 
+// loadPace gives 120 events a second for each of the 14 loads. With much more, two busy cores fall ever further behind.
+const loadPace = 100 * time.Millisecond
+
 // load sends one batch after the other. It repeats a batch until that is confirmed, as a client does whose request may have been lost.
 type load struct {
 	name, prefix string
@@ -83,8 +86,8 @@ type load struct {
 	resent int
 }
 
-func (l *link) loadOutlet(t *testing.T, pace time.Duration) *load {
-	return startLoad(t, pace, &load{
+func (l *link) loadOutlet(t *testing.T) *load {
+	return startLoad(t, &load{
 		name: l.outlet, prefix: "out/",
 		send: func(ctx context.Context, id string, changes []change) error {
 			return l.post(ctx, announcement{ID: id, Topic: l.topic, Changes: changes})
@@ -99,8 +102,8 @@ func (l *link) loadOutlet(t *testing.T, pace time.Duration) *load {
 	})
 }
 
-func (l *link) loadInlet(t *testing.T, pace time.Duration) *load {
-	return startLoad(t, pace, &load{
+func (l *link) loadInlet(t *testing.T) *load {
+	return startLoad(t, &load{
 		name: "inlet " + l.kind, prefix: l.kind + "/",
 		send: func(ctx context.Context, _ string, changes []change) error {
 			return l.source.send(ctx, cloudEvents(changes))
@@ -112,7 +115,7 @@ func (l *link) loadInlet(t *testing.T, pace time.Duration) *load {
 	})
 }
 
-func startLoad(t *testing.T, pace time.Duration, l *load) *load {
+func startLoad(t *testing.T, l *load) *load {
 	stopped := make(chan struct{})
 	l.stop, l.done, l.sent = sync.OnceFunc(func() { close(stopped) }), make(chan struct{}), history{}
 	t.Cleanup(func() {
@@ -121,7 +124,7 @@ func startLoad(t *testing.T, pace time.Duration, l *load) *load {
 	})
 	go func() {
 		defer close(l.done)
-		keys, tick := keysOf(l.prefix, 24), time.NewTicker(pace)
+		keys, tick := keysOf(l.prefix, 24), time.NewTicker(loadPace)
 		defer tick.Stop()
 		for i := 0; ; i++ {
 			select {

@@ -2,6 +2,7 @@ package interop
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -110,21 +111,30 @@ func recording(name, subscriber string, topic contract.Topic[change]) modules.Mo
 }
 
 type recorder struct {
-	store  *storage.Queries[storage.DBTX]
+	store  *storage.Queries[recorderQueries]
 	outbox *events.Outbox
 }
 
+// recorderQueries has the handler's statement prepared, as generated queries do. A slow handler would lower the benchmarks' aim.
+type recorderQueries struct {
+	storage.DBTX
+	record *sql.Stmt
+}
+
 func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
-	return &recorder{storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }), outbox}
+	return &recorder{outbox: outbox, store: storage.Bind(db, func(ctx context.Context, db storage.DBTX) (recorderQueries, error) {
+		record, err := db.PrepareContext(ctx, "INSERT INTO effects VALUES ($1, (SELECT coalesce(max(place), 0) + 1 FROM effects WHERE key = $1), $2)")
+		return recorderQueries{db, record}, err
+	})}
 }
 
 // record appends to the key's effects. It does not look at the version, so a repeat or a wrong order shows.
 func (r *recorder) record(ctx context.Context, c change) error {
-	sql, err := r.store.Within(ctx)
+	q, err := r.store.Within(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = sql.ExecContext(ctx, "INSERT INTO effects VALUES ($1, (SELECT coalesce(max(place), 0) + 1 FROM effects WHERE key = $1), $2)", c.Key, c.Version)
+	_, err = q.record.ExecContext(ctx, c.Key, c.Version)
 	return err
 }
 
@@ -156,8 +166,8 @@ func (r *recorder) announce(_ http.ResponseWriter, req *http.Request) error {
 	if err := json.NewDecoder(req.Body).Decode(&a); err != nil {
 		return err
 	}
-	return r.store.Write(req.Context(), func(ctx context.Context, sql storage.DBTX) error {
-		result, err := sql.ExecContext(ctx, "INSERT INTO requests VALUES ($1) ON CONFLICT DO NOTHING", a.ID)
+	return r.store.Write(req.Context(), func(ctx context.Context, q recorderQueries) error {
+		result, err := q.ExecContext(ctx, "INSERT INTO requests VALUES ($1) ON CONFLICT DO NOTHING", a.ID)
 		if err != nil {
 			return err
 		}
@@ -181,9 +191,9 @@ const withPrefix = " FROM effects WHERE substr(key, 1, length($1)) = $1"
 // effects responds with the history of the keys that begin with the parameter prefix.
 func (r *recorder) effects(w http.ResponseWriter, req *http.Request) error {
 	var h history
-	err := r.store.Read(req.Context(), func(ctx context.Context, sql storage.DBTX) error {
+	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
 		h = history{}
-		rows, err := sql.QueryContext(ctx, "SELECT key, version"+withPrefix+" ORDER BY key, place", req.FormValue("prefix"))
+		rows, err := q.QueryContext(ctx, "SELECT key, version"+withPrefix+" ORDER BY key, place", req.FormValue("prefix"))
 		if err != nil {
 			return err
 		}
@@ -205,8 +215,8 @@ func (r *recorder) effects(w http.ResponseWriter, req *http.Request) error {
 
 func (r *recorder) count(w http.ResponseWriter, req *http.Request) error {
 	var n int
-	err := r.store.Read(req.Context(), func(ctx context.Context, sql storage.DBTX) error {
-		return sql.QueryRowContext(ctx, "SELECT count(*)"+withPrefix, req.FormValue("prefix")).Scan(&n)
+	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
+		return q.QueryRowContext(ctx, "SELECT count(*)"+withPrefix, req.FormValue("prefix")).Scan(&n)
 	})
 	if err != nil {
 		return err
@@ -216,7 +226,7 @@ func (r *recorder) count(w http.ResponseWriter, req *http.Request) error {
 
 // hold keeps a write transaction open from the response's header until the client leaves. With files, all other writes wait for it.
 func (r *recorder) hold(w http.ResponseWriter, req *http.Request) error {
-	return r.store.Write(context.WithoutCancel(req.Context()), func(context.Context, storage.DBTX) error {
+	return r.store.Write(context.WithoutCancel(req.Context()), func(context.Context, recorderQueries) error {
 		w.Header().Set("Content-Type", "text/event-stream")
 		err := http.NewResponseController(w).Flush()
 		<-req.Context().Done()

@@ -83,17 +83,14 @@ func (l *link) awaitArrival(t testing.TB, prefix string, want history) (repeats 
 
 func (l *link) awaitSettled(t testing.TB) {
 	t.Helper()
-	await(t, "an empty backlog", func() error { return l.settled(t.Context(), l.outlet) })
+	awaitNone(t, "open deliveries", func() int { return l.open(t, l.outlet) })
 }
 
 // awaitEffects requires that the keys with a prefix have these effects when the inlet has acknowledged everything.
 func (l *link) awaitEffects(t testing.TB, prefix string, want history) {
 	t.Helper()
-	await(t, "the acknowledgements", func() error {
-		n := l.source.unacknowledged(t)
-		return unless(n == 0, "%d are missing", n)
-	})
-	await(t, "the deliveries of "+prefix, func() error { return l.settled(t.Context(), "till.payments") })
+	awaitNone(t, "unacknowledged messages", func() int { return l.source.unacknowledged(t) })
+	awaitNone(t, "open payments", func() int { return l.open(t, "till.payments") })
 	require.NoError(t, l.effects(t.Context(), prefix, want))
 }
 
