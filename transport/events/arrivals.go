@@ -1,6 +1,7 @@
 package events
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -59,6 +60,15 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		e := a.Event
 		o.topics[e.Topic].afterCommit(&e)(deliveries)
 	})
+}
+
+// badMessage returns an error if a payload is a message that an inlet has stored as text, with the reason in its first line.
+func badMessage(data []byte) error {
+	text, bad := bytes.CutPrefix(data, []byte("bad message: "))
+	if !bad {
+		return nil
+	}
+	return fmt.Errorf("%w: drop this event, and have its message sent again: %s", errHopeless, brief(string(text), maxReason))
 }
 
 // inletMark stands before an inlet in the name of a node. No subscriber begins with it.

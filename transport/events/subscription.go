@@ -38,6 +38,9 @@ func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Con
 // typed decodes an event's payload. Unknown fields are ignored: the other side may be a release newer.
 func typed[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
 	return func(ctx context.Context, event *Event) error {
+		if err := badMessage(event.Data); err != nil {
+			return err
+		}
 		var e E
 		if err := json.Unmarshal(event.Data, &e); err != nil {
 			return fmt.Errorf("%w: decode %s: %w", errHopeless, event.Topic, err)

@@ -74,7 +74,7 @@ func (r *reader) read(m broker.Message) *events.Arrival {
 	}
 	if err := cmp.Or(unreadable, r.unusable(e, topic)); err != nil {
 		// It can never have an effect, so its receipt must not stop the message when it is sent again after a correction.
-		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), defused(e.Data)
+		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), defused(err.Error(), e.Data)
 		return a
 	}
 	a.Event.Data = bytes.Clone(e.Data) // watchers get it after the receiver has its buffer back
@@ -117,13 +117,14 @@ func cause(a *events.Arrival) string {
 	}
 }
 
-// defused returns data as text that operators can read and that is not JSON, so that no handler can decode it.
-func defused(data []byte) []byte {
+// defused returns data as text that operators can read and that is not JSON, so that no handler can decode it. The first line has the reason,
+// which package events finds there after a retry.
+func defused(reason string, data []byte) []byte {
 	text := string(data[:min(len(data), events.MaxPayload)])
 	if !utf8.Valid(data) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
 		text = strconv.Quote(text)
 	}
-	text = "bad message: " + text
+	text = "bad message: " + reason[:min(len(reason), maxReason)] + "\n" + text
 	return []byte(strings.ToValidUTF8(text[:min(len(text), events.MaxPayload)], ""))
 }
 

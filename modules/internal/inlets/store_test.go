@@ -67,18 +67,19 @@ func TestBadMessagesAreParked(t *testing.T) {
 		n := start(t, s)
 		const good = `{"account":"ada","n":1}`
 		paid := func(id, data string) broker.Message { return cloud("/bank", id, "paid", data) }
+		const unusable = 8 // the first ones are stored as text
 		bad := []struct {
 			message         broker.Message
 			reason, payload string
 		}{
-			{paid("1", `{"account":`), "the data is not JSON", `bad message: {"account":`},
-			{paid("2", "\xff\x00\x1b"), "it is not UTF-8", `bad message: "\xff\x00\x1b"`},
-			{paid("3", ""), "no data", "bad message: "},
-			{paid("4", " null"), "no data", "bad message:  null"},
-			{cloud("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, "bad message: " + good},
-			{broker.Message{ID: "6", Body: []byte(good)}, "the message has no type", "bad message: " + good},
-			{paid("7", good+strings.Repeat(" ", 256<<10)), "an event may have 256 KiB", ("bad message: " + good + strings.Repeat(" ", 256<<10))[:256<<10]},
-			{cloud("", "8", "paid", good), "the CloudEvent has no source", "bad message: " + good},
+			{paid("1", `{"account":`), "the data is not JSON", `{"account":`},
+			{paid("2", "\xff\x00\x1b"), "it is not UTF-8", `"\xff\x00\x1b"`},
+			{paid("3", ""), "no data", ""},
+			{paid("4", " null"), "no data", " null"},
+			{cloud("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, good},
+			{broker.Message{ID: "6", Body: []byte(good)}, "the message has no type", good},
+			{paid("7", good+strings.Repeat(" ", 256<<10)), "an event may have 256 KiB", good + strings.Repeat(" ", 256<<10)},
+			{cloud("", "8", "paid", good), "the CloudEvent has no source", good},
 			{paid("9", `{"account":7}`), "does not fit topic pay.settled: json: cannot unmarshal number", `{"account":7}`},
 			{paid("10", `{"n":10}`), "missing or empty", `{"n":10}`},
 			{paid("11", `{"account":"boom","n":11}`), "panic: no such account", `{"account":"boom","n":11}`},
@@ -93,7 +94,10 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.Len(t, parked, len(bad))
 		for i, b := range bad {
 			require.Contains(t, parked[i].Reason, b.reason)
-			require.Equal(t, b.payload, n.payload(t, parked[i]), b.reason)
+			if i < unusable {
+				b.payload = "bad message: " + parked[i].Reason + "\n" + b.payload
+			}
+			require.Equal(t, b.payload[:min(len(b.payload), 256<<10)], n.payload(t, parked[i]), b.reason)
 		}
 		n.store(t, batch[:len(batch)-1]...) // all that have an id
 		require.Equal(t, [4]int64{1, 11, 12, 0}, n.counts())
@@ -108,7 +112,11 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.NoError(t, err)
 		n.settle(t)
 		require.ElementsMatch(t, []payment{{"ada", 2}, {"", 10}, {"boom", 11}, {"ada", 1}}, n.booked.all())
-		require.Len(t, n.entries(t, events.Parked), 9)
+		again := n.entries(t, events.Parked)
+		require.Len(t, again, unusable+1)
+		for i, e := range again[:unusable] {
+			require.Contains(t, e.Reason, "drop this event, and have its message sent again: "+parked[i].Reason)
+		}
 
 		// A corrected message is taken if the bad one could never have an effect.
 		n.store(t, paid("5", `{"account":"eve","n":5}`), paid("10", `{"account":"eve","n":10}`))
