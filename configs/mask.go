@@ -10,7 +10,7 @@ import (
 var keyOf = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 
 // secretKey finds the secrets of settings that the program does not have, such as those of a broker that it does not link.
-var secretKey = regexp.MustCompile(`(?i)(^|_)(secrets?|password|authorization|secret_access_key|session_token)$`)
+var secretKey = regexp.MustCompile(`(?i)(^|[_-])(secrets?|password|authorization|secret_access_key|session_token|api[_-]?key)$`)
 
 // mask cuts a line, given by its index, before a secret. It goes by the text alone, for it must hold in a file that is
 // no YAML, and where in doubt it cuts: a secret is what follows its key on the line, what is indented below that, and
@@ -36,10 +36,13 @@ func (s *source) mask(line int) (text string, masked bool) {
 		orphan, depth = false, min(depth, indent(above))
 	}
 	if safe := HideSecrets(text); safe != text {
-		before, _, _ := strings.Cut(safe, hidden)
-		return before, true
+		text, _, _ = strings.Cut(safe, hidden)
+		masked = true
 	}
-	return text, false
+	if at := strings.Index(text, "://"); at >= 0 && s.st.namedOf(section) != nil { // a webhook's URL is a secret under a wrong key too
+		return text[:at+len("://")], true
+	}
+	return text, masked
 }
 
 // sectionOf returns the top-level setting or group that a line stands in, and "" where that is not clear.

@@ -136,6 +136,8 @@ func TestRefusalsOfNamedGroups(t *testing.T) {
 		{name: "secret", file: "suppliers:\n  dairy: {days: x, van: {route: hunter2}}\n"},
 		{name: "secret in a mistyped section", file: "supliers: {dairy: {van: {route: hunter2}}}\n"},
 		{name: "secret in what is not YAML", file: "buyers:\n  ada:\n    password: \"hunter2\n"},
+		{name: "secret URL in place of a group", file: "suppliers:\n  dairy:\n    van: https://example.com/hunter2\n"},
+		{name: "secret in an unknown group", file: "suppliers:\n  dairy:\n    headers: {X-Api-Key: hunter2}\n"},
 		{name: "the same name elsewhere is not secret", file: suppliers + "http:\n  route: north\n"},
 	} {
 		s := withFile(t, row.file, row.env)
