@@ -91,9 +91,17 @@ type office struct {
 // openOffice runs a node that parks what was refused twice.
 func openOffice(t *testing.T) *office {
 	t.Helper()
-	o := &office{person: person{t: t}, clerk: &clerk{}, program: tested, dir: t.TempDir()}
-	file := configFile(t, t.TempDir(), "delivery: {retry: 1ms}")
+	o := &office{person: person{t: t}, clerk: &clerk{}, program: tested}
 	o.program.Modules = append(slices.Clone(tested.Modules), o.clerk.module())
+	o.open(t, "delivery: {retry: 1ms}")
+	return o
+}
+
+// open runs the program in this process, with a configuration, until the test ends.
+func (o *office) open(t *testing.T, config string) {
+	t.Helper()
+	o.dir = t.TempDir()
+	file := configFile(t, t.TempDir(), config)
 	var output lockedBuffer
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	code := make(chan int, 1)
@@ -113,7 +121,6 @@ func openOffice(t *testing.T) *office {
 		o.url, o.admin, o.key = "http://"+s.Addresses["http"], s.Addresses["admin"], recorded[0].Token
 		return true
 	}, 30*time.Second, 10*time.Millisecond, "%s", &output)
-	return o
 }
 
 // order places orders of a new account and returns the account's id.

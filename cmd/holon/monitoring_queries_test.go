@@ -3,10 +3,12 @@
 package main
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io/fs"
 	"net/http/httptest"
 	"os"
 	"os/exec"
@@ -16,13 +18,18 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
+	"holon/modules"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+	"holon/transport/events"
 )
 
 // monitored is the program of the backlog example on PostgreSQL, with a Prometheus that has the shipped configuration.
@@ -52,7 +59,7 @@ func TestShippedQueries(t *testing.T) {
 		m.start(name, name[:len(name)-2])
 	}
 	m.start("gateway-2", "gateway", publicCertificate(t)...)
-	m.scrape()
+	m.scrape(bankMetrics(t))
 	ada.register("ada@example.com")
 
 	orders, backlog := adapterQuery(t, "order-1", "order-2"), scaledObjectQuery(t)
@@ -98,10 +105,7 @@ func TestShippedQueries(t *testing.T) {
 	m.requireSeries(orders)
 	m.requireSeries(backlog)
 	for _, rule := range shippedAlerts(t) {
-		// This program has no brokers. TestOperatorSeesBrokers in cmd/internal/command looks for those series.
-		if !strings.Contains(rule.Expr, "holon_outlet_") && !strings.Contains(rule.Expr, "holon_inlet_") {
-			m.requireSeries(rule.Expr)
-		}
+		m.requireSeries(rule.Expr)
 	}
 	for query, labels := range dashboardQueries(t) {
 		m.requireSeries(query)
@@ -138,18 +142,50 @@ func publicCertificate(t *testing.T) []string {
 	return []string{"HOLON_GATEWAY_TLS_CERT_FILE=" + file, "HOLON_GATEWAY_TLS_KEY_FILE=" + file}
 }
 
+// bankMetrics returns the address of the metrics of a module with an outlet and an inlet, which the example lacks. Nothing is sent.
+func bankMetrics(t *testing.T) string {
+	t.Helper()
+	topic := func(name string) contract.Topic[string] {
+		return contract.Topic[string]{Name: name, Schema: 1, Key: func(s string) string { return s }}
+	}
+	paid, told := topic("bank.paid"), topic("bank.told")
+	listener := contract.Subscriber{Name: "bank.listener", Topics: []contract.AnyTopic{told}}
+	p := tested
+	p.Brokers = brokers()
+	p.Modules = []modules.Module{{
+		Name: "bank", About: "payments", Contract: contract.Contract{Module: "bank", Major: 1, Topics: []contract.AnyTopic{paid, told}},
+		Public: []contract.AnyTopic{paid}, Inbound: []contract.AnyTopic{told}, Subscribers: []contract.Subscriber{listener},
+		Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) {
+				return fstest.MapFS{"00001_bank.sql": {Data: []byte("-- +goose Up\nCREATE TABLE payments (id text NOT NULL);\n")}}, nil
+			}),
+			modules.Subscriptions(func() []events.Subscription {
+				return []events.Subscription{events.Subscribe(listener, events.On(told, func(context.Context, string) error { return nil }))}
+			})),
+	}}
+	secret := "whsec_" + strings.Repeat("A", 32)
+	o := &office{program: p}
+	o.open(t, `outlets: {partner: {topics: [bank.paid], webhook: {url: "http://127.0.0.1:1", secret: `+secret+"}}}\n"+
+		"inlets: {payments: {topic: bank.told, webhook: {secret: "+secret+"}}}")
+	return o.admin
+}
+
 // scrape starts Prometheus with the shipped configuration. In place of DNS, it gets the nodes with the labels that Kubernetes and the
 // Prometheus Operator would give them, and the relabelings of the PodMonitor.
-func (m *monitored) scrape() {
+func (m *monitored) scrape(bank string) {
 	m.t.Helper()
 	var targets []any
-	for _, n := range m.nodes {
-		component, _, _ := strings.Cut(n.name, "-")
-		targets = append(targets, map[string]any{"targets": []string{n.Admin}, "labels": map[string]string{
-			"job": "holon/holon", "namespace": "holon", "pod": n.name, "container": "holon", "endpoint": "health",
-			"__meta_kubernetes_pod_name": n.name, "__meta_kubernetes_pod_label_app_kubernetes_io_component": component,
+	add := func(name, admin string) {
+		component, _, _ := strings.Cut(name, "-")
+		targets = append(targets, map[string]any{"targets": []string{admin}, "labels": map[string]string{
+			"job": "holon/holon", "namespace": "holon", "pod": name, "container": "holon", "endpoint": "health",
+			"__meta_kubernetes_pod_name": name, "__meta_kubernetes_pod_label_app_kubernetes_io_component": component,
 		}})
 	}
+	for _, n := range m.nodes {
+		add(n.name, n.Admin)
+	}
+	add("bank-1", bank)
 	list, err := json.Marshal(targets)
 	require.NoError(m.t, err)
 	_, relabelings, _ := strings.Cut(exampleText(m.t, "monitoring/pod-monitor.yaml"), "relabelings:")
@@ -161,7 +197,7 @@ func (m *monitored) scrape() {
 		discovery, "static_configs: "+string(list)+"\n    relabel_configs:"+relabelings, "interval: 15s", "interval: 1s",
 		"- alerts.yaml", "- "+examplePath(m.t, "monitoring/alerts.yaml")))
 	m.await(`sum by (component) (up{job="holon",namespace="holon"})`,
-		"component=gateway 2", "component=invoice 2", "component=order 2", "component=user 1")
+		"component=bank 1", "component=gateway 2", "component=invoice 2", "component=order 2", "component=user 1")
 }
 
 // until repeats a query until its result is right, and returns that.

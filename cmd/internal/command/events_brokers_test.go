@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -210,9 +209,9 @@ inlets:
 		o.typed(exit.OK, "describe --config "+config))
 
 	run := "run --config " + config + " --admin-addr 127.0.0.1:0 --node-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0"
-	first := o.await(o.background(run+" --name a -m shop").String, `(?s)Admin +(\S+).*gossip on (\S+)\).*`+
+	first := o.await(o.background(run+" --name a -m shop").String, `(?s)gossip on (\S+)\).*`+
 		`Outlet +both to switched queue all +\(shop.noted\)\n +Inlet +bank from switched queue payments +\(shop.told\)\n`)
-	o.await(o.background(run+" --name b -m stock --join "+first[2]).String, "node ready")
+	o.await(o.background(run+" --name b -m stock --join "+first[1]).String, "node ready")
 	tail := o.background("events tail --subscriber outlet.both --node a")
 
 	// The broker is away.
@@ -233,7 +232,6 @@ inlets:
 		require.Regexp(t, pattern, top)
 	}
 	require.NotContains(t, top, "nowhere")
-	requireAlertSeries(t, first[1])
 
 	// It is back. The commands find the nodes that have events for an outlet, and name a module that they leave out.
 	b.away.Store(false)
@@ -273,25 +271,6 @@ inlets:
 	o.typed(exit.OK, "schedules run shop.note --node a")
 	o.await(tail.String, `(?s)shop.noted.*shop.noted`)
 	require.NotContains(t, tail.String(), "shop.told")
-}
-
-// requireAlertSeries requires that a node exports the series on outlets and inlets that the shipped alerts read.
-func requireAlertSeries(t *testing.T, url string) {
-	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/metrics", nil)
-	require.NoError(t, err)
-	r.Close = true
-	answer, err := http.DefaultClient.Do(r)
-	require.NoError(t, err)
-	defer answer.Body.Close()
-	metrics, err := io.ReadAll(answer.Body)
-	require.NoError(t, err)
-	alerts, err := os.ReadFile("../../../configs/examples/monitoring/alerts.yaml")
-	require.NoError(t, err)
-	for name, series := range map[string]string{"holon_outlet_dropped_total": `{module="shop",outlet="both"} 0`, "holon_inlet_failing": `{inlet="bank"} 1`} {
-		require.Contains(t, string(alerts), name)
-		require.Contains(t, string(metrics), name+series)
-	}
 }
 
 func TestRestoreWarnsOfBrokers(t *testing.T) {
