@@ -5,21 +5,21 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"strings"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"holon/configs"
+	"holon/modules/broker/internal/cleartext"
+	"holon/modules/broker/internal/pattern"
 )
 
 // Watermill makes a [Kind] from the Publisher and Subscriber of any watermill package. docs/brokers/other.md has an example, and lists the
 // guarantees that depend on the package.
 //
-// The functions may connect. They are first called when the client is needed, and again after a failure. Their context ends when the
-// client is no longer used, also if they return an error.
+// The functions may connect, and must then give up after a while. They are first called when the client is needed, and again after a failure.
+// Their context ends when the client is no longer used, also if they return an error.
 type Watermill struct {
 	// Name is the key of the broker's settings in an outlet or an inlet, such as nats.
 	Name string
@@ -36,7 +36,7 @@ type WatermillConfig struct {
 	URL string
 	// Password has been read from its file, if the settings name one.
 	User, Password string
-	// TLS is nil unless the settings ask for TLS. Otherwise the function must use it.
+	// TLS is nil for a connection without TLS. Otherwise the function must use it.
 	TLS *tls.Config
 	// Topic is the setting topic. That of an outlet may contain {topic}.
 	Topic string
@@ -62,12 +62,12 @@ func (w Watermill) Kind() Kind {
 // watermillTarget is the settings of an outlet.
 type watermillTarget struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
-	User         string `yaml:"user" help:"user to log in as"`
+	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
 	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
-	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS          TLS    `yaml:"tls"`
-	Insecure     bool   `yaml:"insecure" help:"allow credentials to be sent without TLS to a host that is not loopback"`
+	Insecure     bool   `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Topic        string `yaml:"topic" help:"the broker's topic to publish to; {topic} in it stands for the event's topic"`
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
 	Mode         Mode   `yaml:"mode" help:"structured puts the CloudEvents attributes into the payload, and binary puts them into the metadata"`
@@ -80,7 +80,7 @@ func (t *watermillTarget) shared() watermillSettings {
 }
 
 func (t *watermillTarget) Validate() error {
-	return errors.Join(t.shared().validate(), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
+	return errors.Join(t.shared().validate(pattern.Topic), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
 }
 
 func (t *watermillTarget) String() string { return t.shared().String() }
@@ -88,12 +88,12 @@ func (t *watermillTarget) String() string { return t.shared().String() }
 // watermillSource is the settings of an inlet.
 type watermillSource struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
-	User         string `yaml:"user" help:"user to log in as"`
+	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
 	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
-	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS          TLS    `yaml:"tls"`
-	Insecure     bool   `yaml:"insecure" help:"allow credentials to be sent without TLS to a host that is not loopback"`
+	Insecure     bool   `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Topic        string `yaml:"topic" help:"the broker's topic to subscribe to"`
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
 	Group        string `yaml:"group" help:"consumer group or durable subscription, if the broker has those"`
@@ -119,34 +119,20 @@ type watermillSettings struct {
 	create                            bool
 }
 
-func (s watermillSettings) encrypted() bool { return s.useTLS || s.tls != TLS{} }
+func (s watermillSettings) encrypted() bool {
+	policy := cleartext.Policy{Asked: s.useTLS || s.tls != TLS{}, Credentials: s.user+s.password+s.passwordFile != "", Insecure: s.insecure}
+	return policy.Encrypts(strings.Split(s.url, ",")...)
+}
 
-func (s watermillSettings) validate() error {
-	var errs []error
-	switch {
-	case strings.Contains(s.url, "@"):
+func (s watermillSettings) validate(placeholders ...string) error {
+	errs := []error{pattern.Check("topic", s.topic, placeholders...)}
+	if strings.Contains(s.url, "@") {
 		errs = append(errs, configs.Invalid("url", "must have no user or password: move them to the settings user and password_file"))
-	case s.user+s.password+s.passwordFile != "" && !s.encrypted() && !s.insecure && !onLoopback(s.url):
-		errs = append(errs, configs.Invalid("use_tls", "is off, so credentials would cross the network in the clear: set use_tls or insecure to true"))
 	}
 	if s.topic == "" {
 		errs = append(errs, configs.Invalid("topic", "is missing: name the broker's topic"))
 	}
 	return errors.Join(errs...)
-}
-
-// onLoopback reports whether all addresses in a list with commas are on loopback. Each is a URL or host:port.
-func onLoopback(addresses string) bool {
-	for address := range strings.SplitSeq(addresses, ",") {
-		if !strings.Contains(address, "://") {
-			address = "//" + address
-		}
-		u, err := url.Parse(address)
-		if err != nil || !strings.EqualFold(u.Hostname(), "localhost") && !net.ParseIP(u.Hostname()).IsLoopback() {
-			return false
-		}
-	}
-	return true
 }
 
 func (s watermillSettings) String() string {

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/modules/broker/internal/binding"
 )
 
 // watermillBatch is the most messages that are stored at once.
@@ -117,22 +121,17 @@ func storeAll(ctx context.Context, arrived <-chan *message.Message, sink Sink) e
 	return ctx.Err()
 }
 
-// fromWatermill accepts the prefixes of the CloudEvents bindings for HTTP, NATS, Kafka and AMQP.
+// fromWatermill accepts the prefixes of all bindings. It sorts the names, so that a message with two prefixes always gets the same id.
 func fromWatermill(from *message.Message) Message {
 	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata))}
-	for name, value := range from.Metadata {
-		switch name = strings.ToLower(name); name {
+	for _, name := range slices.Sorted(maps.Keys(from.Metadata)) {
+		switch value := from.Metadata[name]; strings.ToLower(name) {
 		case "content-type":
 			m.ContentType = value
 		case "partitionkey":
 			m.Key = value
-		case "traceparent":
-			m.Attributes[name] = value
-		}
-		for _, prefix := range [...]string{"ce-", "ce_", "cloudevents_", "cloudevents:"} {
-			if attribute, ok := strings.CutPrefix(name, prefix); ok {
-				m.Attributes[attribute] = value
-			}
+		default:
+			binding.Read(m.Attributes, name, value, binding.HTTP, binding.Kafka, binding.AMQP, binding.AMQPColon)
 		}
 	}
 	return m

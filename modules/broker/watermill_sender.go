@@ -1,16 +1,17 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/modules/broker/internal/binding"
+	"holon/modules/broker/internal/pattern"
 )
 
 const (
@@ -147,7 +148,7 @@ func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, ba
 		case slots <- struct{}{}:
 			i, e := started, batch[started]
 			started++
-			topic, m := strings.ReplaceAll(s.target.Topic, "{topic}", e.Type()), toWatermill(e, s.target.Mode)
+			topic, m := pattern.Fill(s.target.Topic, e.Type(), ""), toWatermill(e, s.target.Mode)
 			m.SetContext(ctx)
 			s.calls.Go(func() {
 				defer func() { <-s.slots }()
@@ -193,18 +194,13 @@ func recovered(f func() error) (err error) {
 func toWatermill(e Event, mode Mode) *message.Message {
 	m := message.NewMessage(e.ID(), e.Data)
 	m.Metadata["partitionkey"] = e.Key()
-	if parent := e.Attributes["traceparent"]; parent != "" {
-		m.Metadata["traceparent"] = parent
+	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == Structured) {
+		m.Metadata[name] = value
 	}
 	if mode == Structured {
 		m.Metadata["content-type"], m.Payload = StructuredType, e.Structured()
-		return m
-	}
-	m.Metadata["content-type"] = cmp.Or(e.Attributes["datacontenttype"], "application/json")
-	for name, value := range e.Attributes {
-		if name != "datacontenttype" {
-			m.Metadata["ce-"+name] = value
-		}
+	} else {
+		m.Metadata["content-type"] = binding.ContentType(e.Attributes)
 	}
 	return m
 }

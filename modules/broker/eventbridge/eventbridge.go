@@ -44,7 +44,7 @@ type target struct {
 	CheckBusEvery       time.Duration `yaml:"check_bus_every" help:"how often to check that the bus exists, as EventBridge drops events for a missing one; 0s means never"`
 	Concurrency         int           `yaml:"concurrency" help:"most calls at once from each module of a node; a call has up to 10 events"`
 	Timeout             time.Duration `yaml:"timeout" help:"how long a call may take"`
-	Insecure            bool          `yaml:"insecure" help:"allow an http:// endpoint that is not loopback"`
+	Insecure            bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	TLS                 broker.TLS    `yaml:"tls" help:"certificates for the endpoint"`
 }
 
@@ -71,7 +71,7 @@ func (t *target) Validate() error {
 		errs = append(errs, configs.Invalid("region", "is %s, but the bus is in %s: remove region", t.Region, ofBus))
 	}
 	if t.Endpoint != "" {
-		_, err := endpoint.Parse("endpoint", t.Endpoint, t.Insecure)
+		_, err := endpoint.Parse("endpoint", t.Endpoint, t.TLS, t.Insecure)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -105,7 +105,7 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 	}
 	c := &clients{config: sdk, endpoint: t.Endpoint, transport: endpoint.Transport(tlsConfig, t.Concurrency, true)}
 	if url := c.with(aws.Credentials{}).Options().BaseEndpoint; url != nil && t.Endpoint == "" {
-		if _, err := endpoint.Parse("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.Insecure); err != nil {
+		if _, err := endpoint.Parse("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.TLS, t.Insecure); err != nil {
 			return nil, err
 		}
 	}

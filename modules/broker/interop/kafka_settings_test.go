@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"holon/modules/broker/internal/cleartext"
 	"holon/modules/broker/kafka"
 	"holon/modules/modulestest/testenv"
 )
@@ -25,11 +26,11 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 		"brokers: [localhost], topic: t":                  `such as kafka-1:9092, not "localhost"`,
 		`brokers: [":9092"], topic: t`:                    `such as kafka-1:9092, not ":9092"`,
 		at + "mode: binary":                               "topic must be set",
-		at + `topic: "shop.{type}"`:                       "an outlet may use {topic}",
+		at + `topic: "shop.{type}"`:                       "unknown placeholder {type}: use {topic}",
 		at + "topic: t, mode: json":                       "binary, structured",
 		at + "topic: t, compression: brotli":              "gzip, lz4, none, snappy, zstd",
 		at + "topic: t, max_bytes: 1GiB":                  "max_bytes must be between",
-		at + "topic: t, replicas: -1":                     "replicas must be between",
+		at + "topic: t, replication_factor: -1":           "replication_factor must be between",
 		at + "topic: t, sasl: {user: u}":                  "plain, scram-sha-256, scram-sha-512",
 		at + "topic: t, sasl: {mechanism: scram-sha-256}": "sasl.user must be set",
 	} {
@@ -37,7 +38,8 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 	}
 	for members, text := range map[string]string{
 		at + "topic: t":                       "group must be set",
-		at + `topic: "{topic}", group: g`:     "topic must be at most 249 letters",
+		at + `topic: "{topic}", group: g`:     "an inlet takes no placeholders",
+		at + "topic: a/b, group: g":           "topic must be at most 249 letters",
 		at + "topic: t, group: g, start: now": "earliest, latest",
 	} {
 		require.ErrorContains(t, kafkaLoad(kafkaFile(t, members), kafka.Kind().Source()), text, members)
@@ -72,6 +74,21 @@ func TestKafkaUsesTLSWhereAPasswordWouldLeaveTheMachine(t *testing.T) {
 		settings := kafka.Kind().Target()
 		require.NoError(t, kafkaLoad(kafkaFile(t, "topic: t, "+members), settings))
 		require.Equal(t, "topic t at "+want, settings.String())
+	}
+}
+
+// A broker on loopback may advertise any address. The guard that Kafka's dialer asks is called as a function: nothing here dials.
+func TestKafkaSendsNoPasswordToAnAdvertisedAddressWithoutTLS(t *testing.T) {
+	t.Parallel()
+	withPassword := cleartext.Policy{Credentials: true}
+	require.False(t, withPassword.Encrypts("localhost:9092"))
+	for _, advertised := range []string{"k.invalid:9092", "192.0.2.1:9092", "[2001:db8::1]:9092", "localhost.invalid:9092", "127.0.0.1.invalid:9092", ":9092", "localhost"} {
+		require.ErrorContains(t, withPassword.CheckDial(advertised), advertised+" without TLS: set use_tls: true, or insecure: true")
+		require.NoError(t, cleartext.Policy{Credentials: true, Insecure: true}.CheckDial(advertised))
+		require.NoError(t, cleartext.Policy{}.CheckDial(advertised))
+	}
+	for _, advertised := range []string{"LocalHost:9092", "127.0.0.2:9092", "[::1]:9092"} {
+		require.NoError(t, withPassword.CheckDial(advertised))
 	}
 }
 

@@ -220,7 +220,7 @@ func TestRabbitSettings(t *testing.T) {
 		url + `exchange: e, tls: {server_name: a}`:                  "write amqps://",
 		url + `mode: binary`:                                        "exchange is missing",
 		url + `routing_key: "q.{key}"`:                              "exchange is missing",
-		url + `exchange: e, routing_key: "{subject}"`:               "unknown field",
+		url + `exchange: e, routing_key: "{subject}"`:               "unknown placeholder {subject}: use {topic} or {key}",
 		url + `exchange: e, mode: json`:                             "binary, structured",
 		url + `exchange: e, exchange_type: ""`:                      "name a type",
 		url + `exchange: ` + strings.Repeat("e", long):              "256 bytes",

@@ -183,20 +183,50 @@ func TestWatermillSubscriberWithManyInFlight(t *testing.T) {
 func TestWatermillSettings(t *testing.T) {
 	t.Parallel()
 	for members, want := range map[string]string{
-		`url: "nats://localhost"`:                                  "topic is missing",
-		`topic: t, mode: json`:                                     "binary, structured",
-		`topic: t, url: "nats://u:p@localhost"`:                    "must have no user or password",
-		`topic: t, url: "nats://nats.invalid", user: u`:            "set use_tls or insecure",
-		`topic: t, url: "localhost:1,nats.invalid:1", password: p`: "set use_tls or insecure",
-		`topic: t, url: "localhost:1,nats://[::1]:1", password: p`: "",
-		`topic: t, url: nats.invalid, user: u, use_tls: true`:      "",
-		`topic: t, url: nats.invalid, user: u, insecure: true`:     "",
+		`url: "nats://localhost"`:               "topic is missing",
+		`topic: t, mode: json`:                  "binary, structured",
+		`topic: t, url: "nats://u:p@localhost"`: "must have no user or password",
+		`topic: "shop.{key}"`:                   "unknown placeholder {key}: use {topic}",
+		`topic: "shop.{topic"`:                  "unknown placeholder {topic:",
 	} {
-		err := natsClient.load(t, natsClient.Target(), "nats: {"+members+"}")
-		if want == "" {
-			require.NoError(t, err, members)
-		} else {
-			require.ErrorContains(t, err, want, members)
-		}
+		require.ErrorContains(t, natsClient.load(t, natsClient.Target(), "nats: {"+members+"}"), want, members)
+	}
+	require.ErrorContains(t, natsClient.load(t, natsClient.Source(), `nats: {topic: "{topic}"}`), "an inlet takes no placeholders")
+}
+
+// The constructor only reports what it is given: nothing here dials.
+func TestWatermillUsesTLSWhereCredentialsWouldLeaveTheMachine(t *testing.T) {
+	t.Parallel()
+	k := kindClient(broker.Watermill{Name: "w", Publisher: func(_ context.Context, c broker.WatermillConfig) (message.Publisher, error) {
+		return nil, fmt.Errorf("TLS is %t", c.TLS != nil)
+	}}.Kind())
+	for members, want := range map[string]bool{
+		`url: "nats://nats.invalid"`:          false,
+		`url: "nats://nats.invalid", user: u`: true,
+		`user: u`:                             true,
+		`url: "localhost:1,nats.invalid:1", password: hunter2`: true,
+		`url: "localhost:1,nats://[::1]:1", password: hunter2`: false,
+		`url: localhost, use_tls: true`:                        true,
+		`url: localhost, tls: {server_name: n}`:                true,
+		`url: nats.invalid, user: u, insecure: true`:           false,
+	} {
+		k.sender(t, "w: {topic: t, "+members+"}").waits(t, fmt.Sprint("TLS is ", want), numberedEvents("e", 1)...)
+	}
+}
+
+func TestWatermillReadsAMessageWithTwoPrefixesAlike(t *testing.T) {
+	t.Parallel()
+	const n = 50
+	f := &watermillFake{messages: make(chan *message.Message, n), closed: make(chan struct{})}
+	for range n {
+		m := message.NewMessage("uuid", []byte("1"))
+		m.Metadata = message.Metadata{"ce-id": "a", "ce_id": "b", "traceparent": "hop", "ce_traceparent": "own"}
+		f.messages <- m
+	}
+	k := kindClient(broker.Watermill{Name: "w", Subscriber: func(context.Context, broker.WatermillConfig) (message.Subscriber, error) {
+		return f, nil
+	}}.Kind())
+	for _, m := range k.receive(t, "w: {topic: t}", nil).messages(t, n) {
+		require.Equal(t, map[string]string{"id": "b", "traceparent": "own"}, m.Attributes)
 	}
 }

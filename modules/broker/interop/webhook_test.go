@@ -397,7 +397,7 @@ func TestWebhookRefusesBadSettings(t *testing.T) {
 		secret:                        "neither url nor url_file is set",
 		url + secret + "url_file: /x": "url and url_file are both set",
 		secret + `url_file: "https://partner.invalid/hunter2"`:                   "takes the path of a file",
-		secret + "url_file: " + webhookFile(t, "http://partner.invalid/hunter2"): "url_file: the content would send events to partner.invalid without TLS",
+		secret + "url_file: " + webhookFile(t, "http://partner.invalid/hunter2"): "url_file: the content would send credentials and events to partner.invalid without TLS",
 		url: "neither secret nor secret_file is set",
 		secret + `url: "partner.invalid/hunter2"`:                                "must be a URL that begins with https://",
 		secret + `url: "https://partner.invalid/hunter2%zz"`:                     "must be a URL that begins with https://",
@@ -410,6 +410,7 @@ func TestWebhookRefusesBadSettings(t *testing.T) {
 		url + secret + "secret_file: /x":                                         "both set",
 		url + secret + `authorization: "Bearer hunter2\nHost: x"`:                "it must be one line",
 		url + secret + "mode: binery":                                            `did you mean "binary"`,
+		url + secret + "tls: {server_name: a}":                                   "the tls settings have no effect",
 		url + secret + "concurrency: 0":                                          "must be between 1 and 512",
 		url + secret + "timeout: 0s":                                             "must be between 10ms and 10m",
 	} {
@@ -432,14 +433,14 @@ func TestWebhookAddressGuards(t *testing.T) {
 		"[fd00:ec2::254]:80": "metadata service",
 	} {
 		require.ErrorContains(t, endpoint.Control("tcp", address, nil), want)
-		_, err := endpoint.Parse("url", "https://"+strings.ReplaceAll(address, "%", "%25"), true)
+		_, err := endpoint.Parse("url", "https://"+strings.ReplaceAll(address, "%", "%25"), broker.TLS{}, true)
 		require.ErrorContains(t, err, want)
 	}
 	for _, address := range []string{"127.0.0.1:80", "[::1]:80", "10.0.0.1:443", "192.0.2.1:443", "[fd00::1]:443"} {
 		require.NoError(t, endpoint.Control("tcp", address, nil))
 	}
 	for url, insecure := range map[string]bool{"http://localhost/": false, "http://[::1]:1": false, "https://a.invalid": false, "http://a.invalid": true} {
-		_, err := endpoint.Parse("url", url, insecure)
+		_, err := endpoint.Parse("url", url, broker.TLS{}, insecure)
 		require.NoError(t, err, url)
 	}
 	require.Nil(t, endpoint.Transport(nil, 1, false).Proxy)

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/cleartext"
 )
 
 const dialTimeout = 5 * time.Second
@@ -41,16 +40,11 @@ func (c cluster) String() string {
 	return strings.Join(c.brokers, ",")
 }
 
-func (c cluster) encrypted() bool {
-	return c.useTLS || c.tls != broker.TLS{} || slices.ContainsFunc(c.brokers, c.needsTLS)
+func (c cluster) policy() cleartext.Policy {
+	return cleartext.Policy{Asked: c.useTLS || c.tls != broker.TLS{}, Credentials: c.login.used(), Insecure: c.insecure}
 }
 
-// needsTLS reports whether a connection to addr without TLS would expose credentials.
-func (c cluster) needsTLS(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr) // empty for what is malformed
-	ip, _ := netip.ParseAddr(host)        // the zero address for a name
-	return c.login.used() && !c.insecure && !ip.IsLoopback() && !strings.EqualFold(host, "localhost")
-}
+func (c cluster) encrypted() bool { return c.policy().Encrypts(c.brokers...) }
 
 // options reads the secrets and certificates, and returns the options of a client.
 func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
@@ -87,10 +81,9 @@ func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
 	})), nil
 }
 
-// dialPlain checks each address, because a broker on loopback may name others that are not.
 func (c cluster) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
-	if c.needsTLS(addr) {
-		return nil, fmt.Errorf("the password would go to the broker %s without TLS: set use_tls: true, or insecure: true", addr)
+	if err := c.policy().CheckDial(addr); err != nil {
+		return nil, err
 	}
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
 }

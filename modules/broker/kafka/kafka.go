@@ -13,7 +13,7 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "kafka",
 		Target: func() broker.Target {
-			return &target{Mode: string(broker.Binary), Compression: "none", MaxBytes: configs.MiB}
+			return &target{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB}
 		},
 		Source: func() broker.Source {
 			return &source{Start: earliest, SessionTimeout: 10 * time.Second}

@@ -16,7 +16,7 @@ import (
 // login is the group of settings named sasl.
 type login struct {
 	Mechanism    string `yaml:"mechanism" help:"plain, scram-sha-256 or scram-sha-512; empty means no SASL"`
-	User         string `yaml:"user" help:"user name at the broker"`
+	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"the user's password"`
 	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new connection"`
 }

@@ -10,14 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/binding"
 )
 
-// The names of headers, by the CloudEvents binding for Kafka and by W3C Trace Context.
-const (
-	attributePrefix = "ce_"
-	contentType     = "content-type"
-	traceparent     = "traceparent"
-)
+// contentType is the name of a header, by the CloudEvents binding for Kafka.
+const contentType = "content-type"
 
 // record leaves the timestamp to the client. With the event's own time, the topic's retention could delete a replayed event at once.
 func record(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
@@ -28,20 +25,14 @@ func record(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	if key := e.Key(); key != "" {
 		r.Key = []byte(key)
 	}
-	if parent := e.Attributes[traceparent]; parent != "" {
-		header(traceparent, parent) // where OpenTelemetry's consumers look
+	for name, value := range binding.Headers(e.Attributes, binding.Kafka, mode == broker.Structured) {
+		header(name, value)
 	}
 	if mode == broker.Structured {
 		header(contentType, broker.StructuredType)
 		r.Value = e.Structured()
-		return r
-	}
-	for name, value := range e.Attributes {
-		if name == "datacontenttype" {
-			header(contentType, value)
-		} else {
-			header(attributePrefix+name, value)
-		}
+	} else {
+		header(contentType, binding.ContentType(e.Attributes))
 	}
 	return r
 }
@@ -59,13 +50,10 @@ func message(r *kgo.Record) (broker.Message, bool) {
 		m.Key = hex.EncodeToString(r.Key)
 	}
 	for _, h := range r.Headers {
-		switch name := strings.ToLower(h.Key); {
-		case name == contentType:
+		if strings.EqualFold(h.Key, contentType) {
 			m.ContentType = string(h.Value)
-		case strings.HasPrefix(name, attributePrefix):
-			m.Attributes[name[len(attributePrefix):]] = string(h.Value)
-		case name == traceparent && m.Attributes[traceparent] == "":
-			m.Attributes[traceparent] = string(h.Value)
+		} else {
+			binding.Read(m.Attributes, h.Key, string(h.Value), binding.Kafka)
 		}
 	}
 	return m, !r.Attrs.IsControl() && (r.Value != nil || m.Attributes["specversion"] != "")

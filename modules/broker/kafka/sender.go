@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/pattern"
 	"holon/transport/events"
 )
 
@@ -135,12 +135,12 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) (
 	errs, records := make([]error, len(batch)), make([]*kgo.Record, len(batch))
 	found := map[string]error{}
 	for i, e := range batch {
-		topic := strings.ReplaceAll(s.settings.Topic, placeholder, e.Type())
+		topic := pattern.Fill(s.settings.Topic, e.Type(), "")
 		if _, asked := found[topic]; !asked {
 			found[topic] = c.find(ctx, topic)
 		}
 		if errs[i] = found[topic]; errs[i] == nil {
-			records[i] = record(e, topic, broker.Mode(s.settings.Mode))
+			records[i] = record(e, topic, s.settings.Mode)
 		} else if _, ok := errors.AsType[topicError](errs[i]); !ok {
 			return nil, c.giveUp(ctx, errs[i])
 		}

@@ -14,10 +14,8 @@ import (
 
 	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/broker/internal/pattern"
 )
-
-// placeholder stands for the event's topic in the name of an outlet's Kafka topic.
-const placeholder = "{topic}"
 
 // The values of an inlet's setting start.
 const (
@@ -34,16 +32,16 @@ var codecs = map[string]kgo.CompressionCodec{
 type target struct {
 	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
-	Mode        string        `yaml:"mode" help:"binary puts the CloudEvents attributes into headers; structured puts them into the value with the data"`
+	Mode        broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
 	Compression string        `yaml:"compression" help:"none, gzip, snappy, lz4 or zstd"`
 	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"largest batch of records before compression; an event that is larger is parked"`
-	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback"`
+	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS         broker.TLS    `yaml:"tls"`
 	SASL        login         `yaml:"sasl"`
-	Insecure    bool          `yaml:"insecure" help:"use sasl without TLS, also with brokers that are not on loopback"`
+	Insecure    bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Create      bool          `yaml:"create" help:"create the topic if it does not exist"`
 	Partitions  int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
-	Replicas    int           `yaml:"replicas" help:"replicas of a topic that is created; 0 means the broker's default"`
+	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
 func (t *target) cluster() cluster {
@@ -58,8 +56,8 @@ func (t *target) String() string { return fmt.Sprintf("topic %s at %s", t.Topic,
 func (t *target) Validate() error {
 	return errors.Join(
 		t.cluster().validate(),
-		validateTopic(t.Topic, strings.ReplaceAll(t.Topic, placeholder, "x")),
-		configs.OneOf("mode", t.Mode, string(broker.Binary), string(broker.Structured)),
+		validateTopic(t.Topic, pattern.Topic),
+		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
 		configs.OneOf("compression", t.Compression, slices.Sorted(maps.Keys(codecs))...),
 		configs.Between("max_bytes", t.MaxBytes, configs.KiB, 64*configs.MiB),
 	)
@@ -72,13 +70,13 @@ type source struct {
 	Group          string        `yaml:"group" help:"consumer group; give each inlet and each installation its own"`
 	Start          string        `yaml:"start" help:"where the group starts in a partition that it has no offset for: earliest or latest"`
 	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a node that has died before it moves the node's partitions"`
-	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback"`
+	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS            broker.TLS    `yaml:"tls"`
 	SASL           login         `yaml:"sasl"`
-	Insecure       bool          `yaml:"insecure" help:"use sasl without TLS, also with brokers that are not on loopback"`
+	Insecure       bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Create         bool          `yaml:"create" help:"create the topic if it does not exist"`
 	Partitions     int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
-	Replicas       int           `yaml:"replicas" help:"replicas of a topic that is created; 0 means the broker's default"`
+	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
 func (s *source) cluster() cluster {
@@ -99,7 +97,7 @@ func (s *source) Validate() error {
 	}
 	return errors.Join(
 		s.cluster().validate(),
-		validateTopic(s.Topic, s.Topic),
+		validateTopic(s.Topic),
 		group,
 		configs.OneOf("start", s.Start, earliest, latest),
 		configs.Between("session_timeout", s.SessionTimeout, 500*time.Millisecond, 30*time.Minute),
@@ -110,7 +108,7 @@ func (c cluster) validate() error {
 	errs := []error{
 		c.login.validate(),
 		configs.Between("partitions", c.partitions, 0, math.MaxInt32),
-		configs.Between("replicas", c.replicas, 0, math.MaxInt16),
+		configs.Between("replication_factor", c.replicas, 0, math.MaxInt16),
 	}
 	if len(c.brokers) == 0 {
 		errs = append(errs, configs.Invalid("brokers", "must name at least one broker, such as [kafka-1:9092]"))
@@ -125,13 +123,15 @@ func (c cluster) validate() error {
 
 var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
-// validateTopic checks name, which is the setting's value or an example of what it expands to.
-func validateTopic(value, name string) error {
-	switch {
-	case value == "":
+func validateTopic(value string, placeholders ...string) error {
+	if err := pattern.Check("topic", value, placeholders...); err != nil {
+		return err
+	}
+	switch name := pattern.Fill(value, "x", ""); {
+	case name == "":
 		return configs.Invalid("topic", "must be set: name a Kafka topic")
 	case !topicName.MatchString(name) || name == "." || name == "..":
-		return configs.Invalid("topic", "must be at most 249 letters, digits, dots, dashes and underscores (an outlet may use %s), not %q", placeholder, value)
+		return configs.Invalid("topic", "must be at most 249 letters, digits, dots, dashes and underscores, not %q", value)
 	}
 	return nil
 }

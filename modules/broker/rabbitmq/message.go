@@ -2,39 +2,23 @@ package rabbitmq
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/binding"
 )
-
-// The CloudEvents binding for AMQP prefers the first prefix for headers, and lets senders use either.
-const (
-	prefix      = "cloudEvents_"
-	colonPrefix = "cloudEvents:"
-)
-
-// traceparent is also a header without a prefix, where tracing libraries look for it.
-const traceparent = "traceparent"
 
 func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: e.ID(), Type: e.Type(), Headers: make(amqp.Table, len(e.Attributes)+1)}
-	if parent := e.Attributes[traceparent]; parent != "" {
-		p.Headers[traceparent] = parent
+	for name, value := range binding.Headers(e.Attributes, binding.AMQP, mode == broker.Structured) {
+		p.Headers[name] = value
 	}
 	if mode == broker.Structured {
 		p.ContentType, p.Body = broker.StructuredType, e.Structured()
-		return p
-	}
-	p.ContentType, p.Body = "application/json", e.Data
-	for name, value := range e.Attributes {
-		if name == "datacontenttype" {
-			p.ContentType = value
-		} else {
-			p.Headers[prefix+name] = value
-		}
+	} else {
+		p.ContentType, p.Body = binding.ContentType(e.Attributes), e.Data
 	}
 	return p
 }
@@ -51,13 +35,8 @@ func headerSize(p amqp.Publishing) int {
 
 func decode(d *amqp.Delivery) broker.Message {
 	m := broker.Message{ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body, Attributes: make(map[string]string, len(d.Headers))}
-	if parent, ok := d.Headers[traceparent]; ok {
-		m.Attributes[traceparent] = text(parent)
-	}
 	for name, value := range d.Headers {
-		if strings.HasPrefix(name, prefix) || strings.HasPrefix(name, colonPrefix) {
-			m.Attributes[name[len(prefix):]] = text(value)
-		}
+		binding.Read(m.Attributes, name, text(value), binding.AMQP, binding.AMQPColon)
 	}
 	return m
 }

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/pattern"
 	"holon/transport/events"
 )
 
@@ -59,7 +59,7 @@ func (p *publisher) publish(batch []broker.Event) []error {
 	sizes := make([]int, len(batch))
 	confirms := make([]*amqp.DeferredConfirmation, len(batch))
 	for i, e := range batch {
-		key, m := p.target.routingKey(e), encode(e, p.target.Mode)
+		key, m := pattern.Fill(p.target.RoutingKey, e.Type(), e.Key()), encode(e, p.target.Mode)
 		sizes[i] = len(m.Body)
 		if errs[i] = p.check(key, m); errs[i] == nil {
 			confirms[i], errs[i] = p.channel.PublishWithDeferredConfirm(p.target.Exchange, key, true, false, m)
@@ -86,11 +86,6 @@ func (p *publisher) publish(batch []broker.Event) []error {
 		}
 	}
 	return errs
-}
-
-// routingKey fills in the fields of the setting.
-func (t *target) routingKey(e broker.Event) string {
-	return strings.ReplaceAll(strings.ReplaceAll(t.RoutingKey, topicField, e.Type()), keyField, e.Key())
 }
 
 // check refuses a message that AMQP cannot carry. Sending it would end the connection.

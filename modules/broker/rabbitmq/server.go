@@ -14,6 +14,7 @@ import (
 
 	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/broker/internal/cleartext"
 )
 
 // dialTimeout bounds the TCP connect, the TLS handshake and the login together.
@@ -38,16 +39,8 @@ func (s server) validate() error {
 		return configs.Invalid("url", "must have no user or password: move them to the settings user and password_file")
 	case err != nil || notAMQP != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
 		return configs.Invalid("url", "must have the form %s, or amqp:// for a connection without TLS", form)
-	case u.Scheme == "amqp" && s.tls != broker.TLS{}:
-		return configs.Invalid("url", "begins with amqp://, so the tls settings have no effect: write amqps://, or remove them")
-	case u.Scheme == "amqp" && !s.insecure && !loopback(u.Hostname()):
-		return configs.Invalid("url", "would send the password to %s without TLS: write amqps://, or set insecure to true", u.Hostname())
 	}
-	return nil
-}
-
-func loopback(host string) bool {
-	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+	return cleartext.Policy{Asked: s.tls != broker.TLS{}, Credentials: true, Insecure: s.insecure}.CheckURL("url", u, "amqps")
 }
 
 func (s server) String() string {

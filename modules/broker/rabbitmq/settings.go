@@ -8,16 +8,11 @@ import (
 
 	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/broker/internal/pattern"
 )
 
 // maxName is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
 const maxName = 255
-
-// The fields of the setting routing_key.
-const (
-	topicField = "{topic}"
-	keyField   = "{key}"
-)
 
 // target is the settings of an outlet.
 type target struct {
@@ -26,7 +21,7 @@ type target struct {
 	Password     string      `yaml:"password" secret:"optional" help:"password of the user"`
 	PasswordFile string      `yaml:"password_file" help:"file that has the password; it is read for each connection"`
 	TLS          broker.TLS  `yaml:"tls"`
-	Insecure     bool        `yaml:"insecure" help:"allow the password to be sent without TLS to a host that is not loopback"`
+	Insecure     bool        `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Exchange     string      `yaml:"exchange" help:"exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names"`
 	RoutingKey   string      `yaml:"routing_key" help:"routing key of the messages, in which {topic} and {key} stand for those of the event"`
 	Mode         broker.Mode `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
@@ -40,14 +35,11 @@ func (t *target) server() server {
 
 func (t *target) Validate() error {
 	errs := []error{
-		t.server().validate(), checkName("exchange", t.Exchange),
+		t.server().validate(), checkName("exchange", t.Exchange), pattern.Check("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
 	}
-	fixed := strings.NewReplacer(topicField, "", keyField, "").Replace(t.RoutingKey)
-	switch {
-	case strings.ContainsAny(fixed, "{}"):
-		errs = append(errs, configs.Invalid("routing_key", "has an unknown field in braces: use %s or %s", topicField, keyField))
-	case t.Exchange == "" && (fixed != t.RoutingKey || fixed == ""):
+	fixed := pattern.Fill(t.RoutingKey, "", "")
+	if t.Exchange == "" && (fixed != t.RoutingKey || fixed == "") {
 		errs = append(errs, configs.Invalid("exchange", "is missing: name an exchange, or set routing_key to the name of a queue"))
 	}
 	if t.ExchangeType == "" {
@@ -73,7 +65,7 @@ type source struct {
 	Password     string     `yaml:"password" secret:"optional" help:"password of the user"`
 	PasswordFile string     `yaml:"password_file" help:"file that has the password; it is read for each connection"`
 	TLS          broker.TLS `yaml:"tls"`
-	Insecure     bool       `yaml:"insecure" help:"allow the password to be sent without TLS to a host that is not loopback"`
+	Insecure     bool       `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Queue        string     `yaml:"queue" help:"queue to read; it must have no other consumer"`
 	Prefetch     int        `yaml:"prefetch" help:"how many messages RabbitMQ sends before it waits for an acknowledgement"`
 	Create       bool       `yaml:"create" help:"create the queue if it is missing, as a quorum queue with a single active consumer, and add the bindings"`

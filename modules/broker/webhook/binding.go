@@ -4,43 +4,32 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"unicode/utf8"
 
 	"holon/modules/broker"
+	"holon/modules/broker/internal/binding"
 )
-
-// attributePrefix begins the headers of attributes in the HTTP binding of CloudEvents.
-const attributePrefix = "ce-"
 
 // encode returns the headers and the body of an event, by the HTTP binding.
 func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	header := http.Header{}
-	if trace := e.Attributes["traceparent"]; trace != "" {
-		header.Set("Traceparent", escape(trace))
+	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == broker.Structured) {
+		header.Set(name, escape(value))
 	}
 	if mode == broker.Structured {
 		header.Set("Content-Type", broker.StructuredType)
 		return header, e.Structured()
 	}
-	header.Set("Content-Type", "application/json")
-	for name, value := range e.Attributes {
-		if name != "datacontenttype" {
-			header.Set(attributePrefix+name, escape(value))
-		}
-	}
+	header.Set("Content-Type", binding.ContentType(e.Attributes))
 	return header, e.Data
 }
 
 // attributes returns the attributes in the headers of a request.
 func attributes(header http.Header) map[string]string {
 	found := map[string]string{}
-	if trace := header.Get("Traceparent"); trace != "" {
-		found["traceparent"] = trace
-	}
-	for key, values := range header {
-		if name, ok := strings.CutPrefix(strings.ToLower(key), attributePrefix); ok && len(values) > 0 {
-			found[name] = unescape(values[0])
+	for name, values := range header {
+		if len(values) > 0 {
+			binding.Read(found, name, unescape(values[0]), binding.HTTP)
 		}
 	}
 	return found

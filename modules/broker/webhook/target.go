@@ -22,11 +22,11 @@ type target struct {
 	SecretFile        string        `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	Authorization     string        `yaml:"authorization" secret:"optional" help:"value of an Authorization header, such as Bearer and a token"`
 	AuthorizationFile string        `yaml:"authorization_file" help:"file with the value of the Authorization header"`
-	Mode              broker.Mode   `yaml:"mode" help:"structured puts the whole CloudEvent into the body; binary puts its attributes into ce- headers"`
+	Mode              broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
 	Concurrency       int           `yaml:"concurrency" help:"most requests at once from each module of a node"`
 	Timeout           time.Duration `yaml:"timeout" help:"how long a request may take"`
 	Proxy             bool          `yaml:"proxy" help:"use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name"`
-	Insecure          bool          `yaml:"insecure" help:"allow http:// to a host that is not loopback"`
+	Insecure          bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	TLS               broker.TLS    `yaml:"tls" help:"certificates for https"`
 }
 
@@ -34,7 +34,7 @@ type target struct {
 func (t *target) Validate() error {
 	var badURL error
 	if t.URL != "" {
-		_, badURL = endpoint.Parse("url", t.URL, t.Insecure)
+		_, badURL = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
 	}
 	return errors.Join(badURL, validateSecret(t.Secret),
 		configs.OneOf("mode", string(t.Mode), string(broker.Structured), string(broker.Binary)),
@@ -101,7 +101,7 @@ func (t *target) readURL() (*url.URL, error) {
 	case text == "":
 		return nil, errors.New("neither url nor url_file is set: give the receiver's address, such as https://partner.example.com/hooks")
 	case t.URLFile != "":
-		return endpoint.Parse("url_file: the content", strings.TrimSpace(text), t.Insecure)
+		return endpoint.Parse("url_file: the content", strings.TrimSpace(text), t.TLS, t.Insecure)
 	}
-	return endpoint.Parse("url", text, t.Insecure)
+	return endpoint.Parse("url", text, t.TLS, t.Insecure)
 }

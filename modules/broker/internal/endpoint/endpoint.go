@@ -8,11 +8,12 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"strings"
 	"syscall"
 	"time"
 
 	"holon/configs"
+	"holon/modules/broker"
+	"holon/modules/broker/internal/cleartext"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 )
 
 // Parse reads the URL of the setting key. Its errors are made by configs.Invalid, and repeat at most the host.
-func Parse(key, text string, insecure bool) (*url.URL, error) {
+func Parse(key, text string, files broker.TLS, insecure bool) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "":
@@ -37,8 +38,9 @@ func Parse(key, text string, insecure bool) (*url.URL, error) {
 	if kind := forbidden(ip); kind != "" {
 		return nil, configs.Invalid(key, "must not name %s, which is %s", ip, kind)
 	}
-	if u.Scheme == "http" && !insecure && !ip.IsLoopback() && !strings.EqualFold(u.Hostname(), "localhost") {
-		return nil, configs.Invalid(key, "would send events to %s without TLS: use https://, or set insecure: true", u.Hostname())
+	policy := cleartext.Policy{Asked: files != broker.TLS{}, Credentials: true, Insecure: insecure}
+	if err := policy.CheckURL(key, u, "https"); err != nil {
+		return nil, err
 	}
 	return u, nil
 }

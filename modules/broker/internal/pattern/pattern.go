@@ -1,0 +1,36 @@
+// Package pattern fills the placeholders in settings such as topic: "shop.{topic}".
+package pattern
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/configs"
+)
+
+// The placeholders for an event's topic and key.
+const (
+	Topic = "{topic}"
+	Key   = "{key}"
+)
+
+// Fill replaces the placeholders. It takes the key last, because a key may be any text.
+func Fill(text, topic, key string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(text, Topic, topic), Key, key)
+}
+
+var placeholder = regexp.MustCompile(`\{[^{}]*\}?|\}`)
+
+// Check refuses braces in a setting that are not one of the allowed placeholders.
+func Check(setting, text string, allowed ...string) error {
+	for _, found := range placeholder.FindAllString(text, -1) {
+		switch {
+		case len(allowed) == 0:
+			return configs.Invalid(setting, "has %s, and an inlet takes no placeholders: write the whole name", found)
+		case !slices.Contains(allowed, found):
+			return configs.Invalid(setting, "has the unknown placeholder %s: use %s", found, strings.Join(allowed, " or "))
+		}
+	}
+	return nil
+}
