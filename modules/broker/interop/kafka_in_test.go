@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -90,6 +91,29 @@ func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
 	kafkaReceive(t, addr, kafkaInlet, nil).awaitConnected(t)
 	_, err := cluster.WaitGroupStable(t.Context(), "g", 3)
 	require.NoError(t, err)
+}
+
+func TestKafkaReadsTheOtherPartitionsWhileABrokerIsDown(t *testing.T) {
+	t.Parallel()
+	cluster, addr := kafkaWithOneDown(t, "in", 2)
+	group := "g"
+	for cluster.CoordinatorFor(group) != 0 {
+		group += "g"
+	}
+	member := kafkaReceive(t, addr, "topic: in, group: "+group, nil)
+	select {
+	case <-member.ended:
+		require.FailNow(t, "Receive has ended", "%v", member.err)
+	case line := <-member.logged:
+		require.Contains(t, line, "broker 1 cannot be reached")
+	case <-time.After(kafkaPatience):
+		require.FailNow(t, "the inlet has not warned")
+	}
+	require.NoError(t, kafkaWriter(t, addr).ProduceSync(t.Context(), &kgo.Record{Topic: "in", Partition: 1, Value: []byte("{}")}).FirstErr())
+	member.await(t, 1)
+
+	require.NoError(t, cluster.MoveTopicPartition("in", 1, 1))
+	kafkaWaits(t, member.failure(t), "broker 1 cannot be reached")
 }
 
 func TestKafkaGoesOnAfterTheGroupRefusesACommit(t *testing.T) {

@@ -106,7 +106,7 @@ func TestKafkaSendNamesTheBrokersFaultAndRecovers(t *testing.T) {
 	for text, fault := range map[string]kfake.Fault{
 		"NOT_ENOUGH_REPLICAS":                {Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas},
 		`not authorized for the topic "out"`: {Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed},
-		"CLUSTER_AUTHORIZATION_FAILED":       {Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed},
+		"IdempotentWrite on the cluster":     {Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed},
 	} {
 		t.Run(fault.Err.Message, func(t *testing.T) {
 			t.Parallel()
@@ -166,16 +166,26 @@ func TestKafkaSendEndsWithItsContextAndLeavesNothingBehind(t *testing.T) {
 	require.Equal(t, 1, kafkaCount(cluster, "out"))
 }
 
-func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
-	t.Parallel()
+// kafkaWithOneDown starts two brokers and stops the second, which leads the topic's partition 0. The cluster still lists it.
+func kafkaWithOneDown(t *testing.T, topic string, partitions int32) (cluster *kfake.Cluster, addr string) {
+	t.Helper()
 	var listeners []net.Listener
-	cluster, addr := kafkaCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "t"), kfake.ListenFn(func(network, _ string) (net.Listener, error) {
+	cluster, addr = kafkaCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(partitions, topic), kfake.ListenFn(func(network, _ string) (net.Listener, error) {
 		l, err := net.Listen(network, fmt.Sprint("127.0.0.1:", freePort(t)))
 		listeners = append(listeners, l)
 		return l, err
 	}))
-	require.NoError(t, cluster.MoveTopicPartition("t", 0, 1))
+	for partition := range partitions {
+		require.NoError(t, cluster.MoveTopicPartition(topic, partition, 0))
+	}
+	require.NoError(t, cluster.MoveTopicPartition(topic, 0, 1))
 	require.NoError(t, listeners[1].Close())
+	return cluster, addr
+}
+
+func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
+	t.Parallel()
+	cluster, addr := kafkaWithOneDown(t, "t", 1)
 	sender := kafkaSender(t, addr, "topic: t")
 	kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("a"))[0], "broker 1 cannot be reached")
 

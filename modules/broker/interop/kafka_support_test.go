@@ -98,13 +98,25 @@ func kafkaWaits(t *testing.T, err error, text string) {
 	require.NotErrorAs(t, err, new(*events.RefusedError))
 }
 
+// kafkaLog keeps the lines that it has room for.
+type kafkaLog chan string
+
+func (l kafkaLog) Write(line []byte) (int, error) {
+	select {
+	case l <- string(line):
+	default:
+	}
+	return len(line), nil
+}
+
 // kafkaMember is a running Receive and its sink.
 type kafkaMember struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
 	err              error
 	// gate, unless nil, makes each Store wait until it can receive from it.
-	gate chan struct{}
+	gate   chan struct{}
+	logged kafkaLog
 
 	mu      sync.Mutex
 	offered []broker.Message
@@ -114,11 +126,13 @@ func kafkaReceive(t *testing.T, addr, members string, gate chan struct{}) *kafka
 	t.Helper()
 	settings := kafka.Kind().Source()
 	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
-	receiver, err := settings.Open(kafkaEnv)
+	env, logged := kafkaEnv, make(kafkaLog, 1)
+	env.Log = slog.New(slog.NewTextHandler(logged, nil))
+	receiver, err := settings.Open(env)
 	require.NoError(t, err)
 	require.True(t, receiver.Shared())
 	ctx, cancel := context.WithCancel(t.Context())
-	m := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, gate: gate}
+	m := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, gate: gate, logged: logged}
 	go func() {
 		defer close(m.ended)
 		m.err = receiver.Receive(ctx, m)

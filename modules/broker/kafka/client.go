@@ -33,6 +33,9 @@ type client struct {
 // topicError is a failure that leaves the other topics of a client usable.
 type topicError struct{ error }
 
+// partialOutage is a failure that leaves other partitions of the topic usable.
+type partialOutage struct{ error }
+
 func newClient(settings cluster, options ...kgo.Opt) (*client, error) {
 	life, cancel := context.WithCancelCause(context.Background())
 	c := &client{cluster: settings, life: life, cancel: cancel}
@@ -147,20 +150,29 @@ func (c *client) diagnose(ctx context.Context, name string) error {
 	if id, _ := c.known.Swap(name, topic.TopicID); id != topic.TopicID && id != [16]byte{} {
 		return c.explain(name, kerr.UnknownTopicID)
 	}
-	reached := map[int32]bool{}
-	for _, partition := range topic.Partitions {
-		if partition.Leader < 0 {
-			return fmt.Errorf("partition %d of the topic %q has no leader: check the cluster's brokers", partition.Partition, name)
+	return c.reachLeaders(ctx, name, topic.Partitions)
+}
+
+// reachLeaders returns nil if each partition has a leader that responds, and a partialOutage if only some have.
+func (c *client) reachLeaders(ctx context.Context, topic string, partitions []kmsg.MetadataResponseTopicPartition) (failure error) {
+	asked, usable := map[int32]bool{}, false
+	for _, partition := range partitions {
+		switch leader := partition.Leader; {
+		case leader < 0:
+			failure = fmt.Errorf("partition %d of the topic %q has no leader: check the cluster's brokers", partition.Partition, topic)
+		case !asked[leader]:
+			asked[leader] = true
+			if _, err := c.Broker(int(leader)).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
+				failure = fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", leader, c.cluster.explain(err))
+			} else {
+				usable = true
+			}
 		}
-		if reached[partition.Leader] {
-			continue
+		if usable && failure != nil && ctx.Err() == nil {
+			return partialOutage{failure}
 		}
-		if _, err := c.Broker(int(partition.Leader)).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
-			return fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", partition.Leader, c.cluster.explain(err))
-		}
-		reached[partition.Leader] = true
 	}
-	return nil
+	return failure
 }
 
 // explain is cluster.explain for an error that may be about a topic.
@@ -172,6 +184,8 @@ func (c *client) explain(topic string, err error) error {
 		return fmt.Errorf("the topic %q has just been deleted or created: %w", topic, err)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("not authorized for the topic %q: an outlet's user needs the ACL Write, and an inlet's Read: %w", topic, err)
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return fmt.Errorf("not authorized to write: the user needs the ACL Write on the topic, and before Kafka 2.8 IdempotentWrite on the cluster: %w", err)
 	}
 	return c.cluster.explain(err)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
 )
@@ -27,9 +28,10 @@ const (
 )
 
 type receiver struct {
-	settings source
-	options  []kgo.Opt
-	log      *slog.Logger
+	settings  source
+	options   []kgo.Opt
+	log       *slog.Logger
+	outageLog rate.Sometimes
 }
 
 func (s *source) Open(env broker.Env) (broker.Receiver, error) {
@@ -41,7 +43,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 	if s.Start == latest {
 		start = start.AtEnd()
 	}
-	return &receiver{settings: *s, log: env.Log, options: append(options,
+	return &receiver{settings: *s, log: env.Log, outageLog: rate.Sometimes{Interval: time.Minute}, options: append(options,
 		kgo.ConsumerGroup(s.Group),
 		kgo.SessionTimeout(s.SessionTimeout),
 		kgo.HeartbeatInterval(min(s.SessionTimeout/10, 3*time.Second)),
@@ -135,16 +137,28 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 // judge returns nil if the receiver can go on after an error of a poll.
 func (r *receiver) judge(ctx context.Context, c *client, err error) error {
 	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
-		r.log.WarnContext(ctx, "Kafka has lost records that it had delivered", "error", err)
+		r.log.WarnContext(ctx, "Kafka has lost records that it had delivered", "err", err)
 		return nil
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return c.diagnose(ctx, r.settings.Topic)
+		return r.checkIdle(ctx, c)
 	case rebalancing(err): // the client joins again
 		return nil
 	}
 	return r.explain(c, err)
+}
+
+// checkIdle returns nil while some partitions can be read. Leaving the group would stop those too, and make all members rebalance.
+func (r *receiver) checkIdle(ctx context.Context, c *client) error {
+	err := c.diagnose(ctx, r.settings.Topic)
+	if _, partial := errors.AsType[partialOutage](err); !partial {
+		return err
+	}
+	r.outageLog.Do(func() {
+		r.log.WarnContext(ctx, "an inlet can read only some partitions of its Kafka topic", "err", err)
+	})
+	return nil
 }
 
 func (r *receiver) explain(c *client, err error) error {
