@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,9 @@ import (
 
 	"holon/modules/broker"
 )
+
+// rabbitCreated are the arguments of a queue that holon creates. Without a delivery limit of its own, it would have 20 in RabbitMQ 4.
+var rabbitCreated = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true, "x-delivery-limit": int32(math.MaxInt32)}
 
 func rabbitForeignMessages(t *testing.T, r *rabbit) {
 	queue, e := r.queue(t, rabbitQuorum), numberedEvents("e", 1)[0]
@@ -78,7 +82,7 @@ func rabbitInletCreates(t *testing.T, r *rabbit) {
 	rabbitClient.sender(t, r.group("exchange: %s", exchange)).delivers(t, batch...)
 	require.Equal(t, []string{"e1"}, idsOfEvents(in.events(t, 1)))
 	r.must(t, func(ch *amqp.Channel) error {
-		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitQuorum)
+		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreated)
 		return differs
 	})
 

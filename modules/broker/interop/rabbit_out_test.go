@@ -148,7 +148,7 @@ func rabbitOutletCreates(t *testing.T, r *rabbit) {
 	s := rabbitClient.sender(t, r.group("routing_key: %s, create: true", queue))
 	s.delivers(t, e...)
 	r.must(t, func(ch *amqp.Channel) error {
-		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitQuorum)
+		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreated)
 		_, err := ch.QueueDelete(queue, false, false, false)
 		return errors.Join(differs, err)
 	})

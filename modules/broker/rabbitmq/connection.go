@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -98,7 +99,11 @@ func (c *connection) ensureQueue(name string) error {
 		return err
 	}
 	return c.try(func(ch *amqp.Channel) error {
-		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true})
+		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{
+			"x-queue-type": "quorum", "x-single-active-consumer": true,
+			// By default RabbitMQ 4 drops a message after 20 connections have ended without acknowledging it. Only 4 knows -1 for no limit.
+			"x-delivery-limit": int32(math.MaxInt32),
+		})
 		return err
 	})
 }
