@@ -26,14 +26,18 @@ const (
 // advice has the statuses below 500 that blame the endpoint or the settings, and what the operator can do.
 var advice = map[int]string{
 	http.StatusUnauthorized:         "check secret and authorization",
+	http.StatusPaymentRequired:      "",
 	http.StatusForbidden:            "check secret and authorization",
 	http.StatusNotFound:             "check url",
 	http.StatusMethodNotAllowed:     "check url",
 	http.StatusProxyAuthRequired:    "check the proxy's credentials",
 	http.StatusRequestTimeout:       "",
 	http.StatusGone:                 "the receiver wants no more events: remove the outlet, or change url",
+	http.StatusRequestURITooLong:    "check url",
 	http.StatusUnsupportedMediaType: "try the other mode",
+	http.StatusMisdirectedRequest:   "check url and tls.server_name",
 	http.StatusTooEarly:             "",
+	http.StatusUpgradeRequired:      "check that url begins with https://",
 	http.StatusTooManyRequests:      "",
 }
 
