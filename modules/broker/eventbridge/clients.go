@@ -2,11 +2,13 @@ package eventbridge
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
 )
 
@@ -25,6 +27,9 @@ type clients struct {
 // current returns a client with the present credentials.
 func (c *clients) current(ctx context.Context) (*api.Client, error) {
 	key, err := c.config.Credentials.Retrieve(ctx)
+	if _, ran := errors.AsType[*processcreds.ProviderError](err); ran { // the SDK's error can quote the command's output, with the key
+		return nil, errors.New("no AWS credentials: the profile's credential_process has failed: run it by hand, and check that it prints valid JSON")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("no AWS credentials (set access_key_id and secret_access_key, or give the node a role): %w", err)
 	}
