@@ -484,7 +484,7 @@ user:
       # how long a call may take
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_TIMEOUT
       #timeout: 10s
-      # allow an http:// endpoint that is not loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_INSECURE
       #insecure: false
 
@@ -509,7 +509,7 @@ user:
       # Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}
       # HOLON_OUTLETS_NAME_KAFKA_TOPIC
       #topic: ""
-      # binary puts the CloudEvents attributes into headers; structured puts them into the value with the data
+      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
       # HOLON_OUTLETS_NAME_KAFKA_MODE
       #mode: binary
       # none, gzip, snappy, lz4 or zstd
@@ -518,7 +518,7 @@ user:
       # largest batch of records before compression; an event that is larger is parked
       # HOLON_OUTLETS_NAME_KAFKA_MAX_BYTES
       #max_bytes: 1MiB
-      # connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback
+      # connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback
       # HOLON_OUTLETS_NAME_KAFKA_USE_TLS
       #use_tls: false
 
@@ -540,7 +540,7 @@ user:
         # plain, scram-sha-256 or scram-sha-512; empty means no SASL
         # HOLON_OUTLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
-        # user name at the broker
+        # user to log in as
         # HOLON_OUTLETS_NAME_KAFKA_SASL_USER
         #user: ""
         # the user's password
@@ -550,7 +550,7 @@ user:
         # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
 
-      # use sasl without TLS, also with brokers that are not on loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_OUTLETS_NAME_KAFKA_INSECURE
       #insecure: false
       # create the topic if it does not exist
@@ -559,9 +559,9 @@ user:
       # partitions of a topic that is created; 0 means the broker's default
       # HOLON_OUTLETS_NAME_KAFKA_PARTITIONS
       #partitions: 0
-      # replicas of a topic that is created; 0 means the broker's default
-      # HOLON_OUTLETS_NAME_KAFKA_REPLICAS
-      #replicas: 0
+      # copies of each partition of a topic that is created; 0 means the broker's default
+      # HOLON_OUTLETS_NAME_KAFKA_REPLICATION_FACTOR
+      #replication_factor: 0
 
     #rabbitmq:
       # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
@@ -591,7 +591,7 @@ user:
         # HOLON_OUTLETS_NAME_RABBITMQ_TLS_SERVER_NAME
         #server_name: ""
 
-      # allow the password to be sent without TLS to a host that is not loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_OUTLETS_NAME_RABBITMQ_INSECURE
       #insecure: false
       # exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names
@@ -629,7 +629,7 @@ user:
       # file with the value of the Authorization header
       # HOLON_OUTLETS_NAME_WEBHOOK_AUTHORIZATION_FILE
       #authorization_file: ""
-      # structured puts the whole CloudEvent into the body; binary puts its attributes into ce- headers
+      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
       # HOLON_OUTLETS_NAME_WEBHOOK_MODE
       #mode: structured
       # most requests at once from each module of a node
@@ -641,7 +641,7 @@ user:
       # use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name
       # HOLON_OUTLETS_NAME_WEBHOOK_PROXY
       #proxy: false
-      # allow http:// to a host that is not loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_OUTLETS_NAME_WEBHOOK_INSECURE
       #insecure: false
 
@@ -687,7 +687,7 @@ user:
       # how long the broker waits for a node that has died before it moves the node's partitions
       # HOLON_INLETS_NAME_KAFKA_SESSION_TIMEOUT
       #session_timeout: 10s
-      # connect with TLS; a setting under tls implies it, and so does sasl with a broker that is not on loopback
+      # connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback
       # HOLON_INLETS_NAME_KAFKA_USE_TLS
       #use_tls: false
 
@@ -709,7 +709,7 @@ user:
         # plain, scram-sha-256 or scram-sha-512; empty means no SASL
         # HOLON_INLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
-        # user name at the broker
+        # user to log in as
         # HOLON_INLETS_NAME_KAFKA_SASL_USER
         #user: ""
         # the user's password
@@ -719,7 +719,7 @@ user:
         # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
 
-      # use sasl without TLS, also with brokers that are not on loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_INLETS_NAME_KAFKA_INSECURE
       #insecure: false
       # create the topic if it does not exist
@@ -728,9 +728,9 @@ user:
       # partitions of a topic that is created; 0 means the broker's default
       # HOLON_INLETS_NAME_KAFKA_PARTITIONS
       #partitions: 0
-      # replicas of a topic that is created; 0 means the broker's default
-      # HOLON_INLETS_NAME_KAFKA_REPLICAS
-      #replicas: 0
+      # copies of each partition of a topic that is created; 0 means the broker's default
+      # HOLON_INLETS_NAME_KAFKA_REPLICATION_FACTOR
+      #replication_factor: 0
 
     #rabbitmq:
       # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
@@ -760,7 +760,7 @@ user:
         # HOLON_INLETS_NAME_RABBITMQ_TLS_SERVER_NAME
         #server_name: ""
 
-      # allow the password to be sent without TLS to a host that is not loopback
+      # allow credentials to go without TLS to a host that is not loopback
       # HOLON_INLETS_NAME_RABBITMQ_INSECURE
       #insecure: false
       # queue to read; it must have no other consumer
