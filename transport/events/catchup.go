@@ -23,7 +23,7 @@ type Latecomer interface {
 	// Lacks reports whether there are any of the topics.
 	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
 	// CatchUp makes deliveries of those since the time for each topic, in the order of events with those that are open, and returns how
-	// many. Nothing of the subscriber is in flight meanwhile.
+	// many. Nothing of the subscriber is in flight meanwhile, unless the log is shared.
 	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
 }
 
@@ -89,7 +89,7 @@ func (l *line) keepCaughtUp(ctx context.Context) {
 	short, cancel := context.WithTimeout(ctx, pollEvery) // the line waits, and a handler may hold the store
 	defer cancel()
 	lacks, err := log.Lacks(short, l.name, l.topics)
-	if lacks && l.outbox.share != nil && l.leads() {
+	if lacks && l.outbox.share != nil && (l.leads() || l.isSendingOutlet()) { // the replica that leads may lack a topic of the outlet
 		err = l.makeLacking(ctx, log)
 	}
 	if err != nil && ctx.Err() == nil {

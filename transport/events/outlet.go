@@ -162,6 +162,13 @@ func (l *line) noteReplicas(having, all int) {
 	}
 }
 
+// isSendingOutlet reports whether the line is an outlet that all replicas have.
+func (l *line) isSendingOutlet() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.outlet != nil && !l.outlet.lacking.on()
+}
+
 // release lets the line of an outlet in a shared log go on, once it has the events of replicas that lacked the outlet. A node that begins to
 // deliver always looks for those: it may not have seen such a replica.
 func (l *line) release(ctx context.Context) {

@@ -110,3 +110,21 @@ func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
 	await(t, func() bool { return len(s.broker.events()) == 3 })
 	require.Equal(t, span(1, 3), s.broker.versions("a"))
 }
+
+func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
+	if !testenv.Proving() {
+		t.Skip("it may wait a minute: set HOLON_TEST_LONG")
+	}
+	t.Parallel()
+	s := onServer(t)
+	old := s.start(t)
+	n, err := s.wire(t, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
+	require.NoError(t, err)
+	n.PauseRelays() // so the old one delivers
+	require.NoError(t, n.StartModules(t.Context(), "shop"))
+	defer func() { require.NoError(t, n.StopModules(t.Context(), "shop")) }()
+	old.sell("a", 1, 1)
+	old.settled(far)
+	require.NoError(t, old.announce(returned.Fact(sale{"b", 1})))
+	await(t, func() bool { return len(s.broker.versions("b")) == 1 })
+}

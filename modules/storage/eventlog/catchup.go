@@ -19,7 +19,8 @@ const (
 	insertListening = `INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
 		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`
 	updateListening = `UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`
-	selectCaughtUp  = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
+	selectCaughtUp  = `SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_each($1))`
+	insertCaughtUp  = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`
 	upsertCaughtUp  = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 	// $2 are topics and $3 the subscriber, both between commas.
 	selectLacking = `SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
@@ -53,19 +54,26 @@ func (l *Log) Listen(ctx context.Context, subscriber, topic string) (since time.
 	return fromMicros(us), nil
 }
 
-// Rejoin is Listen for a subscriber that may have been taken out and put back. If it lacks an event of the topic that is older than absence,
+// Rejoin is Listen for an outlet, which may have been taken out and put back. If it lacks an event of the topic that is older than absence,
 // it listens from now on, and missed is the time of the first event that it does not get.
 func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
+	err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+		_, err := q.insertCaughtUp.ExecContext(ctx, noteOf(subscriber, topic), bound(since))
+		return err
+	})
+	if err != nil {
+		return time.Time{}, time.Time{}, fmt.Errorf("note that %s gets %s: %w", subscriber, topic, err)
+	}
 	var first []events.Event
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
-		upTo, _, err := l.caughtUp(ctx, q, subscriber)
+		p, err := l.progressOf(ctx, q, subscriber, topic)
 		if err != nil {
 			return err
 		}
-		some, err := all(ctx, q.selectLacking, scanLacked, max(upTo, bound(since)), between(topic), between(subscriber), 1)
+		some, err := all(ctx, q.selectLacking, scanLacked, max(p.upTo, bound(since)), between(topic), between(subscriber), 1)
 		if err == nil && len(some) > 0 && some[0].id < bound(l.now().Add(-absence)) {
 			first, err = all(ctx, q.selectEvents, scanEvent, list([]string{some[0].id}))
 		}
@@ -88,18 +96,56 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 // of the two nodes differ.
 const lateEvents = time.Minute
 
-// caughtUp returns up to which event a subscriber has everything, and up to which one that can be said once nothing is found after it.
-func (l *Log) caughtUp(ctx context.Context, q *statements, subscriber string) (upTo, newest string, err error) {
-	if err := q.selectCaughtUp.QueryRowContext(ctx, subscriber).Scan(&upTo); err != nil {
-		return "", "", err
+// progress says up to which event a subscriber has everything, and up to which one that can be said once nothing is found after it.
+type progress struct {
+	upTo, newest string
+	// notes name the rows of caught_up. Rejoin gives an outlet one for each topic, because a replica that lacks a topic must not move its note.
+	notes  []string
+	outlet bool
+}
+
+// noteOf names the row of caught_up for one topic of an outlet.
+func noteOf(subscriber, topic string) string { return subscriber + "," + topic }
+
+func (l *Log) progressOf(ctx context.Context, q *statements, subscriber string, topics ...string) (p progress, err error) {
+	names := []string{subscriber}
+	for _, topic := range topics {
+		names = append(names, noteOf(subscriber, topic))
 	}
-	if err := q.selectLastEvent.QueryRowContext(ctx).Scan(&newest); err != nil {
-		return "", "", err
+	type note struct{ name, event string }
+	notes, err := all(ctx, q.selectCaughtUp, func(r row) (n note, err error) {
+		err = r.Scan(&n.name, &n.event)
+		return n, err
+	}, list(names))
+	if err != nil {
+		return p, err
+	}
+	if p.outlet = slices.ContainsFunc(notes, func(n note) bool { return n.name != subscriber }); p.outlet {
+		notes = slices.DeleteFunc(notes, func(n note) bool { return n.name == subscriber })
+	} else if len(notes) == 0 {
+		notes = []note{{name: subscriber}}
+	}
+	p.upTo = notes[0].event
+	for _, n := range notes {
+		p.upTo, p.notes = min(p.upTo, n.event), append(p.notes, n.name)
+	}
+	if err := q.selectLastEvent.QueryRowContext(ctx).Scan(&p.newest); err != nil {
+		return p, err
 	}
 	if l.shared {
-		newest = max(upTo, min(newest, bound(l.now().Add(-lateEvents))))
+		p.newest = max(p.upTo, min(p.newest, bound(l.now().Add(-lateEvents))))
 	}
-	return upTo, newest, nil
+	return p, nil
+}
+
+// advance notes that nothing is lacking up to the newest event.
+func (p progress) advance(ctx context.Context, q *statements) error {
+	for _, name := range p.notes {
+		if _, err := q.upsertCaughtUp.ExecContext(ctx, name, p.newest); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // lacked is an event without a delivery for a subscriber.
@@ -113,20 +159,17 @@ func scanLacked(r row) (e lacked, err error) {
 // Lacks reports whether there are events of the topics without a delivery for a subscriber, because the release that announced them
 // did not know it. It reads what was announced since it found none last.
 func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
-	var upTo, newest string
+	var p progress
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		if upTo, newest, err = l.caughtUp(ctx, q, subscriber); err != nil {
+		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
-		some, err := all(ctx, q.selectLacking, scanLacked, upTo, between(topics...), between(subscriber), 1)
+		some, err := all(ctx, q.selectLacking, scanLacked, p.upTo, between(topics...), between(subscriber), 1)
 		lacks = len(some) > 0
 		return err
 	})
-	if err == nil && !lacks && upTo != newest {
-		err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
-			_, err := q.upsertCaughtUp.ExecContext(ctx, subscriber, newest)
-			return err
-		})
+	if err == nil && !lacks && p.upTo != p.newest {
+		err = l.queries.Write(upkeep.Mark(ctx), p.advance)
 	}
 	if err != nil {
 		return false, fmt.Errorf("look for events that %s lacks: %w", subscriber, err)
@@ -136,7 +179,7 @@ func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (la
 
 // CatchUp makes the deliveries that Lacks has found missing, of events since the time for their topic, and returns how many. The
 // subscriber's open deliveries of later events get new ids behind them, so that all are in the order of their events. It is one
-// transaction, and nothing of the subscriber may be in flight.
+// transaction. Nothing of the subscriber may be in flight, except in a shared log: what is in flight there may be delivered again.
 func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
 	topics, first := make([]string, 0, len(since)), ""
 	for topic, from := range since {
@@ -147,13 +190,13 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 	l.keeping.Lock()
 	defer l.keeping.Unlock()
 	var oldest string
-	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+	var p progress
+	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) (err error) {
 		n = 0
-		upTo, newest, err := l.caughtUp(ctx, q, subscriber)
-		if err != nil {
+		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
-		lacking, err := all(ctx, q.selectLacking, scanLacked, max(upTo, first), between(topics...), between(subscriber), math.MaxInt64)
+		lacking, err := all(ctx, q.selectLacking, scanLacked, max(p.upTo, first), between(topics...), between(subscriber), math.MaxInt64)
 		if err != nil {
 			return err
 		}
@@ -164,13 +207,12 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 				return err
 			}
 		}
-		_, err = q.upsertCaughtUp.ExecContext(ctx, subscriber, newest)
-		return err
+		return p.advance(ctx, q)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("make the deliveries that %s lacks: %w", subscriber, err)
 	}
-	if l.shared && n > 0 {
+	if l.shared && p.outlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
 		if err := l.restoreOrder(ctx, subscriber, oldest); err != nil {
 			return n, fmt.Errorf("put the deliveries of %s in order: %w", subscriber, err)
 		}

@@ -92,6 +92,32 @@ func TestRejoinAfterALongAbsence(t *testing.T) {
 	})
 }
 
+// TestATopicThatOnlySomeReplicasHave holds that the other replicas do not move the note past its events.
+func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		const added = "order.added"
+		ctx, since := t.Context(), make(map[string]time.Time)
+		for _, topic := range []string{created, added} {
+			from, _, err := m.Rejoin(ctx, counter, topic, time.Hour)
+			require.NoError(t, err)
+			since[topic] = from
+		}
+		m.announce(t, ctx, order(added, 1), mailer)
+		eventlog.SetClock(m.Log, func() time.Time { return time.Now().Add(5 * time.Minute) })
+		lacks := func(topics ...string) bool {
+			lacks, err := m.Lacks(ctx, counter, topics)
+			require.NoError(t, err)
+			return lacks
+		}
+		require.False(t, lacks(created))
+		require.True(t, lacks(created, added))
+		n, err := m.CatchUp(ctx, counter, since)
+		require.NoError(t, err)
+		require.Equal(t, 1, n)
+		require.False(t, lacks(created, added))
+	})
+}
+
 // TestCatchUpLetsWritersPass holds that a catch-up which cannot get its lock keeps no announcement waiting behind it.
 func TestCatchUpLetsWritersPass(t *testing.T) {
 	onBoth(t, func(t *testing.T, m module) {
@@ -99,15 +125,21 @@ func TestCatchUpLetsWritersPass(t *testing.T) {
 			t.Skip("a file has one writer")
 		}
 		ctx := t.Context()
+		_, _, err := m.Rejoin(ctx, counter, created, time.Hour)
+		require.NoError(t, err)
 		m.announce(t, ctx, order(created, 1), mailer)
+		since := map[string]time.Time{created: time.Now().Add(-time.Minute)}
 		caughtUp := make(chan error, 1)
 		require.NoError(t, m.write(ctx, func(holding context.Context) error {
 			db, err := m.sql.Within(holding)
 			require.NoError(t, err)
 			var n int
 			require.NoError(t, db.QueryRowContext(holding, `WITH none AS (DELETE FROM deliveries WHERE id < 0 RETURNING id) SELECT count(*) FROM none`).Scan(&n))
+			n, err = m.CatchUp(ctx, "stock.count", since)
+			require.NoError(t, err, "only an outlet needs the lock")
+			require.Equal(t, 1, n)
 			go func() {
-				_, err := m.CatchUp(ctx, counter, map[string]time.Time{created: time.Now().Add(-time.Minute)})
+				_, err := m.CatchUp(ctx, counter, since)
 				caughtUp <- err
 			}()
 			require.Eventually(t, func() bool {

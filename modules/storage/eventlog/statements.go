@@ -21,7 +21,9 @@ type statements struct {
 
 	selectLastEvent, selectReplayed *sql.Stmt
 
-	insertListening, updateListening, selectCaughtUp, upsertCaughtUp, selectLacking, selectOpenAfter, updateDeliveryID, updateSubscribers *sql.Stmt
+	insertListening, updateListening, selectCaughtUp, insertCaughtUp, upsertCaughtUp *sql.Stmt
+
+	selectLacking, selectOpenAfter, updateDeliveryID, updateSubscribers *sql.Stmt
 
 	insertDropped, forgetDropped, insertResumed, deleteResumed, selectGaps, selectDelivered, selectLatest, selectHeard, deleteHeard, selectMissed *sql.Stmt
 
@@ -70,6 +72,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		insertListening:     &q.insertListening,
 		updateListening:     &q.updateListening,
 		selectCaughtUp:      &q.selectCaughtUp,
+		insertCaughtUp:      &q.insertCaughtUp,
 		upsertCaughtUp:      &q.upsertCaughtUp,
 		selectOpenAfter:     &q.selectOpenAfter,
 		updateDeliveryID:    &q.updateDeliveryID,
