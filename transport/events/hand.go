@@ -284,13 +284,13 @@ func (l *line) settle(it *item, e *Event, failure error) {
 }
 
 // noteDelay has the reason written down for which a delivery in flight is postponed, unless that is the first time or nothing new. It stays
-// waiting, with no attempt counted.
+// waiting, with no attempt counted. A reason may differ each time, by a port or a request's id, so it is replaced only now and then.
 func (l *line) noteDelay(it *item, failure error) {
 	reason := brief(failure.Error(), maxReason)
 	l.mu.Lock()
-	attempts, news := it.Attempts, !it.off.IsZero() && it.delay != reason
+	attempts, news := it.Attempts, !it.off.IsZero() && it.delay != reason && time.Since(it.delayNoted) >= tellEvery
 	if news {
-		it.delay = reason
+		it.delay, it.delayNoted = reason, time.Now()
 	}
 	l.mu.Unlock()
 	if news {

@@ -19,8 +19,9 @@ type item struct {
 	// off is when it was last put off: not refused, to come again. rests counts how often that was while others were taken.
 	off   time.Time
 	rests int
-	// delay is the reason for that, once it is written down.
-	delay string
+	// delay is the reason for that, once it is written down, and delayNoted when that was.
+	delay      string
+	delayNoted time.Time
 	// probe says that it is under way, the first of its batch, to find out whether a rest is over.
 	probe bool
 	// removed says that the delivery was dropped while it was in flight.
