@@ -67,9 +67,11 @@ const (
 	Retrying  State = "retrying"
 	Parked    State = "parked"
 	Delivered State = "delivered"
+	// Dropped is an outlet's delivery that was dropped, and not replayed since. It is listed, but a Filter cannot ask for it.
+	Dropped State = "dropped"
 )
 
-// States returns all of them.
+// States returns those that a Filter can ask for.
 func States() []State { return []State{Waiting, Retrying, Parked, Delivered} }
 
 // The metadata of a message: attributes of CloudEvents 1.0, then extensions of ours.

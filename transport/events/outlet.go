@@ -50,9 +50,12 @@ func (d *dropped) add(e *Event, now time.Time) {
 	d.n, d.first, d.last, d.at = d.n+1, min(d.first, e.ID), max(d.last, e.ID), now
 }
 
-// trimmedLog is a Log that finds the deliveries which an outlet loses first.
+// expired reports whether the log may have forgotten the first of the events.
+func (d *dropped) expired(keep time.Duration) bool { return time.Since(d.since) > keep }
+
+// trimmedLog is a Log that drops the oldest deliveries of an outlet.
 type trimmedLog interface {
-	Oldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
+	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
 }
 
 // isOutlet reports whether a subscriber is an outlet, or was one.
@@ -83,10 +86,10 @@ func (o *Outbox) trim(ctx context.Context, backlog []Backlog) {
 	}
 }
 
-// dropOldest removes n deliveries as if they were done. Unlike an operator's Drop, that makes no other line read the log again.
+// dropOldest drops n deliveries. Unlike an operator's Drop, that makes no other line read the log again.
 func (l *line) dropOldest(ctx context.Context, n int) error {
 	l.mu.Lock()
-	epoch, before := l.shared.revision.Epoch, l.outlet.dropped
+	before := l.outlet.dropped
 	l.mu.Unlock()
 	gone := make(map[int64]bool)
 	defer func() {
@@ -96,15 +99,8 @@ func (l *line) dropOldest(ctx context.Context, n int) error {
 		}
 	}()
 	for after := int64(0); len(gone) < n; {
-		oldest, err := l.outbox.store.trimmed.Oldest(ctx, l.name, after, min(n-len(gone), tidyBatch))
+		oldest, err := l.outbox.store.trimmed.DropOldest(ctx, l.name, after, min(n-len(gone), tidyBatch))
 		if err != nil || len(oldest) == 0 {
-			return err
-		}
-		outcomes := make([]Outcome, len(oldest))
-		for i, d := range oldest {
-			outcomes[i] = Outcome{ID: d.ID, State: Delivered, Epoch: epoch}
-		}
-		if err := l.outbox.store.Settle(context.WithoutCancel(ctx), outcomes); err != nil { // what is dropped must be told
 			return err
 		}
 		l.outlet.counter.Add(float64(len(oldest)))
@@ -124,19 +120,26 @@ func (l *line) tellDropped(ctx context.Context, before dropped) {
 	l.mu.Lock()
 	d := l.outlet.dropped
 	l.mu.Unlock()
-	if d.n > 0 && (l.outlet.overflowing.again(nil) || !d.since.Equal(before.since)) {
-		l.outbox.log.ErrorContext(ctx, "an outlet has more deliveries than its max_backlog, so the oldest are dropped", "subscriber", l.name,
-			"dropped", d.n, "max_backlog", l.outlet.limit, "keep", l.outbox.settings.Keep,
-			"hint", fmt.Sprintf("when the outlet sends again, run the earliest command that a node has logged for this outage: "+
-				"holon events replay --subscriber %s --since %s", l.name, d.since.UTC().Format(time.RFC3339)))
+	if d.n == 0 || !l.outlet.overflowing.again(nil) && d.since.Equal(before.since) {
+		return
 	}
+	keep := l.outbox.settings.Keep
+	hint := fmt.Sprintf("when the outlet sends again, run the earliest command that a node has logged for this outage: "+
+		"holon events replay --subscriber %s --since %s", l.name, d.since.UTC().Format(time.RFC3339))
+	if d.expired(keep) {
+		hint = "dropped events that are older than delivery.keep are lost: raise that or max_backlog to lose no more; for the others, " + hint
+	}
+	l.outbox.log.ErrorContext(ctx, "an outlet has more deliveries than its max_backlog, so the oldest are dropped", "subscriber", l.name,
+		"dropped", d.n, "max_backlog", l.outlet.limit, "keep", keep, "hint", hint)
 }
 
 // noteReplayed forgets what was dropped when its first event comes again, by a replay that was made after its last. Both ids are UUIDv7s.
+// If the first cannot come again, any of them will do.
 func (l *line) noteReplayed(it *item) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if d := &l.outlet.dropped; it.EventID == d.first && it.Replay > d.last {
+	d := &l.outlet.dropped
+	if it.Replay > d.last && (it.EventID == d.first || d.expired(l.outbox.settings.Keep) && it.EventID <= d.last) {
 		*d = dropped{}
 	}
 }

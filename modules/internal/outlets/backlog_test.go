@@ -76,11 +76,13 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		limited := func(p *modules.Placement) { p.Outlets[0].MaxBacklog = limit }
 		n = s.start(t, limited)
 		hint := n.replayHint()
+		require.NotContains(t, n.log.String(), "are lost")
 		require.Equal(t, []int{limit, 0}, []int{n.backlog(far).Open, n.backlog(far).Parked})
 		require.EqualValues(t, total+1-limit, n.line().Dropped)
 		require.Equal(t, hint.Since, n.line().DroppedSince.Truncate(time.Second))
 		require.InDelta(t, total+1-limit, n.counter("holon_outlet_dropped_total"), 0)
-		require.Zero(t, n.number(`SELECT count(*) FROM dropped`))
+		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.states())
+		require.Empty(t, n.entries(events.Delivered))
 		if s.database != "" {
 			require.Zero(t, n.number(`SELECT n FROM desk_changes`), "no other line has read anew")
 		}
@@ -96,7 +98,32 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		n.settled(far)
 		require.Len(t, s.broker.events(), limit+total+1)
 		require.Zero(t, n.line().Dropped)
+		require.Equal(t, map[events.State]int{events.Delivered: total + 1}, n.states())
 	})
+}
+
+// states counts the outlet's entries by state.
+func (n *node) states() map[events.State]int {
+	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: far})
+	require.NoError(n.t, err)
+	states := make(map[events.State]int)
+	for _, e := range list {
+		states[e.State]++
+	}
+	return states
+}
+
+func TestDroppedEventsThatAreTooOldAreReportedAsLost(t *testing.T) {
+	t.Parallel()
+	s := onFiles(t)
+	s.broker.fails(errAway)
+	n := s.start(t)
+	n.sell("a", 1, 3)
+	n.stop()
+
+	n = s.start(t, func(p *modules.Placement) { p.Outlets[0].MaxBacklog, p.Delivery.Keep = 1, time.Nanosecond })
+	n.replayHint()
+	require.Contains(t, n.log.String(), "older than delivery.keep are lost")
 }
 
 func TestAReplayIsNotDropped(t *testing.T) {

@@ -74,14 +74,12 @@ func (l *Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err e
 	err = l.change(ctx, f, "", func(ctx context.Context, ids string) error {
 		var some []int64
 		err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) (err error) {
-			if _, err := q.insertDropped.ExecContext(ctx, ids, string(f.State)); err != nil {
+			if some, err = drop(ctx, q, ids, f.State); err != nil {
 				return err
 			}
-			some, err = all(ctx, q.deleteDropped, scanOne[int64], ids, string(f.State))
-			return errors.Join(err, l.tellChange(ctx, q))
+			return l.tellChange(ctx, q)
 		})
 		if err == nil {
-			slices.Sort(some)
 			dropped = append(dropped, some...)
 		}
 		return err
@@ -92,9 +90,19 @@ func (l *Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err e
 	return dropped, nil
 }
 
-// Oldest returns a subscriber's first deliveries with ids above after, also parked ones, but no open replays. Of their events they have only
-// the id, and the time if the log still has it.
-func (l *Log) Oldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
+// drop removes the listed deliveries that are in a state, or in any for "". It notes that they were not delivered, and returns their ids, sorted.
+func drop(ctx context.Context, q *statements, ids string, state events.State) ([]int64, error) {
+	if _, err := q.insertDropped.ExecContext(ctx, ids, string(state)); err != nil {
+		return nil, err
+	}
+	dropped, err := all(ctx, q.deleteDropped, scanOne[int64], ids, string(state))
+	slices.Sort(dropped)
+	return dropped, err
+}
+
+// DropOldest drops and returns a subscriber's first deliveries with ids above after, also parked ones, but no open replays. Of their events they
+// have only the id, and the time if the log still has it. Unlike Drop, it makes no other node read the log again.
+func (l *Log) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
 	scan := func(r row) (d events.Delivery, err error) {
 		var at int64
 		err = r.Scan(&d.ID, &d.EventID, &at)
@@ -105,10 +113,21 @@ func (l *Log) Oldest(ctx context.Context, subscriber string, after int64, limit 
 		oldest, err = all(ctx, q.selectOldest, scan, subscriber, after, limit)
 		return err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("read the oldest deliveries of %s: %w", subscriber, err)
+	var ids, dropped []int64
+	for _, d := range oldest {
+		ids = append(ids, d.ID)
 	}
-	return oldest, nil
+	if err == nil && len(ids) > 0 {
+		// ctx does not end the write: the caller must learn what was dropped.
+		err = l.queries.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q *statements) (err error) {
+			dropped, err = drop(ctx, q, list(ids), "")
+			return err
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("drop the oldest deliveries of %s: %w", subscriber, err)
+	}
+	return slices.DeleteFunc(oldest, func(d events.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
 }
 
 // change calls fn with lists of deliveries that f takes, but for those in the state except. It goes no further than

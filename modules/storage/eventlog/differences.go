@@ -17,7 +17,7 @@ const (
 	deleteResumed = `DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`
 	selectGaps    = `SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + noEnd + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`
-	forgetDropped = `DELETE FROM dropped WHERE event NOT IN (SELECT id FROM events)`
+	forgetDropped = `DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`
 	// $2 is the subscriber between commas.
 	selectDelivered = `SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 		AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)

@@ -28,4 +28,8 @@ var Texts = map[string]string{
 	"replayed": selectReplayed, "old events": selectOldEvents, "delete events": deleteEvents,
 	"events ahead": selectAheadEvents, "receipts ahead": selectAheadReceipts,
 	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldest,
+	"dropped of page": selectDropped, "replayed dropped": deleteReplayed, "forget dropped": forgetDropped,
 }
+
+// OnServer returns a statement as a server gets it.
+func OnServer(text string) string { return onServer(text) }

@@ -13,6 +13,7 @@ import (
 // always complete, so there may be more than Limit, by less than the event has; the next page is what is Before it.
 //
 // A subscriber has got an event, or an operator has dropped its delivery, when no delivery is left: both are Delivered.
+// Only for an outlet is the latter Dropped, until the event is replayed.
 // Replays that are done leave no trace. A filter by time finds events whose id is within an hour of their time, which
 // is all of them unless the clock was set back by more.
 func (l *Log) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {

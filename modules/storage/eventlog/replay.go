@@ -12,6 +12,7 @@ const (
 	selectLastEvent = `SELECT coalesce(max(id), '') FROM events`
 	// $9 are the topics between commas.
 	selectReplayed = `SELECT id, key FROM events WHERE ` + takesEvent + ` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`
+	deleteReplayed = `DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND ` + ofOutlet
 )
 
 // Replay makes a new delivery to one subscriber out of every event of the topics that the filter takes, oldest first,
@@ -70,12 +71,16 @@ func (l *Log) replayChunk(
 // deliverAgain adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
 func (l *Log) deliverAgain(ctx context.Context, subscriber, replay string, made []events.Delivery, committed func([]events.Delivery)) error {
 	return l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+		ids := make([]string, len(made))
 		for i := range made {
 			d := &made[i]
-			d.Subscriber, d.Replay = subscriber, replay
+			d.Subscriber, d.Replay, ids[i] = subscriber, replay, d.EventID
 			if err := l.addDelivery(ctx, q, d); err != nil {
 				return err
 			}
+		}
+		if _, err := q.deleteReplayed.ExecContext(ctx, list(ids), subscriber); err != nil {
+			return err
 		}
 		return storage.AfterCommit(ctx, func() { committed(made) })
 	})

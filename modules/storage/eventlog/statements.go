@@ -15,11 +15,11 @@ type statements struct {
 
 	selectOpen, selectSkipped, selectEvents, selectBacklog *sql.Stmt
 
-	selectEntries, selectPage, selectOfPage, selectTail, selectNewest *sql.Stmt
+	selectEntries, selectPage, selectOfPage, selectDropped, selectTail, selectNewest *sql.Stmt
 
 	selectLastDelivery, selectTaken, updateRevived, deleteDropped, selectOldest *sql.Stmt
 
-	selectLastEvent, selectReplayed *sql.Stmt
+	selectLastEvent, selectReplayed, deleteReplayed *sql.Stmt
 
 	insertListening, updateListening, selectCaughtUp, insertCaughtUp, upsertCaughtUp *sql.Stmt
 
@@ -59,6 +59,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		selectBacklog:       &q.selectBacklog,
 		selectEntries:       &q.selectEntries,
 		selectPage:          &q.selectPage,
+		selectDropped:       &q.selectDropped,
 		selectOfPage:        &q.selectOfPage,
 		selectTail:          &q.selectTail,
 		selectNewest:        &q.selectNewest,
@@ -68,6 +69,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		deleteDropped:       &q.deleteDropped,
 		selectOldest:        &q.selectOldest,
 		selectLastEvent:     &q.selectLastEvent,
+		deleteReplayed:      &q.deleteReplayed,
 		selectReplayed:      &q.selectReplayed,
 		insertListening:     &q.insertListening,
 		updateListening:     &q.updateListening,

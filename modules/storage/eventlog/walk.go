@@ -21,12 +21,15 @@ const (
 	// backlog would have the walk go through pages that come to nothing.
 	selectPage = `SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
 		WHERE ` + takesEvent + ` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
-			OR id IN (SELECT event FROM deliveries WHERE subscriber = $7))
-		AND ($8 = '' OR (id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
-			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event))
-		ORDER BY id DESC LIMIT $9`
+			OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
+		AND ($8 = '' OR ` + hasDone + `) ORDER BY id DESC LIMIT $9`
+	hasDone = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
+			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
 	selectOfPage = `SELECT d.event, d.subscriber, d.replay, ` + stateOf + `, d.attempts, d.due, d.reason
 		FROM deliveries d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`
+	selectDropped = `SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND ` + ofOutlet
+	// ofOutlet takes the rows of outlets. What was dropped for another subscriber is listed as delivered, as in earlier releases.
+	ofOutlet = `subscriber LIKE 'outlet.%'`
 )
 
 // announced is an event of the log and the names of its subscribers.
@@ -50,12 +53,23 @@ func walk(ctx context.Context, q *statements, f events.Filter) (entries []events
 		if err != nil {
 			return nil, err
 		}
+		dropped, err := all(ctx, q.selectDropped, scanDropped, list(ids))
+		if err != nil {
+			return nil, err
+		}
+		wasDropped := make(map[[2]string]bool, len(dropped))
+		for _, d := range dropped {
+			wasDropped[d] = true
+		}
 		byEvent := make(map[string][]events.Entry, len(page))
 		for _, e := range open {
 			byEvent[e.Event.ID] = append(byEvent[e.Event.ID], e)
 		}
 		for i := range page {
 			for _, e := range entriesOf(&page[i], byEvent[page[i].ID]) {
+				if e.State == events.Delivered && wasDropped[[2]string{e.Event.ID, e.Subscriber}] {
+					e.State = events.Dropped
+				}
 				if (f.Subscriber == "" || f.Subscriber == e.Subscriber) && (f.State == "" || f.State == e.State) {
 					entries = append(entries, e)
 				}
@@ -96,6 +110,12 @@ func scanPage(r row) (p announced, err error) {
 	err = r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
 	p.Time = fromMicros(at)
 	return p, err
+}
+
+// scanDropped reads an event's id and a subscriber.
+func scanDropped(r row) (d [2]string, err error) {
+	err = r.Scan(&d[0], &d[1])
+	return d, err
 }
 
 // scanOpenEntry reads an entry of an event of which only the id is known.
