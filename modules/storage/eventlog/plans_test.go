@@ -25,6 +25,7 @@ func TestPlans(t *testing.T) {
 			t.Log(strings.Join(plan, "\n"))
 			for _, step := range plan {
 				require.NotEqual(t, "SCAN inbox", step)
+				require.NotEqual(t, "SCAN dropped", step)
 				require.NotContains(t, step, "AUTOMATIC")
 				if name != "newest" { // which ends at the first row
 					require.NotEqual(t, "SCAN events", step)
@@ -36,6 +37,32 @@ func TestPlans(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestPlansBesideALongBacklog holds that a server does not read all deliveries again for each event once they outgrow its memory.
+func TestPlansBesideALongBacklog(t *testing.T) {
+	onBoth(t, func(t *testing.T, m module) {
+		if !m.Shared() {
+			t.Skip("a file has no such plan")
+		}
+		require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
+			for _, text := range []string{
+				`INSERT INTO events SELECT i, 'order.created', i, 0, 1, 0, '', '', 'outlet.far', '' FROM generate_series(1, 10000) AS i`,
+				`INSERT INTO deliveries SELECT i, i, 'outlet.far', i, 0, '', 0, 0, 0, '' FROM generate_series(1, 10000) AS i`,
+				`ANALYZE events, deliveries`, `SET LOCAL work_mem = '64kB'`,
+			} {
+				_, err := db.ExecContext(ctx, text)
+				require.NoError(t, err)
+			}
+			for name, args := range map[string][]any{"old events": {"~", 500}, "page": {"", "~", nil, nil, "", "", "outlet.far", "delivered", 128}} {
+				var plan string
+				require.NoError(t, db.QueryRowContext(ctx, "EXPLAIN (FORMAT JSON) "+eventlog.OnServer(eventlog.Texts[name]), args...).Scan(&plan))
+				require.NotContains(t, plan, `"Materialize"`, name)
+				require.NotContains(t, plan, `"Nested Loop"`, name)
+			}
+			return nil
+		}))
+	})
 }
 
 // plan says how a statement will be executed.

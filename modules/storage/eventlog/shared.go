@@ -92,6 +92,9 @@ var serverTexts = map[string]string{
 	selectDelivered: `SELECT id, key FROM events AS e WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 		AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)
 		AND NOT EXISTS (SELECT FROM dropped WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`,
+	selectOldEvents: `WITH held AS MATERIALIZED (SELECT event FROM deliveries WHERE event < $1)
+		SELECT id FROM events WHERE id < $1 AND NOT EXISTS (SELECT FROM held WHERE event = id) ORDER BY id LIMIT $2`,
+	selectPage: strings.Replace(selectPage, hasDone, "true", 1), // the walk leaves those out by itself
 	// Parameters that a statement does not use have no type.
 	selectReplayed: strings.Replace(selectReplayed, "ORDER BY", "AND $7::text || $8::text IS NOT NULL ORDER BY", 1),
 }
