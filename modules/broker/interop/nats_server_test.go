@@ -93,7 +93,8 @@ func (n *natsServer) stream(t testing.TB) string {
 func (n *natsServer) consumer(t testing.TB, stream string) {
 	t.Helper()
 	_, err := n.js().AddConsumer(stream, &nats.ConsumerConfig{
-		Durable: "holon", DeliverSubject: "deliver." + stream, AckPolicy: nats.AckExplicitPolicy, MaxAckPending: 1, AckWait: 250 * time.Millisecond,
+		Durable: "holon", DeliverSubject: "deliver." + stream, FilterSubject: stream,
+		AckPolicy: nats.AckExplicitPolicy, MaxAckPending: 1, AckWait: 250 * time.Millisecond,
 	})
 	require.NoError(t, err)
 }

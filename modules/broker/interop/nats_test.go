@@ -98,6 +98,11 @@ func TestNATSIn(t *testing.T) {
 	require.Equal(t, append(idsOfEvents(all[10:]), "plain"), got[max(0, len(got)-11):])
 
 	require.ErrorContains(t, natsClient.receive(t, n.group("topic: %s, group: none", n.stream(t)), nil).outcome(), `find the consumer "none"`)
+
+	stream := n.stream(t)
+	_, err := n.js().AddConsumer(stream, &nats.ConsumerConfig{Durable: "all", DeliverSubject: "deliver." + stream, AckPolicy: nats.AckExplicitPolicy})
+	require.NoError(t, err)
+	require.ErrorContains(t, natsClient.receive(t, n.group("topic: %s.paid, group: all", stream), nil).outcome(), "must have the filter_subject")
 }
 
 func TestNATSWithTLS(t *testing.T) {

@@ -37,12 +37,16 @@ func subscriber(ctx context.Context, c broker.WatermillConfig) (message.Subscrib
 	}
 	context.AfterFunc(ctx, conn.Close)
 	js, _ := conn.JetStream() // fails only for a bad option
+	var consumer *nats.ConsumerInfo
 	stream, err := js.StreamNameBySubject(c.Topic)
 	if err == nil {
-		_, err = js.ConsumerInfo(stream, c.Group)
+		consumer, err = js.ConsumerInfo(stream, c.Group)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find the consumer %q: %w", c.Group, err)
+	}
+	if consumer.Config.FilterSubject != c.Topic { // without a filter it delivers the whole stream
+		return nil, fmt.Errorf("the consumer %q must have the filter_subject %q", c.Group, c.Topic)
 	}
 	s, err := wm.NewSubscriberWithNatsConn(conn, wm.SubscriberSubscriptionConfig{CloseTimeout: time.Second, JetStream: wm.JetStreamConfig{
 		DurablePrefix: c.Group, SubscribeOptions: []nats.SubOpt{nats.Bind(stream, c.Group), nats.ManualAck()},
