@@ -40,6 +40,8 @@ RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
 TEST_NESTED = HOLON_TEST_BINARY="$(CURDIR)/bin/holon" go test -vet=off -count=1 ./...
+# The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
+INTEROP     := modules/broker/interop
 FUZZED      = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
 
@@ -87,17 +89,20 @@ skipped:
 	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$HOLON_TEST_SKIPPED" | sort | \
 	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
 
-nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, the peers of benchmarks
-	printf '%s\n' $(filter-out cmd/compat,$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
+nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, brokers, the peers of benchmarks
+	printf '%s\n' $(filter-out cmd/compat $(INTEROP),$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
+	cd $(INTEROP) && $(TEST) -parallel $$((2 * $(JOBS))) -count=1 ./...
 
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
 # it waits for a minute. Property tests try all of their 100 cases in make full.
 race: ## run the tests with the race detector, except those that are too slow with it
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) $(RACE) -shuffle=on ./transport/web ./...
+	cd $(INTEROP) && CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -short .
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour
 	HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
+	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit)$$' -timeout 30m .
 
 lint: ## gofmt, go vet, go mod tidy, golangci-lint
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
@@ -124,6 +129,7 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd transport/rpc/peers && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd cmd/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
+	cd $(INTEROP) && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
@@ -146,7 +152,7 @@ keep: ## write down what has been added to both APIs, so that later releases kee
 
 # compiled fills the build cache for make race and make fuzz.
 compiled:
-	CGO_ENABLED=1 go list -export -test -deps $(RACE) ./... > /dev/null
+	for dir in . $(INTEROP); do CGO_ENABLED=1 go list -C $$dir -export -test -deps $(RACE) ./... > /dev/null || exit 1; done
 	for pkg in $(FUZZED); do go test -vet=off -c -fuzz . -ldflags '-s -w' -o /dev/null $$pkg || exit 1; done
 
 # The tests that make test skips leave the cores idle for much of their time. So the steps that only compute run beside them, at the lowest
@@ -157,9 +163,9 @@ check: build ## everything a change must pass, with the time of each step (FUZZT
 	steps compat test; \
 	set -m; (out=$$(NICE='nice -n 19' steps lint generated compiled 2>&1) && failed=0 || failed=1; echo "$$out"; exit $$failed) & beside=$$!; \
 	set +m; trap 'kill -- -$$beside' INT TERM; \
-	steps skipped nested || { kill -- -$$beside 2>/dev/null; exit 1; }; \
+	steps skipped || { kill -- -$$beside 2>/dev/null; exit 1; }; \
 	wait $$beside; \
-	steps race fuzz
+	steps nested race fuzz
 
 # The image is for linux and ARCH, and neither an engine nor a registry is asked; the Dockerfile is for who has an engine.
 ARCH     ?= $(shell go env GOARCH)

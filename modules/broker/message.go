@@ -104,6 +104,9 @@ func (e *Event) unwrap(contentType string) error {
 
 // attribute returns a JSON value as text: an extension may be a number or a boolean. null is empty.
 func attribute(raw json.RawMessage) (text string) {
+	if len(raw) > 1 && raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 && utf8.Valid(raw) {
+		return string(raw[1 : len(raw)-1])
+	}
 	if json.Unmarshal(raw, &text) != nil {
 		return string(raw)
 	}
