@@ -1,5 +1,6 @@
 package cmd
 
+import "holon/modules/broker"
 import "context"
 import "flag"
 import "io"
@@ -32,6 +33,7 @@ type Program struct {
 	Modules    []modules.Module
 	Middleware modules.Middleware
 	Commands   []Command
+	Brokers    []broker.Kind
 }
 
 func (Program) Main() int

@@ -150,6 +150,13 @@ const MaxName = 63
 
 const MiB Bytes = 1048576
 
+type Named struct {
+	Help   string
+	Common func() any
+	Kinds  map[string]func() any
+	Add    func(name string, common any, kind Section)
+}
+
 func Nearest(word string, candidates []string) string
 
 type Node struct {
@@ -192,6 +199,7 @@ type Sources struct {
 	File     string
 	Dir      string
 	Later    map[string]string
+	Absent   map[string]string
 	Etc      string
 }
 

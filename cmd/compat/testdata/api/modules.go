@@ -1,5 +1,6 @@
 package modules
 
+import "holon/modules/broker"
 import "context"
 import "holon/transport/contract"
 import "github.com/go-kit/kit/endpoint"
@@ -72,6 +73,7 @@ func (*Host) Check(ctx context.Context) map[string]error
 func (*Host) ClaimStores(ctx context.Context) error
 func (*Host) CloseStores(ctx context.Context) error
 func (*Host) Events() *events.Office
+func (*Host) Inlets() (states []InletState)
 func (*Host) OpenStores(ctx context.Context) error
 func (*Host) Opening() (module string, progress string)
 func (*Host) PauseRelays()
@@ -92,6 +94,20 @@ func (*Host) StopRouters()
 func (*Host) StopTimeout() time.Duration
 func (*Host) Stores() []*storage.DB
 func (*Host) Withdraw(module string)
+
+type InletState struct {
+	Name     string
+	Module   string
+	Kind     string
+	From     string
+	State    string
+	Since    time.Time
+	Reason   string
+	Stored   int64
+	Repeated int64
+	Parked   int64
+	Ignored  int64
+}
 
 func Methods(constructor any) fx.Option
 
@@ -114,6 +130,8 @@ type Module struct {
 	Subscribers    []contract.Subscriber
 	Watches        []contract.AnyTopic
 	SurfaceWatches []contract.AnyTopic
+	Public         []contract.AnyTopic
+	Inbound        []contract.AnyTopic
 	Settings       func() any
 	Client         any
 	BaseClient     any
@@ -159,9 +177,12 @@ type Placement struct {
 	Settings map[string]any
 	Strict   bool
 	Delivery events.Settings
+	Outlets  []broker.Outlet
+	Inlets   []broker.Inlet
 }
 
 func (Placement) Options() (fx.Option, error)
+func (Placement) OutletSubscribers() []contract.Subscriber
 func (Placement) Wire(log *slog.Logger, node ...fx.Option) error
 
 type Ports struct {

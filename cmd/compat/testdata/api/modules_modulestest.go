@@ -1,5 +1,6 @@
 package modulestest
 
+import "holon/modules/broker"
 import "context"
 import "holon/transport/contract"
 import "holon/transport/events"
@@ -34,6 +35,8 @@ func Golden(t *testing.T, c contract.Contract)
 
 func HasNames(t *testing.T, object any, names ...string)
 
+func Inlets(inlets ...broker.Inlet) Option
+
 func Log(l *slog.Logger) Option
 
 type Mode struct {
@@ -54,6 +57,7 @@ type Node struct {
 
 func (*Node) Do(t *testing.T, r Request) Reply
 func (*Node) Events() *events.Office
+func (*Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any)
 func (*Node) Restart(t *testing.T, module string)
 func (*Node) Serve(module string)
 func (*Node) Settled(t *testing.T)

@@ -5,6 +5,12 @@ import "holon/transport/events"
 import "holon/modules/storage"
 import "time"
 
+type Arrivals struct {
+}
+
+func (*Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+func (*Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error
+
 func End(ctx context.Context, db storage.DBTX) (event string, err error)
 
 func HandledAfter(ctx context.Context, db storage.DBTX, subscriber string, event string) (n int, err error)
@@ -23,6 +29,7 @@ func (*Log) Claim(ctx context.Context, r events.Receipt, holder string, during t
 func (*Log) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error)
 func (*Log) Delivered(ctx context.Context, subscriber string, after string, since time.Time, limit int) (done []events.Delivery, err error)
 func (*Log) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error)
+func (*Log) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error)
 func (*Log) DropTimer(ctx context.Context, topic string, key string) (bool, error)
 func (*Log) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error)
 func (*Log) Enlist(ctx context.Context, node string, during time.Duration) (relays []string, changes int64, err error)
@@ -50,6 +57,7 @@ func (*Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context)
 func (*Log) OnceEach(ctx context.Context, effects []*events.Effect) error
 func (*Log) Open(ctx context.Context, after int64, limit int) (open []events.Delivery, err error)
 func (*Log) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, revision events.Revision, err error)
+func (*Log) Rejoin(ctx context.Context, subscriber string, topic string, absence time.Duration) (since time.Time, missed time.Time, err error)
 func (*Log) Replay(ctx context.Context, subscriber string, replay string, topics []string, f events.Filter, committed func([]events.Delivery)) (n int, err error)
 func (*Log) Resume(ctx context.Context) error
 func (*Log) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error)
@@ -57,6 +65,7 @@ func (*Log) SetCheckpoint(ctx context.Context, name string, event string, epoch 
 func (*Log) SetTimer(ctx context.Context, t events.Timer, committed func()) error
 func (*Log) Settle(ctx context.Context, outcomes []events.Outcome) error
 func (*Log) Shared() bool
+func (*Log) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
 func (*Log) Store() string
 func (*Log) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error)
 func (*Log) Timers(ctx context.Context, topic string, key string, limit int) (set []events.Timer, err error)
@@ -64,6 +73,8 @@ func (*Log) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, ke
 func (*Log) Unknown(ctx context.Context, ids []string) (unknown []string, err error)
 
 func New(db *storage.DB) *Log
+
+func NewArrivals(db *storage.DB, log *Log) *Arrivals
 
 func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error)
 

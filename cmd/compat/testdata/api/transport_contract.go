@@ -150,6 +150,7 @@ type Topic[E any] struct {
 	Version func(E) int64
 }
 
+func (Topic[E]) Decode(data []byte) (f Fact, err error)
 func (Topic[E]) Fact(e E) Fact
 func (Topic[E]) Info() TopicInfo
 

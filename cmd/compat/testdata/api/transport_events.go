@@ -11,6 +11,21 @@ import "log/slog"
 import "time"
 import "go.opentelemetry.io/otel/trace"
 
+type Arrival struct {
+	Inlet       string
+	Source      string
+	ID          string
+	Event       Event
+	Reason      string
+	Subscribers []string
+	New         bool
+}
+
+type ArrivalLog interface {
+	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+	Receive(ctx context.Context, batch []*Arrival, committed func(*Arrival, []Delivery)) error
+}
+
 type Asked interface {
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
 }
@@ -106,6 +121,8 @@ type DiskState struct {
 	Elsewhere   bool
 }
 
+const Dropped State = "dropped"
+
 type Effect struct {
 	Receipt
 	Context context.Context
@@ -189,6 +206,8 @@ type Heartbeat struct {
 	NextTimer time.Time
 }
 
+func Hopeless(err error) error
+
 type Inbox interface {
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
@@ -239,12 +258,14 @@ type Latecomer interface {
 }
 
 type LineState struct {
-	Module     string
-	Subscriber string
-	Resting    bool
-	Since      time.Time
-	Reason     string
-	Until      time.Time
+	Module       string
+	Subscriber   string
+	Resting      bool
+	Since        time.Time
+	Reason       string
+	Until        time.Time
+	Dropped      int64
+	DroppedSince time.Time
 }
 
 type Listener interface {
@@ -279,6 +300,8 @@ type Log interface {
 	Settle(ctx context.Context, outcomes []Outcome) error
 	Tail(ctx context.Context, after string, limit int) ([]Event, error)
 }
+
+const MaxPayload = 262144
 
 const MaxTimersCounted = 10000
 
@@ -351,11 +374,14 @@ func (*Outbox) Leads() bool
 func (*Outbox) Lines() []LineState
 func (*Outbox) Module() string
 func (*Outbox) Presents(p Present)
+func (*Outbox) Reads(inlet string) bool
+func (*Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error
 func (*Outbox) Replay(ctx context.Context, subscriber string, replay string, f Filter) (int, error)
 func (*Outbox) Retry(ctx context.Context, f Filter) (int, error)
 func (*Outbox) SetDraining(on bool)
 func (*Outbox) Start(ctx context.Context) error
 func (*Outbox) Stop()
+func (*Outbox) TidyArrivals(ctx context.Context, log ArrivalLog)
 
 type OutboxParams struct {
 	Module      string
@@ -372,6 +398,8 @@ type OutboxParams struct {
 	Release     string
 	Boot        string
 	Watched     map[string]func(*Event)
+	Outlets     map[string]int
+	Inlets      []string
 }
 
 type Outcome struct {
@@ -444,6 +472,8 @@ type Receipt struct {
 	Timer      string
 }
 
+func Refused(err error) error
+
 type RefusedError struct {
 }
 
@@ -458,6 +488,8 @@ type Reply struct {
 	Lists   bool
 	Handled []string
 }
+
+func RetryAfter(err error, pause time.Duration) error
 
 const Retrying State = "retrying"
 

@@ -1,0 +1,5 @@
+package eventbridge
+
+import "holon/modules/broker"
+
+func Kind() broker.Kind

@@ -1,0 +1,5 @@
+package kafka
+
+import "holon/modules/broker"
+
+func Kind() broker.Kind

@@ -1,0 +1,5 @@
+package rabbitmq
+
+import "holon/modules/broker"
+
+func Kind() broker.Kind

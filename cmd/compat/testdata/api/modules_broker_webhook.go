@@ -1,0 +1,5 @@
+package webhook
+
+import "holon/modules/broker"
+
+func Kind() broker.Kind
