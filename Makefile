@@ -102,7 +102,7 @@ race: ## run the tests with the race detector, except those that are too slow wi
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour
 	HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
-	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit)$$' -timeout 30m .
+	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
 
 lint: ## gofmt, go vet, go mod tidy, golangci-lint
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }

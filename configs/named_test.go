@@ -189,7 +189,9 @@ func TestReferenceOfNamedGroups(t *testing.T) {
 	t.Parallel()
 	text, err := configs.Reference(suppliersSection(nil))
 	require.NoError(t, err)
-	golden(t, "named-reference.yaml", text[strings.Index(text, "# who delivers"):])
+	at := strings.Index(text, "# who delivers")
+	require.NotEqual(t, -1, at)
+	golden(t, "named-reference.yaml", text[at:])
 	_, err = configs.Load(withFile(t, text), modules())
 	require.NoError(t, err, "a program without the section reads the file too")
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,7 +61,7 @@ func TestOutletsAndInletsOfTheManual(t *testing.T) {
 func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 	t.Parallel()
 	for i, kind := range brokers() {
-		others := append(brokers()[:i], brokers()[i+1:]...)
+		others := slices.Delete(brokers(), i, i+1)
 		sources := configs.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
 		_, err := settings.LoadFrom(program.Program{Modules: four(), Brokers: others}, sources)
 		require.ErrorContains(t, err, "holon/modules/broker/"+kind.Name)

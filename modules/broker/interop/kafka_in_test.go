@@ -124,7 +124,7 @@ func TestKafkaGoesOnAfterTheGroupRefusesACommit(t *testing.T) {
 	kafkaFill(t, writer, 1, "a")
 	member := kafkaReceive(t, addr, kafkaInlet, nil)
 	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
-	require.EqualValues(t, 2, refusals.Hits())
+	require.Equal(t, 2, refusals.Hits())
 
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.GroupAuthorizationFailed, Count: -1})
 	kafkaFill(t, writer, 1, "b")

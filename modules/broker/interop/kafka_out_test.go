@@ -97,7 +97,7 @@ func TestKafkaWritesOnceWhenItMustRetry(t *testing.T) {
 	cluster.ShufflePartitionLeaders()
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents(kafkaKeys("b", 30)...)))
 	require.Equal(t, 60, kafkaCount(cluster, "out"))
-	require.EqualValues(t, 1, lost.Hits())
+	require.Equal(t, 1, lost.Hits())
 	require.Zero(t, weak.Hits(), "requests without acks=all")
 }
 

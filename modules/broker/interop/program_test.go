@@ -31,7 +31,7 @@ func init() {
 		for _, b := range brokers() {
 			p.Brokers = append(p.Brokers, b.kind)
 		}
-		os.Exit(p.Main())
+		os.Exit(p.Main()) //nolint:forbidigo // this is the main function of a child
 	}
 }
 

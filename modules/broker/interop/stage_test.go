@@ -24,10 +24,10 @@ type builtIn struct {
 // brokers are those that the promises, the kills and the benchmarks cover.
 func brokers() []builtIn {
 	return []builtIn{
-		{eventbridge.Kind(), func(t testing.TB) server { return startEventBridge(t) }},
+		{eventbridge.Kind(), startEventBridge},
 		{kafka.Kind(), func(t testing.TB) server { return startKafka(t) }},
 		{rabbitmq.Kind(), func(t testing.TB) server { return startRabbit(t) }},
-		{webhook.Kind(), func(t testing.TB) server { return startWebhooks(t) }},
+		{webhook.Kind(), startWebhooks},
 	}
 }
 

@@ -137,7 +137,7 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 // judge returns nil if the receiver can go on after an error of a poll.
 func (r *receiver) judge(ctx context.Context, c *client, err error) error {
 	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
-		r.log.WarnContext(ctx, "Kafka has lost records that it had delivered", "err", err)
+		r.log.WarnContext(ctx, "the broker has lost records that it had delivered", "err", err)
 		return nil
 	}
 	switch {
