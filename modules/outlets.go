@@ -79,7 +79,9 @@ func checkPublic(m Module) error {
 			}
 		}
 	}
-	inContract("Public", m.Public)
+	if len(m.Contract.Topics) > 0 { // a program may put a stand-in without topics in the place of a module with public ones
+		inContract("Public", m.Public)
+	}
 	inContract("Inbound", m.Inbound)
 	for _, t := range m.Public {
 		if hasTopic(m.Inbound, t.Info().Name) {

@@ -14,6 +14,7 @@ import (
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake := real
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
+	fake.Public, fake.Inbound = nil, nil
 	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
 	fake.Contract.Methods, fake.Contract.Topics = nil, nil
 	for _, m := range real.Contract.Methods {
