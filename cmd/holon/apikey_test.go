@@ -86,6 +86,7 @@ func TestAPIKeyVerbs(t *testing.T) {
 
 // TestAPIKeyDesk holds who gets what from the admin port.
 func TestAPIKeyDesk(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

@@ -23,6 +23,7 @@ import (
 // TestParkedEvents is what an operator does about a subscriber that refuses: see it, see why, and have it tried again or
 // give it up.
 func TestParkedEvents(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	o.clerk.refuses.Store(true)
@@ -166,6 +167,7 @@ func TestEventToken(t *testing.T) {
 // TestEventRefusals holds what the admin port says of requests that mean nothing, above all that a filter which is
 // misspelt is not taken for none.
 func TestEventRefusals(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	admin := &person{t: t, url: "http://" + o.admin, token: o.key}
@@ -234,6 +236,7 @@ func TestEventsDue(t *testing.T) {
 
 // TestSchedules starts scheduled work by hand, and sees what came of it.
 func TestSchedules(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
 	require.Regexp(t, `clerk\.accounts +30 2 \* \* \* +Europe/Berlin +\S+Z +- +-\n$`, o.verb(0, "schedules", "ls"))

@@ -13,6 +13,7 @@ import (
 
 // TestKubernetesExample starts a node with the arguments of the example, but for its addresses and folder.
 func TestKubernetesExample(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	raw, err := os.ReadFile("../../configs/examples/kubernetes.yaml")

@@ -19,6 +19,7 @@ import (
 // TestLimitsOfTheReadme holds that the table in docs/limits.md is what a node with default settings says of itself, and that
 // every metric it names is there.
 func TestLimitsOfTheReadme(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "limits.md"))

@@ -134,6 +134,7 @@ func (s *shell) run(line string) string {
 
 // TestReadme types the commands of the README and of the tutorial and compares what they print.
 func TestReadme(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, tool := range []string{"bash", "curl", "sed"} {

@@ -9,10 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestTry sends requests through the node's own public port, and shows where their time went.
 func TestTry(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

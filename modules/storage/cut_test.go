@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/transport/status"
 )
@@ -61,6 +62,7 @@ func TestCutSeesNothingLater(t *testing.T) {
 }
 
 func TestCutGivesUpOnAWriterThatIsStuck(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	a, b := pair(t)
 	release := a.hold(t)

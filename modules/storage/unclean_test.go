@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
 
@@ -44,6 +45,7 @@ func rootPage(t *testing.T, p storage.Params, name string) (page int) {
 }
 
 func TestDamageAfterAnUncleanStop(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	tree, _ := filled(t)
 	table, index := rootPage(t, tree, "notes"), rootPage(t, tree, "sqlite_autoindex_notes_1")

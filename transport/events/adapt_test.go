@@ -6,12 +6,14 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
 
 // TestPlainValues gives the constructors the least that they take. Events arrive, and the log says what is missing.
 func TestPlainValues(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	const asking = "catching up a new subscriber; the comparison after a restore"
 	for name, c := range map[string]struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -33,6 +34,7 @@ func (i counting) OnceEach(ctx context.Context, effects []*events.Effect) error 
 
 // TestBatchThatFails is tried one by one when it may be for one of them, and not when the store takes nothing.
 func TestBatchThatFails(t *testing.T) {
+	testenv.SkipIfShort(t)
 	raw := errors.New("database or disk is full")
 	for name, row := range map[string]struct {
 		handler error

@@ -12,6 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -80,6 +81,7 @@ func (h *house) employ(t *testing.T, timeout time.Duration, concurrency int, w *
 
 // TestJobOfAnHour runs once and counts, also when its publisher restarts meanwhile. Events that were announced with it do not wait for it.
 func TestJobOfAnHour(t *testing.T) {
+	testenv.SkipIfShort(t)
 	nearAndFar(t, func(t *testing.T, h *house) {
 		w := &worker{takes: time.Hour}
 		h.employ(t, 2*time.Hour, 0, w)
@@ -290,6 +292,7 @@ func TestJobHoldsNoCall(t *testing.T) {
 
 // TestStopEndsJobs ends their contexts, which is not counted as an attempt. A router that closes holds locks, so time is real here.
 func TestStopEndsJobs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	h, w := newHouse(t), &worker{takes: time.Hour}
 	h.patience = time.Second

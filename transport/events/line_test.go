@@ -11,6 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -55,6 +56,7 @@ func TestMoreThanFitInMemory(t *testing.T) {
 
 // TestMoreThanOneRead has more wait than the line reads at once, for others, too.
 func TestMoreThanOneRead(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.build(t)

@@ -259,6 +259,7 @@ func TestOpenBreakerCostsNoAttempt(t *testing.T) {
 
 // TestFailuresThroughMiddleware parks the event with a reason, and keeps nothing that the handler wrote.
 func TestFailuresThroughMiddleware(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	instead := func(h message.HandlerFunc) message.HandlerMiddleware {
 		return func(message.HandlerFunc) message.HandlerFunc { return h }

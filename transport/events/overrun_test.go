@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -16,6 +17,7 @@ const overrunLine = "an event handler holds its transaction for longer than deli
 // TestHandlerThatWaits waits in its transaction for 15 minutes, or until its context ends. The module goes on after delivery.timeout, the
 // event is named, and an operator drops it.
 func TestHandlerThatWaits(t *testing.T) {
+	testenv.SkipIfShort(t)
 	nearAndFar(t, func(t *testing.T, h *house) {
 		h.settings.Retry = []time.Duration{time.Hour}
 		var waits atomic.Int64

@@ -279,6 +279,7 @@ func TestForeignHandler(t *testing.T) {
 
 // TestReasonIsShort: a line of text, not a book, also where a letter has several bytes.
 func TestReasonIsShort(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for _, text := range []string{strings.Repeat("ü", 1000), "x" + strings.Repeat("ü", 1000), "\xff\xfe" + strings.Repeat("x", 2000)} {
 		t.Run(fmt.Sprintf("%.2q", text), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -43,6 +43,7 @@ func (h *house) widths() func() []int {
 // TestLineRests while its subscriber's disk is full: a batch asks from time to time, and when it is taken the others
 // follow at once.
 func TestLineRests(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		var full atomic.Bool

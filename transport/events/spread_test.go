@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -106,6 +107,7 @@ func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 
 // TestJobsAvoidAnInstanceThatTakesNone has the others work at their full pace, although that one always has room.
 func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		c := newCrew(t, 2, time.Second)
 		c.hire(t, 3)
@@ -119,6 +121,7 @@ func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 
 // TestWaitingJobMovesToAFreeInstance has the jobs of another publishing node fill all instances but one. The job runs there, and only there.
 func TestWaitingJobMovesToAFreeInstance(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		c := newCrew(t, 1, time.Hour)
 		c.hire(t, 1)
@@ -154,6 +157,7 @@ func (c *crew) publisher(t *testing.T) *house {
 // TestWaitingJobKeepsItsTurn has the backlogs of two other publishing nodes fill all instances. The one job of a third does not wait for their end,
 // although those instances look free to its node, and so does one that takes nothing.
 func TestWaitingJobKeepsItsTurn(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		c := newCrew(t, 1, 20*time.Second)
 		c.hire(t, 3)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/trust"
 )
@@ -117,6 +118,7 @@ func TestWordsEnd(t *testing.T) {
 
 // TestWordsAreGivenAgain after half a minute, and not before.
 func TestWordsAreGivenAgain(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	now := time.Now()
 	gw := apart(t, trust.Issued(authority(t, "shop"), front)).At(func() time.Time { return now })

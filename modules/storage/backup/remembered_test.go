@@ -85,6 +85,7 @@ func TestRestoreOfAnEmptiedStore(t *testing.T) {
 
 // The store of a backup is taken where another one was, and what was there fits together when it is moved back.
 func TestRestoreOverAnotherStore(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	a, _, p := taken(t)
 	dir := t.TempDir()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
 )
@@ -57,6 +58,7 @@ func TestForgetThatTheDatabaseRefuses(t *testing.T) {
 
 // TestForgetAndReplayAtOnce expects that no delivery of a replay loses its event.
 func TestForgetAndReplayAtOnce(t *testing.T) {
+	testenv.SkipIfShort(t)
 	onBoth(t, func(t *testing.T, m module) {
 		for range 5 {
 			m.fill(t, t.Context(), 2*eventlog.Chunk)

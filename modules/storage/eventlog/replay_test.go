@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/eventlog"
 	"holon/transport/events"
 )
@@ -56,6 +57,7 @@ func TestReplay(t *testing.T) {
 }
 
 func TestReplayGoesInPieces(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, many := range []int{eventlog.Chunk - 1, eventlog.Chunk, 2*eventlog.Chunk + 1} {
 		m := openModule(t, t.TempDir())

@@ -142,6 +142,7 @@ func TestModulesRestartUnderTraffic(t *testing.T) {
 
 // TestModuleIsRestoredInARunningNode puts an earlier copy of one module's data back between two of its runs.
 func TestModuleIsRestoredInARunningNode(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"order", "billing"} {
 		t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/transport/contract"
@@ -68,6 +69,7 @@ func openCounting(t *testing.T, order, billing string) (*firm, *events.Office) {
 
 // TestRestoredTimerHasOneEffect restores a module without its subscriber, from a backup with a timer that has gone off since.
 func TestRestoredTimerHasOneEffect(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for name, statements := range map[string][]string{
 		"of this release": nil,

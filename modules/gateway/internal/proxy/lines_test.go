@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/proxy"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 )
 
@@ -95,6 +96,7 @@ func TestInstanceThatFallsSilent(t *testing.T) {
 
 // TestNobodyAnswers holds that an answer comes soon also where all are silent.
 func TestNobodyAnswers(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	var all []*upstream
 	for range 8 {

@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
 
@@ -92,6 +93,7 @@ func TestTLSThatFailsIsNothingSent(t *testing.T) {
 
 // TestHandshakeThatTimesOut holds that a request goes to another instance when one accepts connections and then hangs.
 func TestHandshakeThatTimesOut(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

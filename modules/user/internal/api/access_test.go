@@ -11,10 +11,12 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user/userfx"
 )
 
 func TestSessionRoutes(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	var log bytes.Buffer
 	n := modulestest.Start(t, modulestest.Modes()[1], []modules.Module{gatewayfx.Module(), userfx.Module()},
