@@ -93,11 +93,24 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 		if err := m.before("rename " + module); err != nil {
 			return err
 		}
-		r.Replaced = storage.ReplacedSchema(m.schema(module), storage.ReplacedPrefix+time.Now().UTC().Format("20060102T150405Z"))
+		if r.Replaced, err = asideName(ctx, tx, m.schema(module)); err != nil {
+			return err
+		}
 		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(m.schema(module))+" RENAME TO "+quoted(r.Replaced))
 		return err
 	})
 	return r, err
+}
+
+// asideName returns the name for a schema that is moved out of the way now. If a copy in the same second has taken it, it has a later second.
+func asideName(ctx context.Context, db storage.DBTX, schema string) (string, error) {
+	for at := time.Now().UTC(); ; at = at.Add(time.Second) {
+		name, taken := storage.ReplacedSchema(schema, storage.ReplacedPrefix+at.Format("20060102T150405Z")), false
+		err := db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1)`, name).Scan(&taken)
+		if err != nil || !taken {
+			return name, err
+		}
+	}
 }
 
 // gone is how long the sessions of a node that was killed may still be there, and lookEvery the pause between two looks.
