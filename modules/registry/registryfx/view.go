@@ -152,8 +152,8 @@ func (v *view) Peers() (out []spread.Peer) {
 	return out
 }
 
-// startsTogether is how long a registry waits for others that are said to start: they may be ready meanwhile, or wait for this
-// one.
+// startsTogether is how long a registry waits for others that are said to start, if they were started after it: they may be waiting for
+// this one. For those that were started before it, it waits as long as a start may take: gossip may not have told yet that they are ready.
 const startsTogether = 500 * time.Millisecond
 
 // Seeking reports whether this node may yet meet another registry that can tell it something.
@@ -169,11 +169,12 @@ func (v *view) Seeking() bool {
 		v.met = time.Now()
 	}
 	starting := slices.ContainsFunc(seen.Nodes, func(n cluster.Node) bool {
-		return n.Name != seen.Self.Name && slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
+		awaited := time.Since(v.met) < startsTogether || startOf(n.Boot).Before(startOf(seen.Self.Boot))
+		return awaited && n.Name != seen.Self.Name && slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
 			return m.Name == registry.Contract.Module && stateOf(n, m) == cluster.Starting
 		})
 	})
-	return len(seen.Nodes) < 2 || starting && time.Since(v.met) < startsTogether // who has answered is seen in a moment
+	return len(seen.Nodes) < 2 || starting // who has answered is seen in a moment
 }
 
 // lookAgain is how often the node looks at its own modules, whose states nobody tells it.
