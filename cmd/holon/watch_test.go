@@ -105,7 +105,7 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 
 	described := string(runBinary(t, path, "describe", "--config", "none", "--data-dir", t.TempDir()))
 	require.Regexp(t, `method +order.get +for gateway; allowed to live; granted to ticker `, described)
-	require.Regexp(t, `topic +order.created +schema \d+ +to user.orders; watched by live, ticker\n`, described)
+	require.Regexp(t, `topic +order.created +schema \d+ +to user.orders; watched by live, ticker +\(public\)\n`, described)
 	require.Regexp(t, `watches +order.created +on every instance\n(?s:.*)watches +order.created +on every gateway\n`, described)
 	for _, node := range nodes {
 		require.NotContains(t, node.metrics(), "holon_watch_dropped_total")

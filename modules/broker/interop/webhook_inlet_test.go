@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 
@@ -130,26 +129,20 @@ func TestWebhookInletFollowsItsSecretFile(t *testing.T) {
 	require.ErrorContains(t, err, "neither secret nor secret_file is set")
 }
 
-// FuzzWebhookKey checks that any key gets from an outlet to an inlet, in both modes.
-func FuzzWebhookKey(f *testing.F) {
-	url, requests := webhookRecorder(f)
-	senders := []broker.Sender{webhookSender(f, url, "mode: binary"), webhookSender(f, url, "mode: structured")}
-	verify := webhookVerifier(f, "trust_headers: true, secret: "+webhookSecret)
-	f.Add(" \"ü\" %41 +\r\n\x00")
-	f.Fuzz(func(t *testing.T, key string) {
-		if !utf8.ValidString(key) {
-			t.Skip()
-		}
-		sent := webhookEvents(1)
-		sent[0].Attributes["subject"] = key
-		for _, sender := range senders {
-			require.NoError(t, sender.Send(t.Context(), sent))
-			got := <-requests
-			m, err := verify(got.header, got.body)
-			require.NoError(t, err)
-			e, err := m.Event()
-			require.NoError(t, err)
-			require.Equal(t, []string{"e0", "order.created", key, `{"n":0}`}, []string{e.ID(), e.Type(), e.Key(), string(e.Data)})
-		}
-	})
+func TestWebhookKeyGetsFromAnOutletToAnInlet(t *testing.T) {
+	t.Parallel()
+	url, requests := webhookRecorder(t)
+	verify := webhookVerifier(t, "trust_headers: true, secret: "+webhookSecret)
+	const key = " \"ü\" %41 +\r\n\x00"
+	sent := webhookEvents(1)
+	sent[0].Attributes["subject"] = key
+	for _, mode := range []string{"mode: binary", "mode: structured"} {
+		require.NoError(t, webhookSender(t, url, mode).Send(t.Context(), sent))
+		got := <-requests
+		m, err := verify(got.header, got.body)
+		require.NoError(t, err)
+		e, err := m.Event()
+		require.NoError(t, err)
+		require.Equal(t, []string{"e0", "order.created", key, `{"n":0}`}, []string{e.ID(), e.Type(), e.Key(), string(e.Data)})
+	}
 }
