@@ -36,6 +36,8 @@ TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 15m
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
+# The race run leaves out packages whose tests only use, one step after the other, what other tests run concurrently.
+RACED = $(filter-out holon/docs% holon/configs% holon/modules/storage/move holon/modules/user/internal/api holon/modules/order/internal/api,$(shell go list ./...))
 RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
@@ -96,7 +98,7 @@ nested: build ## test the nested Go modules: the console in a browser, the examp
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
 # it waits for a minute. Property tests try all of their 100 cases in make full.
 race: ## run the tests with the race detector, except those that are too slow with it
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) $(RACE) -shuffle=on ./transport/web ./...
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) $(RACE) -shuffle=on ./transport/web $(RACED)
 	cd $(INTEROP) && CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -short .
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.

@@ -230,6 +230,7 @@ func TestOverloadedService(t *testing.T) {
 // TestSlowConnections: 2,000 connections that send a byte now and then, beside 200 requests a second. None of those fails, and
 // every slow one is cut.
 func TestSlowConnections(t *testing.T) {
+	testenv.LongProof(t)
 	up := newService(t, fine)
 	node := gatewayTo(t, "", up)
 	addr := node.URL[len("http://"):]

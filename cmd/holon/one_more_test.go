@@ -16,7 +16,7 @@ import (
 // TestOneModuleMore adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
 // configs/examples/holon.yaml is written anew then, by make generate.
 func TestOneModuleMore(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	withMarket(t)
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",

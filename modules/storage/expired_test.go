@@ -18,7 +18,7 @@ import (
 // TestFullOfExpiredEvents has a store fill its disk to the last byte with events, and forget them there: it needs nobody
 // who makes room.
 func TestFullOfExpiredEvents(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	_, log, announce := logOn(t, smallDisk(t, 48<<20))

@@ -152,10 +152,8 @@ func TestKafkaWithTLSAndSASL(t *testing.T) {
 
 // kfake takes the start of a handshake for the length of a request, and waits for the rest.
 func TestKafkaWithTLSToAPortWithout(t *testing.T) {
+	testenv.LongProof(t) // it waits for the dial timeout
 	t.Parallel()
-	if !testenv.Proving() {
-		t.Skip("waits for the dial timeout: set HOLON_TEST_LONG")
-	}
 	_, addr := kafkaCluster(t)
 	kafkaWaits(t, kafkaSend(t, kafkaSender(t, addr, "topic: t, use_tls: true"), kafkaEvents("a"))[0], "check that the port has TLS")
 }

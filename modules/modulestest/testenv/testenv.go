@@ -60,5 +60,13 @@ func Proof(t testing.TB) {
 	}
 }
 
+// LongProof leaves a test to make prove: one that takes half a minute by itself, and whose code others run too.
+func LongProof(t testing.TB) {
+	t.Helper()
+	if !Proving() {
+		t.Skip("a long proof: make prove runs it")
+	}
+}
+
 // Proving reports whether this is make prove.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }

@@ -2,6 +2,8 @@ package testenv
 
 import "testing"
 
+func LongProof(t testing.TB)
+
 func Proof(t testing.TB)
 
 func Proving() bool
