@@ -36,8 +36,8 @@ TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 15m
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
-# The race run leaves out packages whose tests only use, one step after the other, what other tests run concurrently.
-RACED = $(filter-out holon/docs% holon/configs% holon/modules/storage/move holon/modules/user/internal/api holon/modules/order/internal/api,$(shell go list ./...))
+# To save time, the race run leaves out packages whose own code starts no goroutine.
+RACED = $(filter-out holon/docs holon/configs% holon/modules/storage/move holon/modules/user/internal/api holon/modules/order/internal/api,$(shell go list ./...))
 RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))

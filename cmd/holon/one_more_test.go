@@ -18,6 +18,7 @@ import (
 func TestOneModuleMore(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
+	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
 	withMarket(t)
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
 		"-overlay", filepath.Join(built, "overlay.json"), ".").CombinedOutput()

@@ -1,8 +1,8 @@
 // Package testenv tells tests which run they are in. There are three:
 //
 //   - make test (go test -short) is for the change at hand and takes about a minute;
-//   - make check runs every test, with the race detector and without;
-//   - make prove runs those that have a longer form for as long as the promise that they hold.
+//   - make check runs all tests but the long proofs, most also with the race detector;
+//   - make prove runs the long proofs, and the longer form of the tests that have one.
 package testenv
 
 import (
