@@ -49,6 +49,8 @@ type NodeStatus struct {
 	TokenWarnings []string `json:"token_warnings,omitempty"`
 	// Pulled are the versions of routes and modules that the node's guards have pulled.
 	Pulled Pulls `json:"pulled,omitempty"`
+	// Moves are the moves to and from this node that have not ended.
+	Moves []Move `json:"moves,omitempty"`
 	// ClockJump is how far the clock has jumped while the node ran, as long as nothing is forgotten by it.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
