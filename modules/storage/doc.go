@@ -38,5 +38,6 @@
 // for that. m.store is written after the file is on disk; after a crash between the two, the next Open writes it. If m.store cannot be
 // read, the module does not open. It may be removed if m.db is the right file.
 //
-// The database itself makes copies, from a Cut. Package backup uses them to make and restore whole backups.
+// The database itself makes copies, from a Cut. Package backup uses them to make and restore whole backups. A Follower reads the pages
+// that have changed, for the continuous backup and for moves (follow.go, tail.go).
 package storage

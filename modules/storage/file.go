@@ -31,6 +31,7 @@ type file struct {
 
 	own   *Queries[ownQueries]
 	queue chan *request
+	tail  *tail
 
 	// DB.life guards the fields up to the next comment.
 	lock   *Lock
@@ -65,7 +66,7 @@ type file struct {
 }
 
 func newFile(d *DB, twice bool) *file {
-	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit)}
+	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit), tail: newTail()}
 	f.own = Bind(d, prepareOwn)
 	f.limitCache(defaultCache)
 	return f

@@ -90,7 +90,7 @@ func (f *file) start(ctx context.Context) (err error) {
 		}
 	}
 	f.preparedWrite, f.preparedRead = sqldriver.Preparing(f.conn), sqldriver.Preparing(f.read)
-	tx, err := newTransaction(ctx, f.conn, f.twice)
+	tx, err := newTransaction(ctx, f.conn, f.tail, f.twice)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (f *file) start(ctx context.Context) (err error) {
 func (f *file) stop(ctx context.Context) error {
 	close(f.queue)
 	<-f.writer.stopped
-	f.checkpoint(ctx)
+	f.tail.end(ctx, f.checkpoint)
 	if err := f.release(); err != nil {
 		return fmt.Errorf("close storage of %s: %w", f.db.module, err)
 	}

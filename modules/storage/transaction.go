@@ -21,6 +21,7 @@ var errLost = errors.New("the database gave up the transaction")
 type transaction struct {
 	begins, commits, rollbacks, savepoint, release, undo *sql.Stmt
 
+	tail       *tail
 	twice      bool // see Params.Twice
 	lost       bool // a rollback happened since begin
 	committing bool // the commit that comes is ours
@@ -32,8 +33,8 @@ type hooks interface {
 	RegisterRollbackHook(sqlite.RollbackHookFn)
 }
 
-func newTransaction(ctx context.Context, conn *pinned, twice bool) (*transaction, error) {
-	t := &transaction{twice: twice}
+func newTransaction(ctx context.Context, conn *pinned, tail *tail, twice bool) (*transaction, error) {
+	t := &transaction{tail: tail, twice: twice}
 	for text, stmt := range map[string]**sql.Stmt{
 		"BEGIN IMMEDIATE":    &t.begins,
 		"COMMIT":             &t.commits,
@@ -72,6 +73,9 @@ func (t *transaction) begin(ctx context.Context) error {
 		}
 	}
 	t.lost = false
+	if err == nil {
+		t.tail.begun()
+	}
 	return err
 }
 
@@ -111,18 +115,24 @@ func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, 
 // commit commits, or rolls back and returns an error. There is no third way: a commit that failed for a reason that
 // leaves the transaction open is rolled back here.
 func (t *transaction) commit(ctx context.Context) error {
-	t.committing = true
-	_, err := t.commits.ExecContext(ctx)
-	t.committing = false
-	if err != nil {
-		t.rollback(ctx)
-		return fmt.Errorf("commit: %w", err)
-	}
-	return nil
+	return t.tail.finish(func() error {
+		t.committing = true
+		_, err := t.commits.ExecContext(ctx)
+		t.committing = false
+		if err != nil {
+			t.undoAll(ctx)
+			return fmt.Errorf("commit: %w", err)
+		}
+		return nil
+	})
 }
 
 // rollback ends the transaction if it still is one. An error is left to the next begin, which tries again.
 func (t *transaction) rollback(ctx context.Context) {
+	_ = t.tail.finish(func() error { t.undoAll(ctx); return nil })
+}
+
+func (t *transaction) undoAll(ctx context.Context) {
 	if !t.lost {
 		_, _ = t.rollbacks.ExecContext(ctx)
 	}

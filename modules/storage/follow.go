@@ -1,0 +1,212 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	// keptAtClose is how many bytes of unread pages a follower keeps in memory when its store closes.
+	keptAtClose = 64 << 20
+	// pagesAtOnce is how many pages one query reads.
+	pagesAtOnce = 256
+	// followerCache is small, because a follower reads each page once.
+	followerCache cacheSize = 512 << 10
+)
+
+// ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
+var ErrChangesLost = errors.New("the store was closed before its last changes were read")
+
+// Follower knows which pages of a module's file have changed since [ReadChanges] read them last. It takes one bit for each page, however
+// long nobody reads. It is the kernel's, for backups and moves.
+type Follower struct {
+	file     *file
+	pageSize int
+	changed  pageSet
+	// closing is set when the store waits for a read to end.
+	closing atomic.Bool
+
+	// reading is held during a read, and guards the fields below.
+	reading sync.Mutex
+	// pool is nil once the store or the follower is closed.
+	pool *sql.DB
+	conn *sql.Conn
+	// closed describes the file of a closed store. last has its unread pages, lastSize its size in pages, and lost why they are missing.
+	closed   string
+	last     map[uint32][]byte
+	lastSize uint32
+	lost     error
+}
+
+// Follow returns a follower of an open store in a file. All pages count as changed, unless closed is the Changes.Closed of the store's
+// last run and the file is still as it was then. That holds from Open until some megabytes are written.
+func (d *DB) Follow(ctx context.Context, closed string) (_ *Follower, err error) {
+	file, ok := d.engine.(*file)
+	if !ok {
+		return nil, fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
+	}
+	if !d.gate.enter() {
+		return nil, d.notOpen()
+	}
+	defer d.gate.leave()
+	f := &Follower{file: file}
+	if err := f.start(ctx, closed); err != nil {
+		return nil, fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(file.explain(err), f.Close()))
+	}
+	return f, nil
+}
+
+func (f *Follower) start(ctx context.Context, closed string) (err error) {
+	if f.pool, err = openPool(readerDSN(f.file.path, followerCache), 1); err != nil {
+		return err
+	}
+	if f.conn, err = f.pool.Conn(ctx); err != nil {
+		return err
+	}
+	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&f.pageSize); err != nil {
+		return err
+	}
+	if err := f.file.tail.lockWithin(ctx); err != nil {
+		return err
+	}
+	defer f.file.tail.unlock()
+	// The pages of the file itself are the known ones. Those beyond it are in the journal.
+	f.changed.begin(uint32(sizeOf(f.file.path) / int64(f.pageSize)))
+	if err := f.file.tail.add(f); err != nil {
+		return err
+	}
+	if closed != stampOf(f.file.path) || closed == unknownStamp {
+		f.changed.addAll()
+	}
+	return nil
+}
+
+const unknownStamp = "unknown"
+
+// stampOf changes when a file is written to or replaced.
+func stampOf(path string) string {
+	info, err := os.Stat(path)
+	if err != nil {
+		return unknownStamp
+	}
+	inode, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return unknownStamp
+	}
+	return fmt.Sprintf("%d-%d-%d", inode.Ino, info.Size(), info.ModTime().UnixNano())
+}
+
+// Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change.
+func (f *Follower) Pending() (bytes int64, since time.Time) {
+	count, since := f.changed.pending()
+	if count == 0 {
+		return 0, time.Time{}
+	}
+	return int64(count) * int64(f.pageSize), since
+}
+
+// Close ends the follower. It may come before or after the Close of its store.
+func (f *Follower) Close() error {
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	f.last, f.lost = nil, errors.New("the follower is closed")
+	return f.disconnect()
+}
+
+func (f *Follower) disconnect() (err error) {
+	f.file.tail.remove(f)
+	if f.conn != nil {
+		err = f.conn.Close()
+	}
+	if f.pool != nil {
+		err = errors.Join(err, f.pool.Close())
+	}
+	f.conn, f.pool = nil, nil
+	return err
+}
+
+// begin begins a read transaction, and returns the size of the file in pages.
+func (f *Follower) begin(ctx context.Context) (pages uint32, err error) {
+	if _, err := f.conn.ExecContext(ctx, "BEGIN"); err != nil {
+		return 0, err
+	}
+	err = f.conn.QueryRowContext(ctx, "PRAGMA page_count").Scan(&pages)
+	return pages, err
+}
+
+func (f *Follower) end(ctx context.Context) {
+	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // it fails where none has begun
+}
+
+// readPages calls each for these pages. A page is valid until each returns.
+func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
+	if f.conn == nil {
+		for _, n := range numbers {
+			if err := each(n, f.last[n]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	list := []byte{'['}
+	for _, n := range numbers {
+		list = append(strconv.AppendUint(list, uint64(n), 10), ',')
+	}
+	list[len(list)-1] = ']'
+	rows, err := f.conn.QueryContext(ctx, "SELECT data FROM json_each(?) AS wanted CROSS JOIN sqlite_dbpage ON pgno = wanted.value", string(list))
+	if err != nil {
+		return f.file.explain(err)
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	var page sql.RawBytes
+	for _, n := range numbers {
+		if !rows.Next() {
+			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.file.db.module, errors.Join(f.file.explain(rows.Err()), sql.ErrNoRows))
+		}
+		if err := rows.Scan(&page); err != nil {
+			return err
+		}
+		if err := each(n, page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepLast reads the pages that are left when the store closes. The caller holds reading.
+func (f *Follower) keepLast(ctx context.Context) {
+	if f.conn == nil {
+		return
+	}
+	if err := errors.Join(f.readLast(ctx), f.disconnect()); err != nil {
+		f.last, f.lost = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.file.db.module, err)
+	}
+}
+
+func (f *Follower) readLast(ctx context.Context) (err error) {
+	if bytes, _ := f.Pending(); bytes > keptAtClose {
+		return fmt.Errorf("they have %d MiB, and %d are kept at most", bytes>>20, keptAtClose>>20)
+	}
+	defer f.end(ctx)
+	if f.lastSize, err = f.begin(ctx); err != nil {
+		return err
+	}
+	numbers, _, _ := f.changed.take(f.lastSize, 0)
+	defer f.changed.finish(false)
+	f.last = make(map[uint32][]byte, len(numbers))
+	for some := range slices.Chunk(numbers, pagesAtOnce) {
+		if err := f.readPages(ctx, some, func(n uint32, page []byte) error { f.last[n] = slices.Clone(page); return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+)
+
+// The format of SQLite's journal: a header, and then frames, each a header and a page. https://sqlite.org/fileformat2.html#the_write_ahead_log
+const (
+	journalHeader = 32
+	frameHeader   = 24
+	// framesAtOnce is how many frames one read takes. Most commits have fewer.
+	framesAtOnce = 16
+)
+
+// frames reads the commits in a journal, and remembers how far it has come. It is a value, so a copy can look ahead.
+type frames struct {
+	journal  io.ReaderAt
+	pageSize int
+	// salt changes whenever the journal starts over. It is 0 for an empty one.
+	salt uint64
+	// end is the offset behind the last commit that was read, and sum the checksum there.
+	end int64
+	sum frameSum
+
+	buffer  []byte
+	numbers []uint32
+}
+
+func newFrames(journal io.ReaderAt, pageSize int) frames {
+	return frames{journal: journal, pageSize: pageSize, buffer: make([]byte, framesAtOnce*(frameHeader+pageSize))}
+}
+
+// read calls commit for each commit since the last call, with the pages that it wrote and the size of the file after it, in pages. It
+// reports whether the journal has started over.
+//
+// The checksums say where the commits end. A transaction that was undone leaves frames behind that look right without them.
+func (f *frames) read(commit func(numbers []uint32, pages uint32)) (startedOver bool, err error) {
+	var header [journalHeader]byte
+	if _, err := f.readAt(header[:], 0); err != nil {
+		return false, err
+	}
+	salt := binary.BigEndian.Uint64(header[16:])
+	startedOver = salt != f.salt
+	if same, err := f.endsAsBefore(); err != nil {
+		return false, err
+	} else if startedOver || !same {
+		f.salt, f.end, f.sum = salt, journalHeader, sumAt(header[24:])
+	}
+	return startedOver, f.readFrames(header[3]&1 == 1, commit)
+}
+
+// endsAsBefore reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
+func (f *frames) endsAsBefore() (bool, error) {
+	if f.end <= journalHeader {
+		return false, nil
+	}
+	var last [frameHeader]byte
+	_, err := f.readAt(last[:], f.end-int64(frameHeader+f.pageSize))
+	return sumAt(last[16:]) == f.sum, err
+}
+
+func (f *frames) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
+	size, at, sum := frameHeader+f.pageSize, f.end, f.sum
+	f.numbers = f.numbers[:0]
+	// One frame first: often there is none.
+	for buffer := f.buffer[:size]; ; buffer = f.buffer {
+		n, err := f.readAt(buffer, at)
+		if err != nil {
+			return err
+		}
+		for rest := buffer[:n]; len(rest) >= size; rest = rest[size:] {
+			if binary.BigEndian.Uint64(rest[8:]) != f.salt {
+				return nil
+			}
+			if sum = sum.add(rest[:8], bigEndian).add(rest[frameHeader:size], bigEndian); sum != sumAt(rest[16:]) {
+				return nil
+			}
+			at, f.numbers = at+int64(size), append(f.numbers, binary.BigEndian.Uint32(rest))
+			if pages := binary.BigEndian.Uint32(rest[4:]); pages != 0 {
+				commit(f.numbers, pages)
+				f.end, f.sum, f.numbers = at, sum, f.numbers[:0]
+			}
+		}
+		if n < len(buffer) {
+			return nil
+		}
+	}
+}
+
+// readAt takes the end of the journal for no error.
+func (f *frames) readAt(into []byte, at int64) (int, error) {
+	n, err := f.journal.ReadAt(into, at)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return n, err
+}
+
+// frameSum is the checksum of a frame and all before it.
+type frameSum [2]uint32
+
+func sumAt(b []byte) frameSum {
+	return frameSum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
+}
+
+func (s frameSum) add(b []byte, bigEndian bool) frameSum {
+	x, y := s[0], s[1]
+	for ; len(b) >= 8; b = b[8:] {
+		first, second := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
+		if bigEndian {
+			first, second = binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])
+		}
+		x += first + y
+		y += second + x
+	}
+	return frameSum{x, y}
+}

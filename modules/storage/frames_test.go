@@ -1,0 +1,53 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const smallPage = 16
+
+// journalWith makes a journal with a commit for each page number.
+func journalWith(numbers ...uint32) []byte {
+	journal, sum := make([]byte, journalHeader), frameSum{}
+	journal[16] = 1 // the salt
+	for _, n := range numbers {
+		frame := make([]byte, frameHeader+smallPage)
+		binary.BigEndian.PutUint32(frame, n)
+		binary.BigEndian.PutUint32(frame[4:], 100)
+		copy(frame[8:], journal[16:24])
+		sum = sum.add(frame[:8], false).add(frame[frameHeader:], false)
+		binary.BigEndian.PutUint32(frame[16:], sum[0])
+		binary.BigEndian.PutUint32(frame[20:], sum[1])
+		journal = append(journal, frame...)
+	}
+	return journal
+}
+
+func numbersOf(t *testing.T, f *frames) (all []uint32) {
+	t.Helper()
+	_, err := f.read(func(numbers []uint32, _ uint32) { all = append(all, numbers...) })
+	require.NoError(t, err)
+	return all
+}
+
+func TestFramesOfAFailedCommitAreWrittenOver(t *testing.T) {
+	t.Parallel()
+	journal := bytes.NewReader(journalWith(1, 2))
+	f := newFrames(journal, smallPage)
+	require.Equal(t, []uint32{1, 2}, numbersOf(t, &f))
+	journal.Reset(journalWith(1, 3, 4))
+	require.Subset(t, numbersOf(t, &f), []uint32{3, 4})
+}
+
+func FuzzFrames(f *testing.F) {
+	f.Add(journalWith(1, 2, 3))
+	f.Fuzz(func(t *testing.T, journal []byte) {
+		frames := newFrames(bytes.NewReader(journal), smallPage)
+		require.LessOrEqual(t, len(numbersOf(t, &frames)), len(journal)/(frameHeader+smallPage))
+		require.Empty(t, numbersOf(t, &frames), "each commit is told once")
+	})
+}

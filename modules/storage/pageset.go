@@ -1,0 +1,124 @@
+package storage
+
+import (
+	"math/bits"
+	"sync"
+	"time"
+)
+
+// pageSet has the numbers of the pages that a follower has still to read: one bit for each page of the file.
+type pageSet struct {
+	mu    sync.Mutex
+	words []uint64
+	count int
+	// pages is the size of the file, and next the page at which a partial take goes on.
+	pages, next uint32
+	// since is the time of the oldest change in the set.
+	since time.Time
+	// taken are the pages that are being read, and takenSince their oldest change. They return unless the read succeeds.
+	taken      []uint32
+	takenSince time.Time
+}
+
+// begin makes it the empty set of a file with so many pages.
+func (s *pageSet) begin(pages uint32) { s.pages, s.words = pages, make([]uint64, pages/64+1) }
+
+// add notes a commit that has left the file with so many pages.
+func (s *pageSet) add(numbers []uint32, pages uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.resize(pages)
+	for _, n := range numbers {
+		s.set(n)
+	}
+}
+
+func (s *pageSet) addAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for n := range s.pages {
+		s.set(n + 1)
+	}
+}
+
+// resize counts new pages as changed: a free page is added to the file without being written.
+func (s *pageSet) resize(pages uint32) {
+	for n := s.pages; n > pages; n-- {
+		s.clear(n)
+	}
+	before := s.pages
+	s.pages = pages
+	s.words = append(s.words, make([]uint64, max(int(pages/64)+1-len(s.words), 0))...)
+	for n := before; n < pages; n++ {
+		s.set(n + 1)
+	}
+}
+
+func (s *pageSet) set(n uint32) {
+	if n == 0 || n > s.pages || s.words[n/64]&(1<<(n%64)) != 0 {
+		return
+	}
+	s.words[n/64] |= 1 << (n % 64)
+	if s.count++; s.since.IsZero() {
+		s.since = time.Now()
+	}
+}
+
+func (s *pageSet) clear(n uint32) {
+	if s.words[n/64]&(1<<(n%64)) != 0 {
+		s.words[n/64] &^= 1 << (n % 64)
+		s.count--
+	}
+}
+
+// first returns the first page of the set from n on, 0 for none.
+func (s *pageSet) first(n uint32) uint32 {
+	for ; int(n/64) < len(s.words); n = (n/64 + 1) * 64 {
+		if word := s.words[n/64] >> (n % 64); word != 0 {
+			return n + uint32(bits.TrailingZeros64(word))
+		}
+	}
+	return 0
+}
+
+// take removes pages of a file of that size from the set, until finish. With a limit it goes round the file, so that pages that change
+// all the time do not keep the others from their turn. It returns them in ascending order, and how many are left.
+func (s *pageSet) take(pages uint32, limit int) (numbers []uint32, since time.Time, left int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.resize(pages)
+	if limit <= 0 || s.count <= limit || s.first(s.next) == 0 {
+		s.next = 0
+	}
+	s.taken, s.takenSince = s.taken[:0], s.since
+	for n := s.first(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.first(n) {
+		s.clear(n)
+		s.taken, s.next = append(s.taken, n), n+1
+	}
+	if s.count == 0 {
+		s.since = time.Time{}
+	}
+	return s.taken, s.takenSince, s.count
+}
+
+// finish ends a take.
+func (s *pageSet) finish(read bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !read && len(s.taken) > 0 {
+		s.since = s.takenSince
+		for _, n := range s.taken {
+			s.set(n)
+		}
+	}
+	s.taken, s.takenSince = s.taken[:0], time.Time{}
+}
+
+func (s *pageSet) pending() (count int, since time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.taken) > 0 {
+		return s.count + len(s.taken), s.takenSince
+	}
+	return s.count, s.since
+}
