@@ -120,3 +120,10 @@ func (b *Board) All() []Standing {
 	slices.SortFunc(out, func(x, y Standing) int { return strings.Compare(x.Module, y.Module) })
 	return out
 }
+
+// remove forgets a module that has left the node.
+func (b *Board) remove(module string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.standing, module)
+}

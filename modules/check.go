@@ -38,7 +38,8 @@ func (h *Host) faults(ctx context.Context) map[string]error {
 
 // ask has every store write something.
 func (h *Host) ask(ctx context.Context) map[string]error {
-	probes := gather(h.instances(), func(i *instance) []*probe { return i.probes })
+	asked := h.instances()
+	probes := gather(asked, func(i *instance) []*probe { return i.probes })
 	answers := make([]error, len(probes))
 	var wg sync.WaitGroup
 	for i, p := range probes {
@@ -54,12 +55,6 @@ func (h *Host) ask(ctx context.Context) map[string]error {
 	for module, err := range h.node.adapter.Faults() {
 		faults[module] = errors.Join(faults[module], err)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for module, why := range h.stopped {
-		if faults[module] = errStopped; why != nil {
-			faults[module] = fmt.Errorf("%w: %w", errStopped, why)
-		}
-	}
+	h.runs.correct(faults, asked)
 	return faults
 }

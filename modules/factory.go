@@ -38,8 +38,9 @@ type factory struct {
 	// values are what the modules take from the node's graph.
 	values  wiring.Values
 	metrics *runmetrics.Node
-	// cache is each store's share of storesCache.
-	cache int64
+	// cache is the share of storesCache for each store that the node starts with. An open store keeps its share, so one that comes later
+	// gets absentCache: its share if the node had all modules.
+	cache, absentCache int64
 }
 
 // first makes the first run of every module. Shared is what the node's graph has of them.
@@ -55,7 +56,7 @@ func (f *factory) first(shared placed) (all instances, err error) {
 		case i != nil && i.part != nil:
 			return nil, fmt.Errorf("module %s is placed twice", p.owner)
 		case p.ownApp:
-			if i, err = f.wire(p); err != nil {
+			if i, err = f.wire(p, maps.Clone(f.values)); err != nil {
 				return nil, err
 			}
 		case i == nil:
@@ -66,38 +67,40 @@ func (f *factory) first(shared placed) (all instances, err error) {
 		}
 		made[p.owner] = i
 	}
-	for _, name := range wiring.Order(slices.Collect(maps.Keys(made)), f.layout.dependencies, f.layout.sources) {
-		all = append(all, made[name])
-	}
-	f.cache = storesCache / int64(max(len(all.stores()), 1))
+	all = f.layout.ordered(slices.Collect(maps.Values(made)))
+	stores := len(all.stores())
+	f.cache, f.absentCache = storesCache/int64(max(stores, 1)), storesCache/int64(max(stores+f.layout.absent.stores(), 1))
 	for _, i := range all {
 		if err := f.prepare(i); err != nil {
 			return nil, err
 		}
 	}
-	if n, ok := wiring.Get[Node](f.values); ok {
-		n.NewStores = nil // a later run must find the data of the one before
-		wiring.Set(f.values, n)
-	}
 	return all, nil
 }
 
-// next makes a later run. The node has other modules to serve, so a constructor's panic is an error here.
-func (f *factory) next(p *part) (i *instance, err error) {
+// next makes a later run, which may be unseen. The node has other modules to serve, so a constructor's panic is an error here.
+func (f *factory) next(p *part, unseen bool) (i *instance, err error) {
+	values := make(wiring.Values)
+	maps.Copy(values, f.layout.absent.values)
+	maps.Copy(values, f.values)
+	if n, ok := wiring.Get[Node](values); ok {
+		n.NewStores = nil // a later run must find the data of the one before
+		wiring.Set(values, n)
+	}
 	err = defaultmetrics.Construct(func() error {
-		i, err = f.wire(p, fx.RecoverFromPanics())
+		i, err = f.wire(p, values, fx.RecoverFromPanics())
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	i.unseen = unseen
 	return i, f.prepare(i)
 }
 
-// wire makes the app of a run.
-func (f *factory) wire(p *part, options ...fx.Option) (*instance, error) {
+// wire makes the app of a run. It changes values.
+func (f *factory) wire(p *part, values wiring.Values, options ...fx.Option) (*instance, error) {
 	i := &instance{services: f.services, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.Begin()}
-	values := maps.Clone(f.values)
 	wiring.Set[prometheus.Registerer](values, i.metrics)
 	if err := f.layout.wireApp(p, values, f.log, i.hooks, fx.Options(options...), fx.Invoke(func(parts placed) { i.placed = parts })); err != nil {
 		i.metrics.End()
@@ -108,11 +111,15 @@ func (f *factory) wire(p *part, options ...fx.Option) (*instance, error) {
 
 // prepare makes a wired run ready to start.
 func (f *factory) prepare(i *instance) error {
+	cache := f.cache
+	if slices.Contains(f.layout.absent.offers, i.part) {
+		cache = f.absentCache
+	}
 	for _, s := range i.Stores {
-		s.LimitCache(f.cache)
+		s.LimitCache(cache)
 		i.probes = append(i.probes, &probe{store: s})
 	}
-	if i.part != nil {
+	if i.part != nil && !i.unseen {
 		f.board.Set(i.name, Starting)
 	}
 	return i.register()

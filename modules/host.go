@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/fx"
 
 	"holon/modules/internal/inlets"
 	"holon/modules/internal/runmetrics"
@@ -20,57 +20,58 @@ import (
 	"holon/modules/storage/schedule"
 	"holon/transport/adapter"
 	"holon/transport/events"
+	"holon/transport/mesh"
 	"holon/transport/rpc"
 	"holon/transport/status"
 )
 
 // Host starts and stops the modules placed on a node. Its steps are called in order by the node's boot; each undoes
 // its half-work when it fails. StartModules and StopModules take the same steps for some modules while the others run.
-// The caller starts or stops one thing at a time; the methods that only look may be called at any time.
+// Prepare and StartModules add a module to a node that runs; Hold and Remove take one away.
+//
+// The caller takes one step at a time for each module, and none while the node starts or stops. The methods that only look may be called at
+// any time.
 type Host struct {
 	node    *services
 	layout  *layout
 	factory *factory
-	inlets  *inlets.Hub
+	runs    *roster
+	// mesh is nil on a node that knows no others.
+	mesh *mesh.Node
 	// agree is that of SettleStores, for later runs.
 	agree agreement
+}
 
-	mu sync.Mutex
-	// all has the latest run of each module, also of one that has stopped. A new run replaces the slice and the office.
-	all    instances
-	office *events.Office
-	// stopped has the modules that StopModules has ended, with the error of a start that failed since.
-	stopped  map[string]error
-	draining bool
+// meshed is a node's end of the connections to others, if it has any.
+type meshed struct {
+	fx.In
+
+	Mesh *mesh.Node `optional:"true"`
 }
 
 func newHost(
 	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger,
-	registry prometheus.Registerer, hub *watching.Hub, in *inlets.Hub,
+	registry prometheus.Registerer, hub *watching.Hub, in *inlets.Hub, others meshed,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
 		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
 	s := &services{dispatcher: d, adapter: a, local: local, hub: hub, board: b, log: log}
-	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, stopped: make(map[string]error)}
-	h.inlets, l.hosted = in, true
+	h := &Host{node: s, layout: l, factory: &factory{services: s, layout: l, values: values, metrics: metrics}, mesh: others.Mesh}
+	l.hosted = true
 	all, err := h.factory.first(shared)
 	if err != nil {
 		return nil, err
 	}
-	h.all, h.office = all, events.NewOffice(all.outboxes(), l.place.subscribers())
+	h.runs = newRoster(l, in, all)
 	b.watch(h.faults)
 	l.warn(log)
 	warnOfUnbound(log, l.place.All)
 	return h, nil
 }
 
-func (h *Host) instances() instances {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.all
-}
+func (h *Host) instances() instances { return h.runs.instances() }
 
 // ClaimStores locks the modules' databases: a node whose data another has learns it at once.
 func (h *Host) ClaimStores(ctx context.Context) error { return h.instances().claimStores(ctx) }
@@ -134,20 +135,10 @@ func (h *Host) StopRelays() { h.instances().stopRelays() }
 
 // PauseRelays hands no more events over and receives nothing from brokers until ResumeRelays. What is under way is finished. Other nodes
 // that share a module's database take over this node's events.
-func (h *Host) PauseRelays() { h.setDraining(true) }
+func (h *Host) PauseRelays() { h.runs.setDraining(true) }
 
 // ResumeRelays hands over again, at once.
-func (h *Host) ResumeRelays() { h.setDraining(false) }
-
-func (h *Host) setDraining(on bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.draining = on
-	h.inlets.SetDraining(on)
-	for _, o := range h.all.outboxes() {
-		o.SetDraining(on)
-	}
-}
+func (h *Host) ResumeRelays() { h.runs.setDraining(false) }
 
 // Withdraw closes a module to calls at once, when another node has taken its place.
 func (h *Host) Withdraw(module string) {
@@ -158,17 +149,18 @@ func (h *Host) Withdraw(module string) {
 // StopModules ends the runs of these modules and closes their databases. Calls to them wait for the next run or go to another node, and
 // their events wait. The modules are stopped also when it returns an error.
 func (h *Host) StopModules(ctx context.Context, names ...string) error {
-	some, err := h.choose(names)
+	some, err := h.runs.choose(names, false)
 	if err != nil {
 		return err
 	}
-	h.note(some, nil)
+	h.runs.stop(some)
 	return some.down(ctx)
 }
 
-// StartModules starts modules that do not run. One that has run before is wired anew. If one fails, all of them are stopped.
+// StartModules starts modules that do not run. One that has run before is wired anew. If one fails, all of them are stopped. A prepared
+// module is placed when StartModules returns, also if it has failed.
 func (h *Host) StartModules(ctx context.Context, names ...string) error {
-	some, err := h.choose(names)
+	some, err := h.runs.choose(names, true)
 	if err != nil {
 		return err
 	}
@@ -179,71 +171,53 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	}
 	for at, i := range some {
 		if some[at], err = h.renew(ctx, i); err != nil {
-			err = errors.Join(err, some[:at+1].down(ctx))
-			h.note(some[:at+1], err)
-			return err
+			some = some[:at+1]
+			return h.failed(some, errors.Join(err, some.down(ctx)))
 		}
 	}
 	if err := some.up(ctx, h.agree); err != nil {
-		h.note(some, err)
-		return err
+		return h.failed(some, err)
 	}
+	h.runs.started(some, nil)
 	for _, i := range some {
 		h.Events().Wake(i.name)
 	}
 	return nil
 }
 
+// failed records why modules did not start, and returns that.
+func (h *Host) failed(some instances, why error) error {
+	h.runs.started(some, why)
+	for _, i := range some {
+		h.node.board.Set(i.name, Stopping)
+	}
+	return why
+}
+
 // CanRestart returns nil if StartModules can follow StopModules for a module, and otherwise why not.
 func (h *Host) CanRestart(module string) error {
-	some, err := h.choose([]string{module})
+	some, err := h.runs.choose([]string{module}, false)
 	if err == nil && !some[0].part.ownApp {
 		return status.New(status.Conflict, "module_not_restartable", "module %s restarts only with its node: %s", module, some[0].part.why)
 	}
 	return err
 }
 
-// choose returns the runs of these modules, in the order of a start.
-func (h *Host) choose(names []string) (instances, error) {
-	for _, name := range names {
-		if placed := h.layout.place.Placed; !slices.Contains(placed, name) {
-			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, strings.Join(placed, ", "))
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(h.instances()), func(i *instance) bool { return !slices.Contains(names, i.name) }), nil
-}
-
-// note records that modules are stopped, and why.
-func (h *Host) note(some instances, why error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, i := range some {
-		h.stopped[i.name] = why
-	}
-}
-
 // renew replaces a run that has stopped. It returns the module's latest run, also with an error.
 func (h *Host) renew(ctx context.Context, old *instance) (*instance, error) {
-	if _, stopped := h.stopped[old.name]; !stopped {
+	stopped, held := h.runs.state(old.name)
+	if !stopped {
 		return old, nil
 	}
 	// A store that was busy at the stop is still locked.
 	if err := errors.Join(h.CanRestart(old.name), instances{old}.down(ctx)); err != nil {
 		return old, err
 	}
-	i, err := h.factory.next(old.part)
+	i, err := h.factory.next(old.part, held)
 	if i == nil {
 		return old, err
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, o := range i.Outboxes {
-		o.SetDraining(h.draining)
-	}
-	h.all = slices.Clone(h.all)
-	h.all[slices.Index(h.all, old)] = i
-	h.office = events.NewOffice(h.all.outboxes(), h.layout.place.subscribers())
-	delete(h.stopped, i.name)
+	h.runs.put(i)
 	return i, err
 }
 
@@ -269,29 +243,13 @@ func (h *Host) Opening() (module, progress string) {
 // Stores returns the databases of this node, sorted by module. That of a stopped module is closed, and its next run has another.
 func (h *Host) Stores() []*storage.DB { return h.instances().stores() }
 
-// Events is the desk of this node. There is a new one whenever a module starts again.
-func (h *Host) Events() *events.Office {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.office
-}
-
-// books returns the schedules of the modules that are not stopped.
-func (h *Host) books() []*schedule.Book {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return gather(h.all, func(i *instance) []*schedule.Book {
-		if _, stopped := h.stopped[i.name]; stopped {
-			return nil
-		}
-		return i.books()
-	})
-}
+// Events controls the deliveries of this node. There is a new one whenever a module starts again, comes or leaves.
+func (h *Host) Events() *events.Office { return h.runs.events() }
 
 // Schedules returns those of this node's modules, sorted by name. A stopped module has none.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
-	for _, b := range h.books() {
+	for _, b := range h.runs.books() {
 		some, err := b.States(ctx)
 		if err != nil {
 			return nil, err
@@ -304,5 +262,5 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 
 // RunSchedule has a schedule run now, and reports whether this node has one of that name.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(h.books(), func(b *schedule.Book) bool { return b.Run(name) })
+	return slices.ContainsFunc(h.runs.books(), func(b *schedule.Book) bool { return b.Run(name) })
 }

@@ -34,14 +34,14 @@ type InletState struct {
 
 // Inlets returns the inlets of this node's modules, sorted by name.
 func (h *Host) Inlets() (states []InletState) {
-	for _, s := range h.inlets.States() {
+	for _, s := range h.runs.inlets.States() {
 		states = append(states, InletState(s))
 	}
 	return states
 }
 
 func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error) {
-	return inlets.NewHub(slices.DeleteFunc(slices.Clone(p.Inlets), func(in broker.Inlet) bool { return !slices.Contains(p.Placed, in.Module) }), metrics)
+	return inlets.NewHub(p.Inlets, metrics)
 }
 
 // newInletRun gives the table of receipts only to a module with Inbound topics, so that the data of all others keeps its format.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/internal/outlets"
 	"holon/modules/internal/runmetrics"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage/schedule"
@@ -34,6 +35,8 @@ type instance struct {
 	// the start is complete.
 	registered, hooked, running bool
 	started                     []running
+	// unseen keeps the run's start or stop off the board, while its module changes nodes.
+	unseen bool
 }
 
 // register hands the handlers to the dispatcher and the adapter, which call them only while the module serves.
@@ -68,13 +71,29 @@ func (i *instance) unregister(ctx context.Context, wait time.Duration) {
 		return
 	}
 	i.registered = false
-	i.board.Set(i.name, Stopping)
+	if !i.unseen {
+		i.board.Set(i.name, Stopping)
+	}
 	i.adapter.Withdraw(i.name)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if err := errors.Join(i.dispatcher.Unregister(ctx, i.name), i.adapter.Unregister(ctx, i.name)); err != nil {
 		i.log.Warn("the module stops although a handler still runs", "module", i.name, "err", err)
 	}
+}
+
+// openBrokers reads the secrets and certificates of the run's inlets and outlets, as its start will. It does not use the network.
+func (i *instance) openBrokers() error {
+	var errs []error
+	for _, r := range i.Inlets {
+		errs = append(errs, r.Open())
+	}
+	for _, r := range i.Runners {
+		if p, ok := r.Runner.(*outlets.Publisher); ok {
+			errs = append(errs, p.Try())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // start runs the hooks, starts the runners and opens the module to calls. After a failure, stop undoes what was done.
@@ -103,7 +122,7 @@ func (i *instance) start(ctx context.Context) error {
 	for _, r := range i.Receivers {
 		r.Start()
 	}
-	if i.running = true; i.part != nil {
+	if i.running, i.unseen = true, false; i.part != nil {
 		i.dispatcher.Serve(i.name)
 		i.adapter.Serve(i.name)
 		i.board.Set(i.name, Ready)

@@ -40,12 +40,21 @@ const (
 
 // down undoes up. Calls are served until events have stopped, so that callers wait as briefly as possible.
 func (all instances) down(ctx context.Context) error {
+	return errors.Join(all.end(ctx), all.close(ctx))
+}
+
+// end stops all work.
+func (all instances) end(ctx context.Context) error {
 	all.stopRelays()
 	all.stopRouters()
-	err := all.stop(ctx, callsTimeout)
+	return all.stop(ctx, callsTimeout)
+}
+
+// close follows end.
+func (all instances) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	err = errors.Join(err, all.closeStores(ctx))
+	err := all.closeStores(ctx)
 	for _, i := range all {
 		if i.metrics != nil {
 			i.metrics.End()
@@ -148,17 +157,44 @@ func (all instances) startRelays(ctx context.Context) error {
 	return nil
 }
 
-func (all instances) stopRelays() {
+func (all instances) stopInlets() {
 	var receivers sync.WaitGroup
 	for _, r := range all.inlets() {
 		receivers.Go(r.Stop)
 	}
 	receivers.Wait()
+}
+
+func (all instances) stopRelays() {
+	all.stopInlets()
 	var outboxes sync.WaitGroup // at once: each waits for handlers that others keep at work
 	for _, o := range all.outboxes() {
 		outboxes.Go(o.Stop)
 	}
 	outboxes.Wait()
+}
+
+// find returns the run of a module, or nil.
+func (all instances) find(name string) *instance {
+	if at := slices.IndexFunc(all, func(i *instance) bool { return i.name == name }); at >= 0 {
+		return all[at]
+	}
+	return nil
+}
+
+// without returns a copy that lacks the run of a module.
+func (all instances) without(name string) instances {
+	return slices.DeleteFunc(slices.Clone(all), func(i *instance) bool { return i.name == name })
+}
+
+// modules returns the names of the runs that are of modules, sorted.
+func (all instances) modules() []string {
+	return gather(all, func(i *instance) []string {
+		if i.part == nil {
+			return nil
+		}
+		return []string{i.name}
+	})
 }
 
 func (all instances) stores() []*storage.DB {

@@ -17,6 +17,8 @@ type layout struct {
 	place Placement
 	// offers are those of the placed modules; surfaces are those of all modules where the gateway is placed.
 	offers, surfaces []*part
+	// absent has the modules that are not placed.
+	absent *absent
 	// shared are the values that one module takes from another.
 	shared []sharing
 	// stops gets what modules ask of fx.Shutdowner.
@@ -53,17 +55,17 @@ func (p Placement) layout() (*layout, error) {
 	if err := p.checkInlets(); err != nil {
 		return nil, err
 	}
-	l := &layout{place: p, stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
+	l := &layout{place: p, absent: new(absent), stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
 		m, err := find(p.All, name)
 		if err != nil {
 			return nil, err
 		}
-		options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+		offer, err := p.offer(m)
 		if err != nil {
 			return nil, err
 		}
-		l.offers = append(l.offers, &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: "the program wires it with Placement.Options"})
+		l.offers = append(l.offers, offer)
 	}
 	for _, m := range p.All {
 		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
@@ -80,6 +82,17 @@ func (p Placement) layout() (*layout, error) {
 	return l, err
 }
 
+// whyOneGraph is why no part has an app of its own unless the layout is isolated.
+const whyOneGraph = "the program wires it with Placement.Options"
+
+func (p Placement) offer(m Module) (*part, error) {
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+	if err != nil {
+		return nil, err
+	}
+	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: whyOneGraph}, nil
+}
+
 // nodeOnly are the values that only a module in the node's graph can use, with the reason.
 var nodeOnly = map[wiring.Key]string{
 	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
@@ -88,11 +101,23 @@ var nodeOnly = map[wiring.Key]string{
 
 // isolate gives each module an app of its own, except the gateway and those that share a value with the node or with another module.
 func (l *layout) isolate(node wiring.Use) {
-	parts := slices.Concat(l.offers, l.surfaces)
-	for _, p := range parts {
-		p.use = wiring.Read(p.options)
-		p.ownApp, p.why = p.owner != gateway, "it is part of the node itself"
+	for _, p := range slices.Concat(l.offers, l.surfaces) {
+		p.read()
 	}
+	l.pinShared(node)
+	for _, p := range l.inNode() {
+		l.hooks[p.owner] = new(wiring.Lifecycle) // those of a Surface are the gateway's
+	}
+}
+
+// read finds out what a part takes and provides, and gives it an app of its own unless it is the gateway's.
+func (p *part) read() {
+	p.use = wiring.Read(p.options)
+	p.ownApp, p.why = p.owner != gateway, "it is part of the node itself"
+}
+
+// pinShared keeps the parts in the node's graph that share a value with the node or with another module.
+func (l *layout) pinShared(node wiring.Use) {
 	for _, k := range node.Open() {
 		if k.Group == "" { // the host takes its groups from each app
 			for _, from := range l.providers(k) {
@@ -100,7 +125,7 @@ func (l *layout) isolate(node wiring.Use) {
 			}
 		}
 	}
-	for _, to := range parts {
+	for _, to := range slices.Concat(l.offers, l.surfaces) {
 		for _, k := range to.use.Open() {
 			if why, ok := nodeOnly[k]; ok && slices.Contains(node.Public, k) {
 				to.pin(why)
@@ -113,9 +138,6 @@ func (l *layout) isolate(node wiring.Use) {
 				}
 			}
 		}
-	}
-	for _, p := range l.inNode() {
-		l.hooks[p.owner] = new(wiring.Lifecycle) // those of a Surface are the gateway's
 	}
 }
 
@@ -181,6 +203,15 @@ func (l *layout) nodeParts() fx.Option {
 		}
 	}
 	return fx.Options(append(options, wiring.Collect(wanted))...)
+}
+
+// ordered returns runs in the order of a start.
+func (l *layout) ordered(all instances) (sorted instances) {
+	names := gather(all, func(i *instance) []string { return []string{i.name} })
+	for _, name := range wiring.Order(names, l.dependencies, l.sources) {
+		sorted = append(sorted, all.find(name))
+	}
+	return sorted
 }
 
 // dependencies are the modules that start before one and stop after it: those that it calls, and those whose values it takes.

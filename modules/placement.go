@@ -56,7 +56,7 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	use := wiring.Read(own)
 	l.isolate(use)
 	var values wiring.Values
-	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values)).Err(); err != nil {
+	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values), l.readAbsent(use)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
 		return l.explain(l.inNode(), wiring.Cause(err))
 	}

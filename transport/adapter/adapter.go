@@ -36,7 +36,7 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*handler
 	inFlight int
-	// idle tells when a handler has nothing in flight any more.
+	// idle tells when a handler has nothing in flight any more, or only streams.
 	idle wake.Signal
 	// checking is set between StartChecks and StopChecks.
 	checking bool
@@ -59,6 +59,8 @@ type handler struct {
 	fault error
 	// atWork is how many requests it is at work on.
 	atWork int
+	// finite is the part of atWork that does not stream.
+	finite int
 }
 
 // maxAtWork is how many requests a handler is given at once, those counted that nobody waits for any more.
@@ -134,6 +136,22 @@ func (a *Adapter) Serve(module string) {
 // Withdraw closes it: requests from now on are refused. Those in flight go on.
 func (a *Adapter) Withdraw(module string) { a.turn(module, false) }
 
+// Hold withdraws a module's handler and waits for its requests, except for streams and upgraded connections, which go on until Unregister.
+// When ctx ends first, the error says how many still run. Either way Serve undoes it.
+func (a *Adapter) Hold(ctx context.Context, module string) error {
+	a.Withdraw(module)
+	a.mu.Lock()
+	h := a.handlers[module]
+	a.mu.Unlock()
+	if h == nil {
+		return nil
+	}
+	if n := a.await(ctx, &h.finite); n > 0 {
+		return fmt.Errorf("HTTP requests that still run: %d", n)
+	}
+	return nil
+}
+
 func (a *Adapter) turn(module string, live bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -167,7 +185,7 @@ func (a *Adapter) Faults() map[string]error {
 }
 
 // begin counts a request in, nil for a module that takes none.
-func (a *Adapter) begin(module string) *handler {
+func (a *Adapter) begin(module string, streams bool) *handler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h := a.handlers[module]
@@ -176,14 +194,20 @@ func (a *Adapter) begin(module string) *handler {
 	}
 	a.inFlight++
 	h.atWork++
+	if !streams {
+		h.finite++
+	}
 	return h
 }
 
-func (a *Adapter) leave(h *handler) {
+func (a *Adapter) leave(h *handler, streams bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.inFlight--
-	if h.atWork--; h.atWork == 0 {
+	if !streams {
+		h.finite--
+	}
+	if h.atWork--; h.finite == 0 {
 		a.idle.Send()
 	}
 }

@@ -141,12 +141,13 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil { // its gateway has gone in the middle of a request
 		panic(http.ErrAbortHandler)
 	}
-	h := p.adapter.begin(module)
+	streams := r.Header.Get(headStreams) != ""
+	h := p.adapter.begin(module, streams)
 	if h == nil {
 		refuse(w, whyModule)
 		return
 	}
-	defer p.adapter.leave(h)
+	defer p.adapter.leave(h, streams)
 	if r.Header.Get("Expect") != "" {
 		// The handler may answer before it reads. net/http then discards nothing of such a body, and closes the connection.
 		w.WriteHeader(http.StatusContinue)

@@ -24,11 +24,12 @@ import (
 // and has done nothing, where the module takes no requests here. It panics with http.ErrAbortHandler when the answer breaks
 // off, as handlers do.
 func (a *Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module string) bool {
-	h := a.begin(module)
+	streams := r.Header.Get(headStreams) != ""
+	h := a.begin(module, streams)
 	if h == nil {
 		return false
 	}
-	defer a.leave(h)
+	defer a.leave(h, streams)
 	a.serve(h, w, r)
 	return true
 }

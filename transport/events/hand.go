@@ -188,6 +188,10 @@ func (l *line) publish(ctx context.Context, messages []*message.Message) (failur
 	if l.outbox.draining.Load() {
 		return nil, errDraining
 	}
+	if !l.outbox.gate.enter() {
+		return nil, errHeld
+	}
+	defer l.outbox.gate.leave()
 	defer func() {
 		if r := recover(); r != nil {
 			failures, err = nil, fmt.Errorf("%w: panic: %v\n%s", errFaulty, r, debug.Stack())

@@ -192,7 +192,7 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	if pause := l.reads.left(now); l.behind && pause > 0 {
 		wait = min(wait, pause)
 	}
-	if l.outlet != nil && l.outlet.behind {
+	if l.outlet != nil && l.outlet.behind || l.outbox.gate.isClosed() {
 		return nil, nil, wait
 	}
 	if pause := max(l.rest.left(now), l.outbox.marks.wait()); pause > 0 {

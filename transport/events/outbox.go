@@ -41,6 +41,7 @@ type Outbox struct {
 	share *share
 	// draining says that the relay hands nothing over, and leaves its share to other nodes.
 	draining atomic.Bool
+	gate     gate
 	// present may be nil.
 	present Present
 	// refused counts what was not admitted.

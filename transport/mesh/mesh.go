@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-kit/kit/sd"
@@ -53,6 +54,9 @@ type Node struct {
 	dispatcher *rpc.Dispatcher
 	server     *wire.Server
 	port       *adapter.Port
+
+	// offered is how many methods this node offered at the last Renew, or at Listen. A method is never taken back.
+	offered atomic.Int64
 }
 
 // New returns a Node without opening anything.
@@ -91,7 +95,28 @@ func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (
 }
 
 // Listen accepts the connections of other nodes on ln, and closes it in the end. It calls died when accepting fails for good.
-func (n *Node) Listen(ln net.Listener, died func(error)) { n.server.Start(ln, died) }
+func (n *Node) Listen(ln net.Listener, died func(error)) {
+	n.offered.Store(n.countOffered())
+	n.server.Start(ln, died)
+}
+
+// Renew has the other nodes connect anew if this one offers more methods than they were told: a node reads that once for each connection.
+// No call fails because of it.
+func (n *Node) Renew() {
+	if n.server == nil {
+		return
+	}
+	if now := n.countOffered(); n.offered.Swap(now) != now {
+		n.server.Renew()
+	}
+}
+
+func (n *Node) countOffered() (methods int64) {
+	for _, m := range n.dispatcher.Offered(n.params.Contracts) {
+		methods += int64(len(m.Methods))
+	}
+	return methods
+}
 
 // InFlight returns how many calls and requests of other nodes are running.
 func (n *Node) InFlight() int {

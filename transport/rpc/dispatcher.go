@@ -55,6 +55,8 @@ type Dispatcher struct {
 	turned wake.Signal
 	// returned tells Unregister that a call of a withdrawn module has returned.
 	returned wake.Signal
+	// serving has a channel for each module that serves, which is closed when that ends.
+	serving map[string]chan struct{}
 	// faults are contradictions found while binding, by method. Binding has nobody to return them to; Register reports them.
 	faults map[string]error
 }
@@ -71,7 +73,7 @@ func New(p Params) (*Dispatcher, error) {
 	}
 	d := &Dispatcher{
 		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]switcher),
-		grants: p.Grants, allows: p.Allows, faults: make(map[string]error),
+		grants: p.Grants, allows: p.Allows, faults: make(map[string]error), serving: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {
 		d.tracer = p.Tracer.Tracer(tracerName)
@@ -169,62 +171,6 @@ func majorsOf(c contract.Contract) map[string]int {
 		}
 	}
 	return majors
-}
-
-// Serve opens a module's registered handlers to calls.
-func (d *Dispatcher) Serve(module string) { d.turn(module, switcher.serve) }
-
-// Withdraw closes a module's handlers: later calls are answered as if the module ran nowhere. Calls inside go on.
-func (d *Dispatcher) Withdraw(module string) { d.turn(module, switcher.withdraw) }
-
-// Unregister withdraws a module, forgets its handlers and raw handlers, and waits until its running calls have returned. When ctx
-// ends first, the error says how many still run; they go on, and the next Unregister waits for them too. Either way Register,
-// HandleRaw and Serve work again afterwards, and what callers have bound reaches the new handlers.
-func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
-	d.turn(module, switcher.forget)
-	for {
-		returned := d.returned.Next()
-		n := d.running(module)
-		switch {
-		case n == 0:
-			return nil
-		case ctx.Err() != nil:
-			return fmt.Errorf("calls of module %s that still run: %d: %w", module, n, ctx.Err())
-		}
-		select {
-		case <-returned:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// running counts the calls that a module's handlers work on, from this process and from other nodes.
-func (d *Dispatcher) running(module string) (n int64) {
-	for _, t := range d.metrics.duration.bound() {
-		if t.place == placeLocal && t.module() == module {
-			n += t.running()
-		}
-	}
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	for _, s := range d.slots {
-		if s.module() == module {
-			n += s.fromPeers().Load()
-		}
-	}
-	return n
-}
-
-// turn changes all slots of a module.
-func (d *Dispatcher) turn(module string, change func(switcher)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, s := range d.slots {
-		if s.module() == module {
-			change(s)
-		}
-	}
-	d.turned.Send()
 }
 
 // clock counts from the dispatcher's birth. It reads the monotonic clock alone, which halves the price of time.Now.

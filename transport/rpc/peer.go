@@ -30,7 +30,9 @@ type peer struct {
 	failed       error
 	until, since time.Time
 	row          int
-	closed       bool
+	// brief counts the connections in a row that ended as soon as they were made.
+	brief  int
+	closed bool
 	// dials are those under way, which Close waits for; stop ends them.
 	dials sync.WaitGroup
 	stop  context.CancelFunc
@@ -56,7 +58,7 @@ func (p *peer) connection(ctx context.Context, until time.Time) (*wire.Conn, err
 		case p.closed:
 			p.mu.Unlock()
 			return nil, errGone
-		case p.conn != nil && time.Since(p.since) < dialPause:
+		case p.conn != nil && p.tooBrief():
 			p.failed, p.until = errShort, p.since.Add(dialPause)
 			p.drop()
 			fallthrough
@@ -79,6 +81,19 @@ func (p *peer) connection(ctx context.Context, until time.Time) (*wire.Conn, err
 			return nil, err
 		}
 	}
+}
+
+// briefRenewals is how many new connections in a row a node may ask to have renewed before the next one waits for dialPause.
+const briefRenewals = 3
+
+// tooBrief reports whether the next connection must wait, because the last one has ended as soon as it was made. The caller holds mu.
+func (p *peer) tooBrief() bool {
+	if time.Since(p.since) >= dialPause {
+		p.brief = 0
+		return false
+	}
+	p.brief++
+	return !p.conn.Going() || p.brief > briefRenewals
 }
 
 // awaitDial waits for a dial that is under way, no longer than the patience of a call.

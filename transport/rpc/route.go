@@ -229,24 +229,36 @@ func wait(ctx context.Context, changed, turned <-chan struct{}, until time.Time,
 }
 
 // send makes the call over the connection to the peer. It is a go-kit endpoint: the request is an *outgoing.
+//
+// A node that asks for a new connection has not begun the call, and may well stay. So the call is sent on the new connection.
 func (p *peer) send(ctx context.Context, request any) (any, error) {
 	q := request.(*outgoing)
 	conn, err := p.connection(ctx, q.until)
 	if err != nil {
 		return nil, err
 	}
+	err = q.sendOn(ctx, conn)
+	if unsent, ok := errors.AsType[*wire.NotSentError](err); ok && unsent.Why == wire.WhyGoing {
+		if conn, gone := p.connection(ctx, q.until); gone == nil {
+			return nil, q.sendOn(ctx, conn)
+		}
+	}
+	return nil, err
+}
+
+func (q *outgoing) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err := speaks(conn.Peer(), q); err != nil {
-		return nil, err
+		return err
 	}
 	proved := conn.Proved()
 	if !proved.Runs(q.module.name) {
-		return nil, &wire.NotSentError{Peer: conn.Peer().String(), Why: wire.WhyIdentity,
+		return &wire.NotSentError{Peer: conn.Peer().String(), Why: wire.WhyIdentity,
 			Err: fmt.Errorf("its certificate does not name the module %s", q.module.name)}
 	}
 	deadline, _ := ctx.Deadline()
 	q.request.Word = proved.Vouch(q.request.Principal, deadline)
 	q.request.Repeatable = q.repeatable
-	return nil, conn.Call(ctx, &q.request, q.take)
+	return conn.Call(ctx, &q.request, q.take)
 }
 
 // speaks tells whether a node has the method in the major version that this one speaks. A node may have a module in several majors.

@@ -140,6 +140,9 @@ func (s *Server) serve(nc net.Conn) {
 			return // somebody else's now
 		}
 	}
+	s.mu.Lock()
+	renewals := s.renewals
+	s.mu.Unlock()
 	var hello Hello
 	if err == nil {
 		hello, err = s.welcome(l)
@@ -153,5 +156,5 @@ func (s *Server) serve(nc net.Conn) {
 		s.params.Metrics.trouble(s.params.Log, host(nc), err)
 		return
 	}
-	s.serveCalls(l, hello)
+	s.serveCalls(l, hello, renewals)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 )
@@ -52,6 +53,18 @@ func (s *Server) Review(fine func(net.Conn) bool) {
 	}
 }
 
+// Renew asks the peers to connect anew, so that they read this node's Hello again. All calls that they have sent on the old connections
+// are answered there.
+func (s *Server) Renew() {
+	s.mu.Lock()
+	s.renewals++
+	peers := slices.Collect(maps.Keys(s.peers))
+	s.mu.Unlock()
+	for _, p := range peers {
+		p.leaveAfter(math.MaxUint64)
+	}
+}
+
 // settle wakes Drain when nobody is left. The caller holds mu.
 func (s *Server) settle() {
 	if !s.draining || len(s.peers) > 0 {
@@ -65,13 +78,16 @@ func (s *Server) settle() {
 }
 
 // goAway asks the peer to send no more calls and names the last that is taken.
-func (p *peer) goAway() {
+func (p *peer) goAway() { p.leaveAfter(0) }
+
+// leaveAfter is goAway that takes the calls up to an id too, as far as they come before the acknowledgement.
+func (p *peer) leaveAfter(id uint64) {
 	p.mu.Lock()
 	if p.going {
 		p.mu.Unlock()
 		return
 	}
-	p.going, p.last = true, p.highest
+	p.going, p.last = true, max(p.highest, id)
 	last := p.last
 	p.mu.Unlock()
 	p.out.post(kindGoAway, last, nil)

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,12 +35,12 @@ type peer struct {
 	arriving int
 }
 
-// serveCalls reads a peer's calls until the connection ends.
-func (s *Server) serveCalls(l *link, hello Hello) {
+// serveCalls reads a peer's calls until the connection ends. renewals is the server's count before the handshake.
+func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
 	p := &peer{link: l, s: s, hello: hello, since: time.Now(), names: newNames(), who: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
 	p.start()
 	s.params.Metrics.accepted.Add(1)
-	s.join(p)
+	s.join(p, renewals)
 	p.read()
 	s.params.Metrics.accepted.Add(-1)
 	p.stopCalls()
@@ -49,14 +50,16 @@ func (s *Server) serveCalls(l *link, hello Hello) {
 	s.params.Metrics.trouble(s.params.Log, hello.String(), p.cause)
 }
 
-// join notes a peer. One that shook hands while draining began is sent away like the others.
-func (s *Server) join(p *peer) {
+// join notes a peer. One that shook hands while Drain or Renew began is sent away like the others.
+func (s *Server) join(p *peer, renewals int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}
-	draining := s.draining
+	draining, outdated := s.draining, s.renewals != renewals
 	s.mu.Unlock()
 	if draining {
 		p.goAway()
+	} else if outdated {
+		p.leaveAfter(math.MaxUint64)
 	}
 }
 

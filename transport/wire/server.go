@@ -47,6 +47,8 @@ type Server struct {
 	peers    map[*peer]struct{}
 	draining bool
 	closed   bool
+	// renewals counts the calls of Renew.
+	renewals int
 	// empty is closed when draining has ended the last peer.
 	empty chan struct{}
 

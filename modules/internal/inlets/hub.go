@@ -22,11 +22,13 @@ type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
 	draining atomic.Bool
+	// placed are the modules whose inlets are reported; nil for all.
+	placed atomic.Pointer[[]string]
 	// changed wakes the receivers when draining changes.
 	changed wake.Signal
 }
 
-// NewHub takes the inlets of the modules that the node runs.
+// NewHub takes the inlets of all modules.
 func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, error) {
 	h := new(Hub)
 	for _, c := range configured {
@@ -41,6 +43,14 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	return h, nil
 }
 
+// Show reports the inlets of these modules from now on.
+func (h *Hub) Show(placed []string) { h.placed.Store(&placed) }
+
+func (h *Hub) shown() []*inlet {
+	placed := h.placed.Load()
+	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
+}
+
 // SetDraining pauses the receivers, or resumes them. Hooks go on, like all requests to a draining node.
 func (h *Hub) SetDraining(on bool) {
 	h.draining.Store(on)
@@ -49,7 +59,7 @@ func (h *Hub) SetDraining(on bool) {
 
 // States describes the inlets, sorted by name.
 func (h *Hub) States() (states []State) {
-	for _, in := range h.inlets {
+	for _, in := range h.shown() {
 		states = append(states, in.state())
 	}
 	return states
@@ -73,7 +83,7 @@ func (collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect is that of prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
-	for _, in := range c.hub.inlets {
+	for _, in := range c.hub.shown() {
 		s := in.state()
 		counts := map[string]int64{"stored": s.Stored, "repeated": s.Repeated, "parked": s.Parked, "ignored": s.Ignored}
 		if in.Hook != nil {

@@ -74,6 +74,21 @@ func (p *Publisher) Start(ctx context.Context) error {
 	return nil
 }
 
+// Try opens and closes the senders, which reads their secrets and certificates. It needs no store.
+func (p *Publisher) Try() error {
+	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
+		o := p.outlets[name]
+		sender, err := o.Target.Open(o.env)
+		if err == nil {
+			err = sender.Close()
+		}
+		if err != nil {
+			return fmt.Errorf("outlet %s: %w", o.Name, err)
+		}
+	}
+	return nil
+}
+
 // Stop closes the senders. It is called after the relay has stopped.
 func (p *Publisher) Stop() {
 	var closing sync.WaitGroup // at once: each may wait for a broker

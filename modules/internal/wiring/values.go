@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -16,6 +17,23 @@ var builtIn = []Key{KeyOf[fx.Lifecycle](), KeyOf[fx.Shutdowner](), KeyOf[fx.DotG
 
 // Collect provides Values with those of the keys that the app has. It leaves out names, groups and zero values.
 func Collect(wanted []Key) fx.Option {
+	params, read := asking(wanted)
+	return fx.Provide(reflect.MakeFunc(reflect.FuncOf(params, []reflect.Type{reflect.TypeFor[Values]()}, false), func(in []reflect.Value) []reflect.Value {
+		return []reflect.Value{reflect.ValueOf(read(in[0]))}
+	}).Interface())
+}
+
+// Take is Collect for values that nothing in the app needs: an invoked function adds them to into.
+func Take(wanted []Key, into Values) fx.Option {
+	params, read := asking(wanted)
+	return fx.Invoke(reflect.MakeFunc(reflect.FuncOf(params, nil, false), func(in []reflect.Value) []reflect.Value {
+		maps.Copy(into, read(in[0]))
+		return nil
+	}).Interface())
+}
+
+// asking returns the parameters of a function that takes the keys as optional, and what reads its argument.
+func asking(wanted []Key) (params []reflect.Type, read func(reflect.Value) Values) {
 	var asked []Key
 	fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
 	for _, k := range wanted {
@@ -24,16 +42,15 @@ func Collect(wanted []Key) fx.Option {
 			fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", len(fields)), Type: k.Type, Tag: `optional:"true"`})
 		}
 	}
-	constructor := reflect.FuncOf([]reflect.Type{reflect.StructOf(fields)}, []reflect.Type{reflect.TypeFor[Values]()}, false)
-	return fx.Provide(reflect.MakeFunc(constructor, func(in []reflect.Value) []reflect.Value {
+	return []reflect.Type{reflect.StructOf(fields)}, func(in reflect.Value) Values {
 		values := make(Values, len(asked))
 		for i, k := range asked {
-			if v := in[0].Field(i + 1); !v.IsZero() {
+			if v := in.Field(i + 1); !v.IsZero() {
 				values[k] = v
 			}
 		}
-		return []reflect.Value{reflect.ValueOf(values)}
-	}).Interface())
+		return values
+	}
 }
 
 // Set adds a value under the type T, or replaces it.

@@ -1,0 +1,151 @@
+package modules
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"holon/transport/status"
+)
+
+// holdTimeout is how long Hold waits for running calls. New calls wait meanwhile, and must have time left for the hand-over.
+const holdTimeout = 1500 * time.Millisecond
+
+// Placed returns the names of the modules that this node has now, running or stopped, sorted.
+func (h *Host) Placed() []string { return h.instances().modules() }
+
+// CanMove returns nil if a module may leave this node or come to it while the node runs, and otherwise why not.
+func (h *Host) CanMove(module string) error {
+	if _, err := find(h.layout.place.All, module); err != nil {
+		return status.New(status.NotFound, "no_such_module", "%v", err)
+	}
+	if _, why := h.layout.movable(module); why != "" {
+		return status.New(status.Conflict, "module_not_movable", "module %s cannot move: %s", module, why)
+	}
+	return nil
+}
+
+// Prepare wires a run of a module that is not placed, and tells the nodes that are connected to this one of its methods. It opens no
+// database, and the module shows nowhere until StartModules takes it in. Remove undoes it, and a second Prepare does nothing.
+func (h *Host) Prepare(ctx context.Context, module string) error {
+	if err := cmp.Or(h.CanMove(module), ctx.Err()); err != nil {
+		return err
+	}
+	if h.instances().find(module) != nil {
+		return status.New(status.Conflict, "module_here", "this node has module %s already", module)
+	}
+	if _, err := h.runs.choose([]string{module}, true); err == nil {
+		return nil
+	}
+	p, _ := h.layout.movable(module)
+	i, err := h.factory.next(p, true)
+	if err == nil {
+		err = i.openBrokers()
+	}
+	if err != nil {
+		if i != nil {
+			err = errors.Join(err, instances{i}.down(ctx))
+		}
+		return status.New(status.Conflict, "module_not_wired", "module %s cannot be added to this node: %v", module, err)
+	}
+	h.runs.put(i)
+	if h.mesh != nil {
+		h.mesh.Renew()
+	}
+	return nil
+}
+
+// Hold stops a module for a hand-over, with the shortest pause for its callers. First it finishes the module's events and inlets while calls
+// are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end.
+//
+// With an error the module serves as before; the reason is "module_busy" if calls did not end. Otherwise it is stopped and its database is
+// closed, and StartModules or Remove should follow: for ten seconds the module does not count as a fault of the node.
+func (h *Host) Hold(ctx context.Context, module string) error {
+	some, err := h.runs.choose([]string{module}, false)
+	if err == nil {
+		err = h.CanMove(module)
+	}
+	if err != nil {
+		return err
+	}
+	i, steady := some[0], context.WithoutCancel(ctx)
+	if !i.running {
+		h.runs.stop(some)
+		return some.down(steady) // a store that was busy at the stop is still open
+	}
+	if err := i.hold(ctx); err != nil {
+		err = errors.Join(err, i.resume(steady))
+		h.Events().Wake(module)
+		return err
+	}
+	i.unseen = true
+	h.runs.hold(module)
+	if err := some.end(steady); err != nil {
+		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
+	}
+	if err := some.close(steady); err != nil {
+		return errors.Join(fmt.Errorf("close the database of module %s: %w", module, err), h.StartModules(steady, module))
+	}
+	return nil
+}
+
+// Remove takes a stopped or a prepared module off this node. Its data stays where it is. Remove does nothing to any other module.
+func (h *Host) Remove(module string) {
+	some, err := h.runs.choose([]string{module}, true)
+	if err != nil || some[0].running || !some[0].part.ownApp {
+		return
+	}
+	some[0].unseen = true
+	h.node.board.remove(module)
+	h.runs.remove(module)
+	if err := some.down(context.Background()); err != nil {
+		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
+	}
+}
+
+// hold lets the run's work end, and closes it to calls. After an error, resume undoes that.
+//
+// Calls come last, because a handler of an event may call the module, from any node. Such a call would wait for the hand-over, and the
+// hand-over for the handler.
+func (i *instance) hold(ctx context.Context) error {
+	one := instances{i}
+	one.stopInlets()
+	for _, o := range i.Outboxes {
+		if err := o.Hold(ctx); err != nil {
+			return err
+		}
+	}
+	one.stopRouters()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, holdTimeout)
+	defer cancel()
+	// Requests before calls: a handler may call its own module.
+	err := i.adapter.Hold(wait, i.name)
+	if err == nil {
+		err = i.dispatcher.Hold(wait, i.name)
+	}
+	if err == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", i.name, holdTimeout, err)
+}
+
+// resume undoes hold, calls first.
+func (i *instance) resume(ctx context.Context) error {
+	i.dispatcher.Serve(i.name)
+	i.adapter.Serve(i.name)
+	one := instances{i}
+	one.stopRouters() // hold may not have come so far
+	err := one.startRouters(ctx)
+	for _, o := range i.Outboxes {
+		o.Resume()
+	}
+	for _, r := range i.Inlets {
+		r.Start()
+	}
+	return err
+}
