@@ -54,6 +54,7 @@ type Config struct {
 	DatabaseTimeout time.Duration `yaml:"database_timeout" help:"how long one statement may run on that server, except in migrations; 1s to 1h"`
 
 	Data     Data     `yaml:"data"`
+	Backup   Backup   `yaml:"backup"`
 	Delivery Delivery `yaml:"delivery"`
 	Log      Log      `yaml:"log"`
 }
@@ -140,6 +141,7 @@ func Default() Config {
 		Node:            Node{Addr: "127.0.0.1:7947"},
 		Admin:           Admin{Addr: "127.0.0.1:7948"},
 		Data:            Data{Dir: "./holon-data", MinFree: 128 * MiB},
+		Backup:          Backup{Every: 500 * time.Millisecond, Keep: 72 * time.Hour},
 		Delivery: Delivery{
 			Retry:      Pauses{time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute},
 			Timeout:    30 * time.Second,

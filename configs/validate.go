@@ -32,6 +32,7 @@ func (c *Config) Validate() error {
 	errs = append(errs, c.validateCluster()...)
 	errs = append(errs, Between("lb_grace", c.LBGrace, 0, 10*time.Minute))
 	errs = append(errs, c.Delivery.validate()...)
+	errs = append(errs, c.Backup.validate()...)
 	if c.HTTP.Redirect.Addr != "" {
 		errs = append(errs, Address("http.redirect.addr", c.HTTP.Redirect.Addr))
 	}

@@ -1,0 +1,206 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/benbjohnson/litestream"
+)
+
+// markerName is an empty file at the top of a folder that has been written to. When it goes while a node runs, the disk is no longer
+// mounted, and what is written would fill the disk below the mount point.
+const markerName = ".holon-backup"
+
+// folder is a target on a disk or a network share.
+type folder struct {
+	root string
+	jobs jobs
+	// marked is set once this process has seen the marker.
+	marked atomic.Bool
+	// swept is when leftovers were last removed, in Unix seconds.
+	swept atomic.Int64
+	link  func(oldname, newname string) error
+}
+
+func newFolder(root string) *folder { return &folder{root: root, link: os.Link} }
+
+func (f *folder) address(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
+func (f *folder) levelDir(level int) string  { return litestream.LTXLevelDir("", level) }
+func (f *folder) close()                     { f.jobs.wait() }
+
+func (f *folder) replicaURL(name string) string {
+	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
+}
+
+// present fails if the folder is not there. Its error is never fs.ErrNotExist, which would say that only a file is missing.
+func (f *folder) present() error {
+	_, err := os.Stat(f.address(markerName))
+	switch {
+	case err == nil:
+		f.marked.Store(true)
+		return nil
+	case errors.Is(err, syscall.ENOTDIR):
+		return fmt.Errorf("%s is not a folder: name a folder", f.root)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if _, err := os.Stat(f.root); err != nil {
+		return fmt.Errorf("the folder %s does not exist: mount its disk, or create it with mkdir", f.root)
+	}
+	if f.marked.Load() {
+		return fmt.Errorf("the file %s has gone, so the disk may no longer be mounted: mount it again; if the folder was emptied on purpose, "+
+			"create that file with touch", f.address(markerName))
+	}
+	return nil
+}
+
+func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
+	var entries []Entry
+	err := f.jobs.do(ctx, func() error {
+		found, err := os.ReadDir(f.address(dir))
+		if gone := f.present(); gone != nil {
+			return gone
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for _, e := range found {
+			if e.Name() <= after {
+				continue
+			}
+			switch info, err := os.Stat(filepath.Join(f.address(dir), e.Name())); {
+			case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+			case err != nil:
+				return err
+			case info.IsDir():
+				entries = append(entries, Entry{Name: e.Name(), Dir: true})
+			default:
+				entries = append(entries, Entry{Name: e.Name(), Size: info.Size(), Time: info.ModTime()})
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, explainDisk(err)
+	}
+	return entries, nil
+}
+
+// readChunk is the most that one system call reads. A compaction has a buffer of this size for each of its files.
+const readChunk = 64 << 10
+
+func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
+	r := &fileReader{job: f.jobs.begin(ctx)}
+	err := r.job.step(func() (err error) {
+		if r.file, err = os.Open(f.address(name)); err != nil {
+			if gone := f.present(); gone != nil {
+				return gone
+			}
+		}
+		return err
+	})
+	if err != nil {
+		r.Close()
+		return nil, explainDisk(err)
+	}
+	if size <= 0 {
+		size = math.MaxInt64 - offset
+	}
+	r.section = io.NewSectionReader(r.file, offset, size)
+	r.chunk = make([]byte, min(size, readChunk))
+	return r, nil
+}
+
+// fileReader reads into a buffer of its own, since a read that was given up may still write to it.
+type fileReader struct {
+	job         *job
+	file        *os.File
+	section     io.Reader
+	chunk, rest []byte
+	closed      bool
+}
+
+func (r *fileReader) Read(p []byte) (int, error) {
+	if len(r.rest) == 0 {
+		var n int
+		err := r.job.step(func() (err error) {
+			if n, err = r.section.Read(r.chunk); n > 0 {
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+		r.rest = r.chunk[:n]
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+func (r *fileReader) Close() error {
+	if !r.closed {
+		r.closed = true
+		r.job.end(func() { _ = r.file.Close() }) // nothing was written
+	}
+	return nil
+}
+
+// removeBatch is how many files one step removes.
+const removeBatch = 100
+
+func (f *folder) remove(ctx context.Context, names []string) error {
+	for batch := range slices.Chunk(names, removeBatch) {
+		err := f.jobs.do(ctx, func() error {
+			for _, name := range batch {
+				if err := os.Remove(f.address(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					return err
+				}
+			}
+			return f.present()
+		})
+		if err != nil {
+			return explainDisk(err)
+		}
+	}
+	return nil
+}
+
+func (f *folder) removeAll(ctx context.Context, dir string) error {
+	return explainDisk(f.jobs.do(ctx, func() error {
+		if err := f.present(); err != nil {
+			return err
+		}
+		return os.RemoveAll(f.address(dir))
+	}))
+}
+
+// explainDisk adds what to do about an error of the system.
+func explainDisk(err error) error {
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok {
+		return err
+	}
+	switch errno {
+	case syscall.ENOENT:
+		return errno
+	case syscall.ENOSPC, syscall.EDQUOT:
+		return fmt.Errorf("the disk is full (%w): make room on it, or lower backup.keep", errno)
+	case syscall.EACCES, syscall.EPERM:
+		return fmt.Errorf("%w: give user %d access to the folder", errno, os.Geteuid())
+	case syscall.EROFS:
+		return fmt.Errorf("%w: mount it for writing; under systemd, add the folder to ReadWritePaths", errno)
+	}
+	return err
+}
