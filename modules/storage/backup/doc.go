@@ -26,7 +26,8 @@
 // Copies are staged in <data dir>/restoring. Up to here nothing has changed, and a restore that ends can be forgotten.
 // Then restoring/swap.json is written, and from now on the modules do not open: what is there moves to
 // <data dir>/replaced-<time>, the copies move to its place, and the data dir remembers them as its stores. At last
-// swap.json is removed. A restore that finds one first finishes what it says.
+// swap.json is removed. A restore that finds one first finishes what it says. A continuous backup goes the same way:
+// RestoreParams.Fetch writes its files into restoring.
 //
 // What a data dir remembers of a store is no data of a module: alone it is replaced without a question, and with the
 // store's files it moves away, so that they fit when somebody moves them back.

@@ -54,6 +54,9 @@ func (p *RestoreParams) asks(l *plan) bool {
 	if p.From != l.From || !slices.Equal(slices.Compact(wanted), l.Modules) {
 		return false
 	}
+	if p.Fetch != nil {
+		return true
+	}
 	m, err := Read(p.From)
 	return err != nil || m.TakenAt.Equal(l.Manifest.TakenAt)
 }

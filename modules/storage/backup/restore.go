@@ -2,12 +2,11 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"holon/modules/storage"
 )
@@ -27,6 +26,14 @@ type RestoreParams struct {
 	Release string
 	// Prepare makes a module's copy fit to be used; it may be nil. What it counts is returned.
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
+	// Fetch provides a backup that is not in a folder; it may be nil. From then only names the backup, and Only must list its
+	// modules. Fetch is called while they are locked. It writes their files into dir, checks them and returns their manifest.
+	// Restore uses these files themselves, so the data dir needs room for them only once. An unfinished one may end in .db.tmp.
+	Fetch func(ctx context.Context, dir string) (Manifest, error)
+	// Placed is called when all files are in place, before a node can open them; it may be nil. After an error or a crash the
+	// next restore calls its own Placed again, with the Memo of the interrupted one.
+	Placed func(r Restored, memo json.RawMessage) error
+	Memo   json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
 
@@ -74,8 +81,8 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 	if p.Log == nil {
 		p.Log = slog.New(slog.DiscardHandler)
 	}
-	if p.From, err = filepath.Abs(p.From); err == nil {
-		p.DataDir, err = filepath.Abs(p.DataDir)
+	if p.DataDir, err = filepath.Abs(p.DataDir); err == nil && p.Fetch == nil {
+		p.From, err = filepath.Abs(p.From)
 	}
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore: %w", err)
@@ -112,34 +119,30 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 }
 
 func (p *RestoreParams) restore(ctx context.Context) (_ Restored, err error) {
-	m, err := Read(p.From)
+	from, err := p.source()
 	if err != nil {
 		return Restored{}, err
 	}
-	stores, err := p.choose(m)
-	if err != nil {
-		return Restored{}, err
-	}
-	locks, err := p.lockModules(modulesOf(stores))
+	locks, err := p.lockModules(from.modules())
 	if err != nil {
 		return Restored{}, err
 	}
 	defer func() { err = errors.Join(err, locks.release()) }()
-	there, err := p.existing(modulesOf(stores))
+	there, err := p.existing(from.modules())
 	if err != nil {
 		return Restored{}, err
 	}
 	if len(there) > 0 && !p.Replace {
 		return Restored{}, &ExistsError{Dir: p.DataDir, Files: there}
 	}
-	if err := verify(ctx, p.From, stores); err != nil {
+	if err := from.verify(ctx); err != nil {
 		return Restored{}, err
 	}
 	// What an earlier restore left there had not been used for anything.
 	if err := p.clearStage(); err != nil {
 		return Restored{}, err
 	}
-	plan, err := p.stage(ctx, m, stores)
+	plan, err := p.stage(ctx, from)
 	if err == nil {
 		err = plan.begin(p, len(there) > 0)
 	}
@@ -157,17 +160,3 @@ func (p *RestoreParams) checkFrom() error {
 	}
 	return err
 }
-
-// choose returns the stores of the backup that are to be restored.
-func (p *RestoreParams) choose(m Manifest) ([]Store, error) {
-	for _, name := range p.Only {
-		if !slices.Contains(m.Modules(), name) {
-			return nil, fmt.Errorf("backup %s has no module %q, but %s", p.From, name, strings.Join(m.Modules(), ", "))
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(m.Stores), func(s Store) bool {
-		return len(p.Only) > 0 && !slices.Contains(p.Only, s.Module)
-	}), nil
-}
-
-func modulesOf(stores []Store) []string { return Manifest{Stores: stores}.Modules() }

@@ -7,21 +7,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"holon/modules/storage"
 	"holon/transport/formats"
 )
 
 // stage copies the stores into the data dir, to where no module looks, and prepares them there.
-func (p *RestoreParams) stage(ctx context.Context, m Manifest, stores []Store) (*plan, error) {
+func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
 	dir := storage.Restoring(p.DataDir)
-	need := Manifest{Stores: stores}.Bytes()
-	if p.Prepare != nil {
-		need *= 2 // it may change every page, and keeps what was there until it is done
-	}
-	if err := checkRoom(p.DataDir, need, 0); err != nil {
-		return nil, err
-	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the copies: %w", err)
 	}
@@ -31,8 +26,18 @@ func (p *RestoreParams) stage(ctx context.Context, m Manifest, stores []Store) (
 	if err := storage.SpillTo(ctx, dir); err != nil {
 		return nil, err
 	}
-	plan := &plan{Swap: storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: modulesOf(stores)}, Manifest: m, Staged: map[string]uint64{}}
-	for _, s := range stores {
+	m, err := from.copyTo(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	plan := &plan{
+		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: from.modules()},
+		Manifest: m, Staged: map[string]uint64{}, Memo: p.Memo,
+	}
+	for _, s := range m.Stores {
+		if !slices.Contains(plan.Modules, s.Module) {
+			continue
+		}
 		done, err := p.stageOne(ctx, s)
 		if err != nil {
 			return nil, err
@@ -47,9 +52,6 @@ func (p *RestoreParams) stage(ctx context.Context, m Manifest, stores []Store) (
 
 func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.Restoring(p.DataDir), s.File)
-	if err := copyFile(ctx, filepath.Join(p.From, s.File), path, s, p.heir); err != nil {
-		return RestoredStore{}, fmt.Errorf("copy module %s: %w", s.Module, err)
-	}
 	done := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
 		// The store that the backup was taken of may still be somewhere, with more in it. They must not pass for each other.
@@ -91,7 +93,8 @@ func (p *RestoreParams) clearStage() error {
 	return nil
 }
 
+// isStaged reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
 func (p *RestoreParams) isStaged(name string) bool {
 	swap := filepath.Base(storage.SwapFile(p.DataDir))
-	return isStore(name) || storage.IsSpill(name) || name == swap || name == swap+unwritten
+	return isStore(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unwritten
 }

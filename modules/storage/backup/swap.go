@@ -18,6 +18,8 @@ type plan struct {
 	Stores   []RestoredStore `json:"stores"`
 	// Staged holds the inode number of each module's copy, which it keeps when it moves to its place.
 	Staged map[string]uint64 `json:"staged,omitempty"`
+	// Memo is for RestoreParams.Placed.
+	Memo json.RawMessage `json:"memo,omitempty"`
 }
 
 // unwritten is what the plan's name ends in until all of it is on disk.
@@ -61,6 +63,13 @@ func (l *plan) swap(p *RestoreParams) (Restored, error) {
 			err = l.exchange(p, module)
 		}
 	}
+	r := Restored{Manifest: l.Manifest, Stores: l.Stores}
+	if l.Replaced != "" {
+		r.Replaced = filepath.Join(p.DataDir, l.Replaced)
+	}
+	if err == nil && p.Placed != nil {
+		err = p.Placed(r, l.Memo)
+	}
 	if err == nil {
 		err = p.step("done")
 	}
@@ -69,10 +78,6 @@ func (l *plan) swap(p *RestoreParams) (Restored, error) {
 	}
 	if err != nil {
 		return Restored{}, fmt.Errorf("%w: %w", &storage.UnfinishedRestoreError{Dir: p.DataDir, Swap: l.Swap}, err)
-	}
-	r := Restored{Manifest: l.Manifest, Stores: l.Stores}
-	if l.Replaced != "" {
-		r.Replaced = filepath.Join(p.DataDir, l.Replaced)
 	}
 	err = errors.Join(storage.SyncDir(storage.Restoring(p.DataDir)), p.clearStage(), storage.SyncDir(p.DataDir))
 	if err != nil {
