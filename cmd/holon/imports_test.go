@@ -86,6 +86,7 @@ var rules = []rule{
 	internal("settings", "address archive/target admin exit folder program text", "commands read settings without a node"),
 	internal("credentials", "admin exit folder settings telemetry text", "commands issue tokens and certificates without a node"),
 	internal("backups", "admin exit folder settings text", "commands back up and restore stopped nodes"),
+	internal("archive", "archive/target", "the writer and the commands share the layout of a continuous backup"),
 	internal("homes", "admin backups exit folder", "a claim to data depends on the stores and the cluster alone"),
 	internal("ports", "address exit settings", "a port does not know what it serves"),
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),

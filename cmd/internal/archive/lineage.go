@@ -1,0 +1,66 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+func byAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
+
+// Ancestors returns those of all that g follows, directly or through others, oldest first.
+func Ancestors(all []*Generation, g *Generation) (found []*Generation) {
+	byID := make(map[ID]*Generation, len(all))
+	for _, other := range all {
+		byID[other.ID] = other
+	}
+	delete(byID, g.ID)
+	for next := slices.Clone(g.Follows); len(next) > 0; next = next[1:] {
+		if earlier := byID[next[0]]; earlier != nil {
+			delete(byID, earlier.ID)
+			found, next = append(found, earlier), append(next, earlier.Follows...)
+		}
+	}
+	slices.SortFunc(found, func(a, b *Generation) int { return byAge(a.ID, b.ID) })
+	return found
+}
+
+// heirs maps each generation to those that follow it.
+func heirs(all []*Generation) map[ID][]*Generation {
+	of := map[ID][]*Generation{}
+	for _, g := range all {
+		for _, earlier := range Ancestors(all, g) {
+			of[earlier.ID] = append(of[earlier.ID], g)
+		}
+	}
+	return of
+}
+
+// covered reports whether each module of g has left it, or is in one of the later generations.
+func covered(g *Generation, later []*Generation) bool {
+	return !slices.ContainsFunc(g.Staying(), func(module string) bool {
+		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })
+	})
+}
+
+// Expired returns the generations that the node which writes g may delete, oldest first. g follows each of them. None has an
+// instant after cutoff, and generations from before cutoff have all their modules: so each moment since cutoff can still be
+// restored. all is what List returned.
+func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
+	heirsOf := heirs(all)
+	for _, old := range Ancestors(all, g) {
+		later := slices.DeleteFunc(heirsOf[old.ID], func(heir *Generation) bool { return heir.Began.After(cutoff) })
+		if len(later) == 0 || !covered(old, later) {
+			continue
+		}
+		span, err := old.Span(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !span.Last.At.After(cutoff) {
+			expired = append(expired, old)
+		}
+	}
+	return expired, nil
+}
