@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -15,6 +16,14 @@ const holdTimeout = 1500 * time.Millisecond
 
 // Placed returns the names of the modules that this node has now, running or stopped, sorted.
 func (h *Host) Placed() []string { return h.instances().modules() }
+
+// Store returns the database of a placed or a prepared module, or nil if there is none. Each run of the module has another.
+func (h *Host) Store(module string) *storage.DB {
+	if some, err := h.runs.choose([]string{module}, true); err == nil && len(some[0].Stores) > 0 {
+		return some[0].Stores[0]
+	}
+	return nil
+}
 
 // CanMove returns nil if a module may leave this node or come to it while the node runs, and otherwise why not.
 func (h *Host) CanMove(module string) error {

@@ -83,7 +83,7 @@ func (p *Publisher) Try() error {
 			err = sender.Close()
 		}
 		if err != nil {
-			return fmt.Errorf("outlet %s: %w", o.Name, err)
+			return fmt.Errorf("outlet %s: %w", o.Name, hide(err))
 		}
 	}
 	return nil
