@@ -12,6 +12,8 @@ type MemberList struct {
 	Nodes   []ClusterNode `json:"nodes"`
 	// Homes say which node has the data of which module, or had it last.
 	Homes []MemberHome `json:"homes"`
+	// Moves are those that have not ended. The command asks each node for them.
+	Moves []Move `json:"moves,omitempty"`
 	// Seeds are where the node was told to join; JoinFault is why that has come to nothing so far.
 	Seeds     []string `json:"seeds,omitempty"`
 	JoinFault string   `json:"join_fault,omitempty"`

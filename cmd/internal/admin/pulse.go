@@ -20,6 +20,7 @@ type NodePulse struct {
 	Reached  []InstanceCount `json:"reached,omitempty"`
 	Events   []EventCount    `json:"events,omitempty"`
 	Pulled   Pulls           `json:"pulled,omitempty"`
+	Moves    []Move          `json:"moves,omitempty"`
 	Brokers
 }
 
@@ -65,8 +66,10 @@ type Pulse struct {
 	// Modules are all of the program, callers before those they call.
 	Modules  []string       `json:"modules"`
 	Troubles []PulseTrouble `json:"troubles,omitempty"`
-	Rows     []PulseRow     `json:"rows"`
-	Lines    []PulseLine    `json:"lines"`
+	// Moves has a sentence for each move that is under way. One that cannot go on is among the Troubles.
+	Moves []string    `json:"moves,omitempty"`
+	Rows  []PulseRow  `json:"rows"`
+	Lines []PulseLine `json:"lines"`
 	Brokers
 }
 

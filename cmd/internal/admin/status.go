@@ -51,6 +51,8 @@ type NodeStatus struct {
 	Pulled Pulls `json:"pulled,omitempty"`
 	// Moves are the moves to and from this node that have not ended.
 	Moves []Move `json:"moves,omitempty"`
+	// Moved are the differences between the node's modules and its flags.
+	Moved []Moved `json:"moved,omitempty"`
 	// ClockJump is how far the clock has jumped while the node ran, as long as nothing is forgotten by it.
 	ClockJump string `json:"clock_jump,omitempty"`
 }

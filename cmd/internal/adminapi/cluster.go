@@ -11,6 +11,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/settings"
 	"holon/transport/balance"
 	"holon/transport/rpc"
@@ -45,6 +46,7 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
 	}
 	all.Wait()
+	pulse.AdviseMoving(out.Nowhere, out.OpenMoves(), h.Advice())
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeOutlook) int { return strings.Compare(a.Node, b.Node) })
 	return out, nil
 }

@@ -69,6 +69,7 @@ func writeBrief(s *admin.NodeStatus, w io.Writer, p program.Program) error {
 	for i := range s.Modules {
 		t.Row("  "+s.Modules[i].Name, strings.TrimSpace(moduleInWords(&s.Modules[i])))
 	}
+	addMoves(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}

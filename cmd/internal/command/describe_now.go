@@ -112,6 +112,7 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	if s.ClockJump != "" {
 		t.Row("  clock", "jumped by "+s.ClockJump+"; nothing has expired because of it yet")
 	}
+	addMoves(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}
@@ -120,6 +121,18 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	}
 	_, err := fmt.Fprintln(w)
 	return err
+}
+
+// addMoves adds the moves that are under way, and those that overrule the node's flags.
+func addMoves(t *text.Table, s *admin.NodeStatus) {
+	for _, m := range s.Moves {
+		if m.Error == "" {
+			t.Row("  move", m.Sentence())
+		}
+	}
+	for _, m := range s.Moved {
+		t.Row("  moved", m.Sentence())
+	}
 }
 
 // stateInWords is how the node stands, in a word or two.
@@ -139,6 +152,11 @@ func troublesOf(s *admin.NodeStatus, p program.Program) []string {
 	var out []string
 	for _, module := range slices.Sorted(maps.Keys(s.Faults)) {
 		out = append(out, module+": "+s.Faults[module])
+	}
+	for _, m := range s.Moves {
+		if m.Error != "" {
+			out = append(out, m.Advice())
+		}
 	}
 	if f := s.BackupFault; f != nil {
 		out = append(out, fmt.Sprintf("the last backup to %s failed at %s: %s", f.Dir, f.At.Format(time.RFC3339), f.Reason))

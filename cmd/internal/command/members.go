@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,8 @@ func newMembers(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "members", Short: "show the nodes of the cluster, and which node has the data of which module",
 		Long: "members shows every node that a running node knows, its state and modules, and which node has the data of which\n" +
-			"module. With -w it then prints a line for each change until Ctrl-C; with -o json as a JSON object.",
+			"module, and the moves that have not ended. With -w it then prints a line for each change until Ctrl-C;\n" +
+			"with -o json as a JSON object.",
 		Example: "  holon members\n  holon members -w",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -29,10 +31,11 @@ func newMembers(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			switch {
-			case output == "json" && watch:
+			if output == "json" && watch {
 				return watchMembers(c, e, &at, n, l, true)
-			case output == "json":
+			}
+			l.Moves = openMoves(&router{c: c, e: e, at: &at, found: []admin.Target{n}}, l)
+			if output == "json" {
 				return text.PrintJSON(c, l)
 			}
 			if err := writeMembers(l, c.OutOrStdout(), time.Now()); err != nil || !watch {
@@ -45,6 +48,22 @@ func newMembers(e program.Environment) *cobra.Command {
 	output.AddTo(c)
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "then print a line for each change, until Ctrl-C")
 	return c
+}
+
+// openMoves asks all nodes at once for their moves. Nodes that are lost, do not answer or run an older release report none.
+func openMoves(nodes *router, l admin.MemberList) (all []admin.Move) {
+	reported := make([][]admin.Move, len(l.Nodes))
+	var asking sync.WaitGroup
+	for i, n := range l.Nodes {
+		if n.State != admin.StateLost {
+			asking.Go(func() { _ = nodes.look(n.Node, admin.MovesPath, &reported[i]) })
+		}
+	}
+	asking.Wait()
+	for i, n := range l.Nodes {
+		all = admin.OpenMoves(all, n.Node, reported[i])
+	}
+	return all
 }
 
 func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
@@ -65,6 +84,9 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		if err := t.Print(w); err != nil {
 			return err
 		}
+	}
+	for _, m := range l.Moves {
+		fmt.Fprintf(w, "\n%s%s\n", when(m.Error != "", "!! "), text.Printable(m.Advice()))
 	}
 	if l.JoinFault != "" {
 		fmt.Fprintf(w, "\n!! joining %s has not worked yet; the node keeps trying: %s\n", strings.Join(l.Seeds, ", "), text.Printable(l.JoinFault))

@@ -9,7 +9,7 @@ type Outlet = {name: string, module: string, kind: string, to: string, topics: s
 type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
   parked: number, ignored: number}
 type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}
-type Picture = Brokers & {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], troubles?: {text: string, since?: string, command?: string}[]}
+type Picture = Brokers & {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[]}
 
 // /requests
 type Call = {method: string, place: string, start_ns: number, took_ns: number, code: string}

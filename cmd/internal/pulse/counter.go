@@ -21,6 +21,8 @@ type Counter struct {
 	Events  func() *events.Office
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
+	// Moves returns the moves that have not ended. It may be nil.
+	Moves func() []admin.Move
 	// API and Routes are nil without a gateway.
 	API    *web.API
 	Routes *gatewayfx.Routes
@@ -29,6 +31,9 @@ type Counter struct {
 // Pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
 func (n *Counter) Pulse() admin.NodePulse {
 	p := admin.NodePulse{Boot: n.Node.Boot, Up: n.Uptime(), Brokers: n.Brokers(), Pulled: admin.PullsOf(n.Guards.States())}
+	if n.Moves != nil {
+		p.Moves = n.Moves()
+	}
 	if n.API != nil {
 		for _, c := range n.API.Counts() {
 			p.Requests, p.Errors = p.Requests+c.Requests, p.Errors+c.Errors

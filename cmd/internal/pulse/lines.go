@@ -119,6 +119,9 @@ func (b *beat) perSecond(now, before uint64) float64 {
 // which node from all of them: each has its part of both.
 func (d *drawing) calls(n *beat) {
 	for _, c := range n.now.Calls {
+		if !n.runs(c.Caller) {
+			continue // it has moved away, and its counts stay
+		}
 		before := admin.CallCount{}
 		same := func(o admin.CallCount) bool {
 			return o.Caller == c.Caller && o.Module == c.Module && o.Remote == c.Remote
@@ -127,7 +130,7 @@ func (d *drawing) calls(n *beat) {
 			before = n.before.Calls[at]
 		}
 		shares := []share{{n.name, 1}}
-		if c.Remote {
+		if c.Remote || !n.runs(c.Module) {
 			shares = d.shares(n, c.Module)
 		}
 		waiting := c.Waiting
@@ -148,6 +151,11 @@ func (d *drawing) calls(n *beat) {
 	}
 }
 
+// runs reports whether a node has a module now.
+func (d *drawing) runs(node, module string) bool {
+	return slices.ContainsFunc(d.nodes, func(b beat) bool { return b.name == node && b.runs(module) })
+}
+
 // answers reports whether a node is one that answers.
 func (d *drawing) answers(node string) bool {
 	at := slices.IndexFunc(d.nodes, func(b beat) bool { return b.name == node })
@@ -157,6 +165,9 @@ func (d *drawing) answers(node string) bool {
 // events are the lines from the node's modules to those that listen to them.
 func (d *drawing) events(n *beat) {
 	for _, e := range n.now.Events {
+		if !n.runs(e.Module) {
+			continue
+		}
 		before := admin.EventCount{}
 		same := func(o admin.EventCount) bool { return o.Module == e.Module && o.Subscriber == e.Subscriber }
 		if at := slices.IndexFunc(n.before.Events, same); at >= 0 {
@@ -193,12 +204,12 @@ type share struct {
 	part float64
 }
 
-// shares divides what a node asks of a module elsewhere by the calls that went to each node of late, else by all calls. Where there
+// shares divides what a node asks of a module elsewhere by the calls that went to each of its nodes of late, else by all calls. Where there
 // were none it goes where the module is, or was last; and to a row without a name where that is nowhere.
 func (d *drawing) shares(n *beat, module string) []share {
 	lately, ever := make(map[string]float64), make(map[string]float64)
 	for _, r := range n.now.Reached {
-		if r.Module != module || d.rows[r.Node] == "" {
+		if r.Module != module || !d.runs(r.Node, module) {
 			continue
 		}
 		before := uint64(0)
@@ -216,6 +227,9 @@ func (d *drawing) shares(n *beat, module string) []share {
 	}
 	if len(lately) > 0 {
 		return parts(lately)
+	}
+	if n.runs(module) { // it has moved here
+		return []share{{n.name, 1}}
 	}
 	for _, wanted := range []func(state string) bool{
 		func(state string) bool { return state == stateReady },

@@ -14,6 +14,15 @@ import (
 // The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
 // computed from what is given, so that whoever looks sees the same picture.
 
+// picture is a map, with its event for those who follow.
+type picture struct {
+	admin.Pulse
+
+	event []byte
+	// rates says that there was an interval to take rates from.
+	rates bool
+}
+
 // beat is what is known of a node at one moment.
 type beat struct {
 	name string
@@ -95,6 +104,7 @@ const (
 const (
 	unwellNodes = "unwell nodes"
 	otherNodes  = "other nodes"
+	emptyNodes  = "nodes without modules"
 )
 
 // rowsOf gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
@@ -150,8 +160,11 @@ func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.Pul
 			continue
 		}
 		id := name + " nodes"
-		if len(group) == 1 {
+		switch {
+		case len(group) == 1:
 			id = group[0].name
+		case name == "":
+			id = emptyNodes
 		}
 		for _, n := range group {
 			at[n.name] = id

@@ -83,6 +83,9 @@ func TestRows(t *testing.T) {
 				"x007 1 lost", "x008 1 lost", "unwell nodes 11 lost", "gateway nodes 50 ready",
 			},
 		},
+		"nodes that wait for modules": {
+			join(many(12, "ready", "e"), many(1, "ready", "g", "gateway")), []string{"g000 1 ready", "nodes without modules 12 ready"},
+		},
 		"too many groups": {apart, []string{
 			"n00 1 ready", "n01 1 ready", "n02 1 ready", "n03 1 ready", "n04 1 ready", "n05 1 ready", "n06 1 ready", "other nodes 23 ready",
 		}},
@@ -171,6 +174,20 @@ func TestLines(t *testing.T) {
 				on("c", "ready", "user"),
 			},
 			[]admin.PulseLine{{Kind: "event", From: "o1/order", To: "c/user", Subscriber: "user.orders", Place: "remote", PerSecond: 12.1, Open: 52, Parked: 1, Oldest: 4}},
+		},
+		"lines follow a module that has moved away": {
+			[]beat{
+				counted(on("edge", "ready", "gateway", "user"), admin.NodePulse{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Calls: 50}}}, admin.NodePulse{
+					Calls:   append(calls(100), admin.CallCount{Caller: "gateway", Module: "order", Calls: 150, Took: 200 * time.Millisecond}, admin.CallCount{Caller: "order", Module: "user", Calls: 7}),
+					Reached: to(100), Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 20}},
+				}),
+				on("o1", "ready", "order"),
+			},
+			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 20, Mean: 2}},
+		},
+		"and one that has come back": {
+			[]beat{counted(on("edge", "ready", "gateway", "order"), admin.NodePulse{}, admin.NodePulse{Calls: calls(100), Reached: to(100)}), on("o1", "ready")},
+			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "edge/order", Place: "local", PerSecond: 10, Mean: 2}},
 		},
 		"a node that was started again has no rates yet": {
 			[]beat{counted(edge, admin.NodePulse{Requests: 900}, admin.NodePulse{Requests: 10})},

@@ -60,15 +60,6 @@ type Monitor struct {
 	turned  wake.Signal
 }
 
-// picture is a map, with its event for those who follow.
-type picture struct {
-	admin.Pulse
-
-	event []byte
-	// rates says that there was an interval to take rates from.
-	rates bool
-}
-
 // Start begins to note which modules the cluster has, so that one is missed even if nobody looked when it ended.
 func (d *Monitor) Start(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -195,8 +186,11 @@ func (d *Monitor) draw(ctx context.Context, all *seen) *picture {
 	p.Rows, rows = rowsOf(nodes)
 	p.Lines = linesOf(nodes, rows, now)
 	p.Brokers = brokersOf(nodes)
-	p.Troubles = slices.Concat(
-		troublesOf(d.Modules, d.roster.had(), nodes, p.Lines, d.Advice), pullTroubles(nodes, d.Advice), brokerTroubles(p.Brokers, d.Advice))
+	moves := movesOf(nodes)
+	p.Moves = underWay(moves)
+	p.Troubles = slices.Concat(troublesOf(d.Modules, d.roster.had(), nodes, p.Lines, d.Advice),
+		moveTroubles(moves, d.Advice), pullTroubles(nodes, d.Advice), brokerTroubles(p.Brokers, d.Advice))
+	AdviseMoving(p.Troubles, moves, d.Advice)
 	return p
 }
 
@@ -224,19 +218,6 @@ func (d *Monitor) ask(ctx context.Context, v *cluster.View) map[string]reply {
 		out[at.Name] = replies[i]
 	}
 	return out
-}
-
-func replyOf(counts admin.NodePulse, err error) reply {
-	switch {
-	case err == nil:
-		return reply{counts: &counts}
-	case status.CodeOf(err) == status.Unimplemented:
-		return reply{why: "older release"}
-	case status.CodeOf(err) == status.PermissionDenied:
-		return reply{why: status.From(err).Message}
-	default:
-		return reply{silent: true}
-	}
 }
 
 // ServeMap answers with the map as it is, with rates.

@@ -7,6 +7,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/transport/status"
 )
 
 // seen is what somebody who watches the cluster remembers of its nodes: what they have counted a moment ago, and those that went.
@@ -30,6 +31,19 @@ type reply struct {
 	counts *admin.NodePulse
 	silent bool
 	why    string
+}
+
+func replyOf(counts admin.NodePulse, err error) reply {
+	switch {
+	case err == nil:
+		return reply{counts: &counts}
+	case status.CodeOf(err) == status.Unimplemented:
+		return reply{why: "older release"}
+	case status.CodeOf(err) == status.PermissionDenied:
+		return reply{why: status.From(err).Message}
+	default:
+		return reply{silent: true}
+	}
 }
 
 const (

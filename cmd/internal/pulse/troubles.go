@@ -46,11 +46,13 @@ func troublesOf(all []modules.Module, had map[string]time.Time, nodes []beat, li
 	return slices.CompactFunc(out, func(x, y admin.PulseTrouble) bool { return x.Text == y.Text })
 }
 
+const runsNowhere = " runs nowhere"
+
 // nowhere lists the modules that are missing. had is the roster.
 func nowhere(all []modules.Module, had map[string]time.Time, nodes []beat, lines []admin.PulseLine, a Advice) (out []admin.PulseTrouble) {
 	for _, m := range all {
 		if since, missed := missing(m.Name, all, had, nodes, lines); missed {
-			out = append(out, admin.PulseTrouble{Text: m.Name + " runs nowhere", Since: since, Command: a.Start(m.Name)})
+			out = append(out, admin.PulseTrouble{Text: m.Name + runsNowhere, Since: since, Command: a.Start(m.Name)})
 		}
 	}
 	return out

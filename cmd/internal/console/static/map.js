@@ -189,6 +189,7 @@ function verdict(map, quiet, past) {
     : troubles.length ? nothing : html`<p><strong>All is well.</strong></p>`}
       ${troubles.map(t => html`<p><strong>${t.text}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
         ${t.command ? command(t.command) : nothing}</p>`)}
+      ${map.moves?.map(m => html`<p class="waiting">${m}</p>`)}
     </div>
     <div class="figures"><dl class="figures">
       <div><dt>${nodes === 1 ? 'node' : 'nodes'}</dt><dd>${nodes}</dd></div>
@@ -223,7 +224,7 @@ function table(map, chosen) {
     </tr></thead>
     <tbody role="rowgroup">${repeat(map.rows, r => r.id, (r, i) => html`<tr role="row" class=${r.state}>
       <th scope="row" role="rowheader">${r.nodes === 1 ? html`<a href=${address('nodes', { node: r.id })}><bdi>${r.id}</bdi></a>` : html`<bdi>${r.id}</bdi>`}
-        <small>${r.nodes > 1 ? `${r.nodes} nodes, ` : ''}${stateOf(r)}</small>${r.why ? html`<small>${r.why}</small>` : nothing}</th>
+        <small>${r.nodes > 1 ? `${r.nodes} nodes, ` : ''}${stateOf(r)}${r.modules.length ? '' : ', no modules'}</small>${r.why ? html`<small>${r.why}</small>` : nothing}</th>
       <td role="cell" class="clients">${clients(http.get(r.id), r, i)}</td>
       ${map.modules.map((name, column) => html`<td role="cell">${chip(r, r.modules.find(m => m.name === name), i, column + 1, chosen)}</td>`)}
       ${beyond ? html`<td role="cell"></td>` : nothing}

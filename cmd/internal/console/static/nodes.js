@@ -35,9 +35,10 @@ function single(n, list) {
   const draining = s?.draining_since
   const tools = html`<a class="button" href="#/nodes">All nodes</a> ${list.tools()}`
   if (!s) return html`${head(html`<bdi>${n.node}</bdi>`, tools)}<section class="sheet"><p class="refusal"><bdi>${n.fault || 'It does not answer.'}</bdi></p></section>`
-  const { modules, limits, gateway, events, ...rest } = s
+  const { modules, moves, limits, gateway, events, ...rest } = s
   return html`${head(html`<span class="state ${health(n)}"><bdi>${n.node}</bdi></span>`, tools)}
     ${modules.flatMap(m => (m.why || []).map(why => html`<p class="refusal"><strong>${m.name}</strong> <bdi>${why}</bdi></p>`))}
+    ${moves?.map(m => html`<p class=${m.error ? 'refusal' : 'notice'}><strong>${m.module}</strong> moves from <bdi>${m.from}</bdi> to <bdi>${m.to}</bdi>: ${m.error || m.step} ${m.next && `→ ${m.next}`}</p>`)}
     <section class="sheet stack"><h2>Change</h2><div class="buttons">
       ${draining ? act({ label: 'Undrain', title: html`Put <bdi>${n.node}</bdi> back in service?`, path: '/undrain', body: { node: n.node }, command: `holon undrain ${quoted(n.node)}`, then: list.refresh, done: r => `Node ${r.node} is back in service.` })
     : act({ label: 'Drain…', title: html`Drain <bdi>${n.node}</bdi>?`, about: 'It still serves requests, but is chosen last, fails /readyz and delivers no events.', before: { path: '/drain', body: { node: n.node, dry_run: true }, told: others },
