@@ -57,7 +57,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetErr(&text.Visible{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		newRun(e), newDev(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newCanary(e), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(e.Program.Name), newVersion(e.Program),
+		newRun(e), newDev(e), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newMove(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), newCanary(e), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(e.Program.Name), newVersion(e.Program),
 	)
 	// Cobra adds these two when it runs; added now, their arguments are checked like everybody's.
 	root.InitDefaultCompletionCmd()
@@ -112,7 +112,7 @@ func markUsage(c *cobra.Command) {
 
 // synonyms are verbs of other programs, with the command that does the same here.
 var synonyms = map[string]string{
-	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join",
+	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",
 	"stop": "drain --exit", "down": "drain --exit", "shutdown": "drain --exit",
 	"status": "health", "ps": "members", "nodes": "members", "ls": "members", "modules": "services",
 	"logs": "requests", "log": "requests", "reload": "routes reload", "users": "user", "keys": "apikey ls",

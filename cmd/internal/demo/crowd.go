@@ -38,6 +38,8 @@ type Crowd struct {
 	buying sync.WaitGroup
 
 	answered, retried, failed, waiting, orders atomic.Int64
+	// longest is the time of the slowest request of Buy, with its retries.
+	longest atomic.Int64
 	// fault is the last answer that no client can do anything about.
 	fault atomic.Pointer[string]
 }
@@ -50,6 +52,8 @@ type Tally struct {
 	Waiting int64
 	// Orders are those that were confirmed to a customer.
 	Orders int64
+	// Longest is how long the slowest request took, with its retries.
+	Longest time.Duration
 	// Fault is why the last one failed.
 	Fault string
 }
@@ -68,6 +72,7 @@ func NewCrowd(url func() string) *Crowd {
 // Tally tells what has become of the requests.
 func (c *Crowd) Tally() Tally {
 	t := Tally{Answered: c.answered.Load(), Retried: c.retried.Load(), Failed: c.failed.Load(), Waiting: c.waiting.Load(), Orders: c.orders.Load()}
+	t.Longest = time.Duration(c.longest.Load())
 	if why := c.fault.Load(); why != nil {
 		t.Fault = *why
 	}
@@ -110,10 +115,10 @@ func (c *Crowd) Buy(ctx, finish context.Context, perSecond int) {
 		var last string
 		turn := pause * time.Duration(2*i) / (2 * customers) // not all at once
 		c.buying.Go(func() {
-			steadily(ctx, turn, pause, func() { last = c.buyOrLook(finish, one, last) })
+			c.steadily(ctx, turn, pause, func() { last = c.buyOrLook(finish, one, last) })
 		})
 		c.buying.Go(func() {
-			steadily(ctx, turn+pause/(2*customers), pause, func() { c.count(c.ask(finish, one, http.MethodGet, "/users/"+one.id, nil, &struct{}{})) })
+			c.steadily(ctx, turn+pause/(2*customers), pause, func() { c.count(c.ask(finish, one, http.MethodGet, "/users/"+one.id, nil, &struct{}{})) })
 		})
 	}
 }
@@ -124,8 +129,8 @@ func (c *Crowd) Wait() {
 	c.client.CloseIdleConnections()
 }
 
-// steadily does something again and again, the first time after wait; what takes longer than the pause is not made up for.
-func steadily(ctx context.Context, wait, pause time.Duration, do func()) {
+// steadily makes a request again and again, the first time after wait; what takes longer than the pause is not made up for.
+func (c *Crowd) steadily(ctx context.Context, wait, pause time.Duration, do func()) {
 	select {
 	case <-ctx.Done():
 		return
@@ -138,7 +143,11 @@ func steadily(ctx context.Context, wait, pause time.Duration, do func()) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			began := time.Now()
 			do()
+			for took := int64(time.Since(began)); took > c.longest.Load(); {
+				took = max(took, c.longest.Swap(took)) // another customer may have stored more meanwhile
+			}
 		}
 	}
 }

@@ -1,3 +1,3 @@
 // Package demo runs a small cluster on this machine with customers who use it, for somebody who wants to see what happens when a node
-// dies. It leaves nothing behind.
+// dies or a module moves. It leaves nothing behind.
 package demo

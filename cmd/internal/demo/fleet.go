@@ -36,38 +36,28 @@ type Fleet struct {
 	Dir  string
 	tell func(string)
 
+	// env are the settings that every process gets.
+	env []string
+
+	// nodes begin with that of the gateway. Start starts the first so many, and start starts one more, until Close.
 	nodes []*member
+	first int
+	start func(*member) error
 	// running are the goroutines that keep the nodes running, and those that wait for their processes.
 	running sync.WaitGroup
 	stop    context.CancelFunc
 }
 
-// NewFleet makes the folder of the demo. tell is told what becomes of the nodes, a line at a time.
-func NewFleet(p program.Program, tell func(string)) (*Fleet, error) {
-	binary, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
-	}
-	dir, err := os.MkdirTemp("", p.Name+"-demo-")
-	if err != nil {
-		return nil, fmt.Errorf("make a folder for the demo: %w", err)
-	}
-	f := &Fleet{program: p, binary: binary, Dir: dir, tell: tell, stop: func() {}}
-	edge := []string{"gateway"}
-	if p.Has("registry") {
-		edge = append(edge, "registry")
-	}
-	f.nodes = []*member{newMember("edge", edge...), newMember("order", "order"), newMember("user", "user")}
-	return f, nil
-}
-
-// Start returns when all nodes are ready. The first one founds the cluster that the others join.
+// Start returns when the first nodes are ready. The first one founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
 	ctx, f.stop = context.WithCancel(ctx)
-	for _, m := range f.nodes {
+	f.start = func(m *member) error {
 		started := make(chan error, 1)
 		f.running.Go(func() { f.keep(ctx, m, started) })
-		if err := <-started; err != nil {
+		return <-started
+	}
+	for _, m := range f.nodes[:f.first] {
+		if err := f.start(m); err != nil {
 			return err
 		}
 	}
@@ -145,18 +135,15 @@ func (f *Fleet) watch(ctx context.Context, m *member, ended <-chan struct{}) {
 	}
 }
 
-// launch starts the process. It is in a group of its own, so that Ctrl-C reaches only the demo, which ends it; and it ends by itself when
-// its standard input does, so that it does not outlive a demo that was killed.
+// launch starts the process. It ends by itself when its standard input does, so that it does not outlive a demo that was killed.
 func (f *Fleet) launch(ctx context.Context, m *member) (ended chan struct{}, err error) {
 	log, err := os.OpenFile(f.logOf(m), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = log.Close() }() // the process has its own
-	c := exec.CommandContext(ctx, f.binary, append([]string{"demo", "node", "--"}, f.settings(m)...)...)
-	c.Dir, c.Stdout, c.Stderr = f.Dir, log, log
-	c.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") })
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c := f.command(ctx, append([]string{"demo", "node", "--"}, m.flags(f.nodes)...)...)
+	c.Stdout, c.Stderr = log, log
 	if _, err := c.StdinPipe(); err != nil { // it is open for as long as this process lives
 		return nil, err
 	}
@@ -177,23 +164,12 @@ func (f *Fleet) launch(ctx context.Context, m *member) (ended chan struct{}, err
 
 func (f *Fleet) logOf(m *member) string { return filepath.Join(f.Dir, m.name+".log") }
 
-// settings are the flags of holon run. Ports are free ones at first, and the same again later.
-func (f *Fleet) settings(m *member) []string {
-	args := []string{"--config=none", "--log-format=text", "--data-dir=" + f.Dir, "--name=" + m.name, "--modules=" + strings.Join(m.modules, ",")}
-	own := m.addresses()
-	for _, port := range []string{"http", "admin", "node", "gossip"} {
-		addr := "127.0.0.1:0"
-		if own[port] != "" {
-			addr = own[port]
-		}
-		args = append(args, "--"+port+"-addr="+addr)
-	}
-	for _, other := range f.nodes {
-		if seed := other.addresses()["gossip"]; other != m && seed != "" {
-			args = append(args, "--join="+seed)
-		}
-	}
-	return args
+// command runs this binary with none of the person's settings. The process is in a group of its own, so that Ctrl-C reaches only the demo.
+func (f *Fleet) command(ctx context.Context, args ...string) *exec.Cmd {
+	c := exec.CommandContext(ctx, f.binary, args...)
+	c.Dir, c.SysProcAttr = f.Dir, &syscall.SysProcAttr{Setpgid: true}
+	c.Env = append(slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") }), f.env...)
+	return c
 }
 
 // await returns when the node is ready.
@@ -218,7 +194,7 @@ func (f *Fleet) await(ctx context.Context, m *member, ended <-chan struct{}) err
 
 // found looks for the node's record, and reports whether the process that wrote it has started.
 func (f *Fleet) found(ctx context.Context, m *member) bool {
-	recorded, err := admin.RecordedNodes(f.program, f.Dir)
+	recorded, err := admin.RecordedNodes(f.program, m.dir)
 	if err != nil {
 		return false
 	}
@@ -288,7 +264,7 @@ func (f *Fleet) Edge() admin.Target {
 
 // Lines describe the nodes.
 func (f *Fleet) Lines() (lines [][2]string) {
-	for _, m := range f.nodes {
+	for _, m := range f.nodes[:f.first] {
 		lines = append(lines, [2]string{m.name, strings.Join(m.modules, ", ")})
 	}
 	return lines

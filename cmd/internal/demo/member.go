@@ -2,6 +2,7 @@ package demo
 
 import (
 	"os"
+	"strings"
 	"sync"
 
 	"holon/cmd/internal/admin"
@@ -10,6 +11,7 @@ import (
 // member is a node and where it was found last. Its addresses stay, so that its console and its API can be opened again.
 type member struct {
 	name    string
+	dir     string
 	modules []string
 	// back has it start again at once.
 	back chan struct{}
@@ -22,8 +24,27 @@ type member struct {
 	target  admin.Target
 }
 
-func newMember(name string, modules ...string) *member {
-	return &member{name: name, modules: modules, back: make(chan struct{}, 1)}
+func newMember(name, dir string, modules ...string) *member {
+	return &member{name: name, dir: dir, modules: modules, back: make(chan struct{}, 1)}
+}
+
+// flags are those of holon run. Ports are free ones at first, and the same again later.
+func (m *member) flags(all []*member) []string {
+	args := []string{"--config=none", "--log-format=text", "--data-dir=" + m.dir, "--name=" + m.name, "--modules=" + strings.Join(m.modules, ",")}
+	own := m.addresses()
+	for _, port := range []string{"http", "admin", "node", "gossip"} {
+		addr := "127.0.0.1:0"
+		if own[port] != "" {
+			addr = own[port]
+		}
+		args = append(args, "--"+port+"-addr="+addr)
+	}
+	for _, other := range all {
+		if seed := other.addresses()["gossip"]; other != m && seed != "" {
+			args = append(args, "--join="+seed)
+		}
+	}
+	return args
 }
 
 func (m *member) is(pid int) bool {

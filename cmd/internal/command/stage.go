@@ -9,23 +9,21 @@ import (
 	"holon/cmd/internal/text"
 )
 
-// statusEvery is how many seconds lie between two lines of status where each stays.
-const statusEvery = 5
-
-// stage is where the demo says what happens. On a terminal the last line is the status, which is written over.
+// stage is where a command that takes a while says what happens. On a terminal the last line is the status, which is written over.
 type stage struct {
-	mu    sync.Mutex
-	out   io.Writer
-	live  bool
-	last  string
-	beats int
+	mu   sync.Mutex
+	out  io.Writer
+	live bool
+	last string
+	// beats counts the calls of status. Off a terminal, one in every so many is printed.
+	beats, every int
 }
 
-func newStage(e program.Environment, out io.Writer) *stage {
+func newStage(e program.Environment, out io.Writer, every int) *stage {
 	if text.Terminal(e.Out) {
 		return &stage{out: &text.Visible{To: e.Out, Colours: true, Program: e.Program.Name}, live: true}
 	}
-	return &stage{out: out}
+	return &stage{out: out, every: every}
 }
 
 // rewrite goes back to the beginning of the line and empties it.
@@ -48,7 +46,7 @@ func (s *stage) print(t *text.Table) {
 	_ = t.Print(s.out)
 }
 
-// status is told every second.
+// status is called at a steady rate.
 func (s *stage) status(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,9 +55,19 @@ func (s *stage) status(line string) {
 		fmt.Fprint(s.out, rewrite, line)
 		return
 	}
-	if s.beats%statusEvery == 0 {
+	if s.beats%s.every == 0 {
 		fmt.Fprintln(s.out, line)
 	}
+}
+
+// clear removes the status.
+func (s *stage) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last != "" {
+		fmt.Fprint(s.out, rewrite)
+	}
+	s.last = ""
 }
 
 // close leaves the status as it is; what follows stands below it.
