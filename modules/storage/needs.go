@@ -89,6 +89,19 @@ func (d *DB) checkNeeds(id *identity) error {
 	return nil
 }
 
+// Versions returns the last migration that this binary has of the module and of each part, by name. It may be called before Open.
+func (d *DB) Versions() (map[string]int64, error) {
+	versions := make(map[string]int64)
+	for _, p := range d.partsAndModule() {
+		last, err := d.knows(p.name)
+		if err != nil {
+			return nil, fmt.Errorf("read migrations of %s: %w", p.name, err)
+		}
+		versions[p.name] = last
+	}
+	return versions, nil
+}
+
 // knows returns the last migration that this binary has of the module or a part, 0 for a part that it has not.
 func (d *DB) knows(part string) (last int64, err error) {
 	migrations := d.migrations

@@ -27,7 +27,7 @@ type Method[Req, Resp any] struct {
 	// Callers lists who may call the method. A program can add more with modules.Module.Allow and Grant.
 	Callers []Caller
 	// Looks marks a method that only shows an operator what all nodes may know. Any node of the cluster may call it as [Node], even one
-	// that may not send commands to others.
+	// that may not send commands to others. A method that does more than show must check its caller with rpc.PeerOf.
 	Looks bool
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/trust"
 	"holon/transport/wire"
 )
 
@@ -28,7 +29,9 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 		})
 		return notAllowed(caller, s.info.Name)
 	}
-	if looks := s.info.Looks && caller == contract.Node; !looks && !r.Peer.Speaks(r.Caller) {
+	if s.info.Looks && caller == contract.Node {
+		ctx = context.WithValue(ctx, peerKey{}, r.Peer)
+	} else if !r.Peer.Speaks(r.Caller) {
 		s.refusals.Do(func() {
 			d.log.WarnContext(ctx, "call refused: the certificate of the node does not name the caller", "audit", "refusal",
 				"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller)
@@ -75,6 +78,15 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 		return err
 	}
 	return d.codec.encode(s.respForm, &resp, reply)
+}
+
+type peerKey struct{}
+
+// PeerOf returns the node that calls a method with Looks as [contract.Node], for a handler that admits only some nodes. It returns nil for
+// other calls and for those within the process; a nil Peer is allowed everything. It is the kernel's.
+func PeerOf(ctx context.Context) *trust.Peer {
+	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
+	return peer
 }
 
 // request decodes the body of a call.
