@@ -91,7 +91,8 @@ var rules = []rule{
 	internal("ports", "address exit settings", "a port does not know what it serves"),
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),
 	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
-	internal("adminapi", "admin console folder ports pulse readiness settings telemetry text", "the node gives each handler what it needs"),
+	internal("runs", "", "restarts and moves share it"),
+	internal("adminapi", "admin console folder handover ports pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
 }
 

@@ -3,10 +3,10 @@ package adminapi
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/runs"
 	"holon/transport/status"
 )
 
@@ -17,18 +17,14 @@ type RestartHandler struct {
 	Host interface {
 		CanRestart(module string) error
 		StopModules(ctx context.Context, names ...string) error
-		StartModules(ctx context.Context, names ...string) error
 	}
-	State interface {
-		Ready() bool
-		AnnounceModule(module string, serves bool)
-	}
+	Runs *runs.Control
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
 	// HoldBackups keeps backups from starting until release is called. It fails while one runs.
 	HoldBackups func() (release func(), ok bool)
 	Log         *slog.Logger
 
-	// busy is held during a restart.
-	busy sync.Mutex
 	// life ends with the node, not with a request: a client that hangs up must not leave a module stopped.
 	life context.Context
 	end  context.CancelFunc
@@ -36,17 +32,21 @@ type RestartHandler struct {
 
 // Start allows restarts.
 func (h *RestartHandler) Start(ctx context.Context) error {
-	h.busy.Lock()
-	defer h.busy.Unlock()
+	if err := h.Runs.Lock(ctx); err != nil {
+		return err
+	}
+	defer h.Runs.Unlock()
 	h.life, h.end = context.WithCancel(context.WithoutCancel(ctx))
 	return nil
 }
 
 // Stop cancels the start of a module that is under way, and waits for it.
-func (h *RestartHandler) Stop(context.Context) error {
+func (h *RestartHandler) Stop(ctx context.Context) error {
 	h.end()
-	h.busy.Lock()
-	defer h.busy.Unlock()
+	if err := h.Runs.Lock(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	h.Runs.Unlock()
 	return nil
 }
 
@@ -54,12 +54,17 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, 
 	if err := h.Host.CanRestart(o.Module); err != nil {
 		return nil, err
 	}
-	if !h.busy.TryLock() {
-		return nil, status.New(status.Conflict, "node_busy", "node %s is restarting a module: try again when that has ended", h.Node)
+	if err := h.Runs.TryLock(); err != nil {
+		return nil, err
 	}
-	defer h.busy.Unlock()
+	defer h.Runs.Unlock()
+	unreserve, err := h.Runs.Reserve(o.Module, "restarting")
+	if err != nil {
+		return nil, err
+	}
+	defer unreserve()
 	notReady := status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", h.Node)
-	if !h.State.Ready() {
+	if !h.Ready() {
 		return nil, notReady
 	}
 	release, ok := h.HoldBackups()
@@ -73,7 +78,7 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, 
 		h.Log.Warn("a module did not stop cleanly", "module", o.Module, "err", err)
 		reply.StopError = err.Error()
 	}
-	switch err := h.startModule(o.Module); {
+	switch err := h.Runs.Start(h.life, o.Module); {
 	case h.life.Err() != nil:
 		return nil, notReady
 	case err != nil:
@@ -83,25 +88,4 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, 
 	}
 	reply.TookMS = float64(time.Since(began).Microseconds()) / 1000
 	return reply, nil
-}
-
-// quickStart is how long a start may take before other nodes are told that the module is away. That news and its correction would take
-// longer than a quick start, and calls wait meanwhile.
-const quickStart = time.Second
-
-func (h *RestartHandler) startModule(module string) error {
-	if err := h.life.Err(); err != nil {
-		return err
-	}
-	told := make(chan struct{})
-	slow := time.AfterFunc(quickStart, func() {
-		defer close(told)
-		h.State.AnnounceModule(module, false)
-	})
-	err := h.Host.StartModules(h.life, module)
-	if !slow.Stop() {
-		<-told
-	}
-	h.State.AnnounceModule(module, err == nil)
-	return err
 }

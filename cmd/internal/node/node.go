@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/readiness"
+	"holon/cmd/internal/runs"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
@@ -54,6 +55,7 @@ type node struct {
 	graph    graph
 	traces   telemetry.Traces
 	state    *readiness.State
+	runs     *runs.Control
 	public   *ports.Public
 	admin    *ports.Server
 	health   *ports.Server

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/pulse"
 	"holon/cmd/internal/readiness"
+	"holon/cmd/internal/runs"
 	"holon/cmd/internal/telemetry"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -50,6 +51,7 @@ func (n *node) wire(ctx context.Context) error {
 	n.state = &readiness.State{
 		Node: n.identity.Name, Settings: s, Cluster: w.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: n.public.Lame, Log: n.log,
 	}
+	n.runs = runs.NewControl(n.identity.Name, g.Host, n.state)
 	g.Board.LeavingBy(n.state.SendsAway)
 	g.Board.AwaitedBy(n.state.Awaited)
 	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: stopTimeout(s), log: n.log}
@@ -113,7 +115,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
 		Level:     &adminapi.LevelHandler{Level: n.level},
 		Registry:  services,
-		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, State: n.state, HoldBackups: n.backups.Hold, Log: n.log},
+		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, Runs: n.runs, Ready: n.state.Ready, HoldBackups: n.backups.Hold, Log: n.log},
 		Schedules: &adminapi.ScheduleHandler{Host: g.Host},
 		Users:     &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
 	}

@@ -1,0 +1,92 @@
+package admin
+
+// The paths at which the node that got a MoveOrder reaches the source and the target, as an operator.
+const (
+	MoveOfferPath  = "/move/offer"  // source: MoveOrder, returns MoveOffer
+	MoveExpectPath = "/move/expect" // target: MoveExpectation, returns MovePlan
+	MoveBeginPath  = "/move/begin"  // source: MovePlan, returns it
+	MoveAdoptPath  = "/move/adopt"  // target, where there is no source: MoveOrder, returns MovePlan
+)
+
+// MoveOffer is what the source says of a module, for the target to check.
+type MoveOffer struct {
+	Module  string `json:"module"`
+	From    string `json:"from"`
+	Release string `json:"release"`
+	// Engine is as in MovePlan. Schema is the module's on a database server.
+	Engine  string `json:"engine"`
+	Schema  string `json:"schema,omitempty"`
+	StoreID string `json:"store_id,omitempty"`
+	Bytes   int64  `json:"bytes"`
+	Stopped bool   `json:"stopped,omitempty"`
+	// Migrations has the last one that the source knows, for the module and each part of its store.
+	Migrations map[string]int64 `json:"migrations,omitempty"`
+	// Settings are those of the module, its outlets and its inlets, with secrets hidden.
+	Settings map[string]string `json:"settings,omitempty"`
+	// Folder is a hash of the source's admin token. A target that finds the token in its own data dir shares that with the source.
+	Folder string `json:"folder"`
+	// SyncMS is how long the source's disk takes to sync, and CallMS how long a call to the target takes.
+	SyncMS float64 `json:"sync_ms"`
+	CallMS float64 `json:"call_ms"`
+	// Running is the plan of this very move, if it is under way. The other fields are empty then.
+	Running *MovePlan `json:"running,omitempty"`
+}
+
+// MoveExpectation has the target check an offer and, unless ID is empty, accept the messages of that move.
+type MoveExpectation struct {
+	ID    string    `json:"id,omitempty"`
+	Offer MoveOffer `json:"offer"`
+}
+
+// MoveMessageKind is what a MoveMessage says.
+type MoveMessageKind string
+
+// The kinds of a MoveMessage.
+const (
+	MessagePages  MoveMessageKind = "pages"  // write these pages
+	MessageSync   MoveMessageKind = "sync"   // write and sync them: the hold may follow
+	MessageLast   MoveMessageKind = "last"   // write them, and record that the copy is whole
+	MessageGiven  MoveMessageKind = "given"  // the module is yours
+	MessageCancel MoveMessageKind = "cancel" // the source keeps the module
+)
+
+// MoveMessage goes from the source to the target. It may arrive late, or twice.
+type MoveMessage struct {
+	ID     string          `json:"id"`
+	Module string          `json:"module"`
+	Kind   MoveMessageKind `json:"kind"`
+	// Seq numbers the messages of the first three kinds from 1.
+	Seq int64 `json:"seq,omitempty"`
+	// Pages is the size of the file. Data has the pages with these Numbers, one after the other.
+	PageSize int      `json:"page_size,omitempty"`
+	Pages    uint32   `json:"pages,omitempty"`
+	Numbers  []uint32 `json:"numbers,omitempty"`
+	Data     []byte   `json:"data,omitempty"`
+	// Left is how many bytes still wait at the source.
+	Left int64 `json:"left,omitempty"`
+}
+
+// MoveAck answers a MoveMessage. Its fields are for MessageGiven.
+type MoveAck struct {
+	// Starting says that the target is still at work, and wants the message again.
+	Starting bool `json:"starting,omitempty"`
+	// StartError is why the module, which the target has taken, does not run there.
+	StartError string `json:"start_error,omitempty"`
+}
+
+// MoveQuery asks a node what has become of a move.
+type MoveQuery struct {
+	ID     string `json:"id"`
+	Module string `json:"module"`
+}
+
+// MoveAnswer has at most one of its flags set. A node that knows neither the move nor the module sets none.
+type MoveAnswer struct {
+	// Pending says that the node leads the move and has not decided yet.
+	Pending bool `json:"pending,omitempty"`
+	// Given says that the node has recorded the hand-over.
+	Given bool `json:"given,omitempty"`
+	// Has says that the node has not given the module in this move and runs it, with the store of StoreID.
+	Has     bool   `json:"has,omitempty"`
+	StoreID string `json:"store_id,omitempty"`
+}
