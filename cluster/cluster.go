@@ -35,6 +35,7 @@ type Cluster struct {
 	loopback   loopbackPeers
 	disk       onDisk
 	tenure     tenure
+	marks      marks
 	faults     chan error
 	lookup     func(ctx context.Context, host string) ([]string, error)
 
@@ -46,6 +47,9 @@ type Cluster struct {
 	cancel    context.CancelFunc
 	done      chan struct{} // closed when the goroutines are to end
 	ended     chan struct{} // closed when all is over
+
+	// declaring is held while a home of this node begins, ends or is asserted again. It is taken before mu.
+	declaring sync.Mutex
 
 	mu         sync.Mutex
 	stage      stage
@@ -155,10 +159,8 @@ func (c *Cluster) SetState(s State) {
 func (c *Cluster) SetModule(name string, s State) error {
 	found := false
 	c.roster.edit(func(r *record) {
-		for i := range r.modules {
-			if r.modules[i].hash == hashName(name) {
-				r.modules[i].state, found = known(s), true
-			}
+		if m := r.module(name); m != nil {
+			m.state, found = known(s), true
 		}
 	})
 	if !found {

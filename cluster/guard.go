@@ -49,6 +49,15 @@ func (c *Cluster) guard(mine Home, said map[string]time.Time) {
 				mine.Settled = known.Settled
 			}
 		}
+		c.reassert(mine)
+	}
+}
+
+// reassert declares a home again, unless this node has released it meanwhile.
+func (c *Cluster) reassert(mine Home) {
+	c.declaring.Lock()
+	defer c.declaring.Unlock()
+	if now, held := c.held(mine.Module); held && now.Mark == mine.Mark {
 		c.declare(claimed{Home: mine})
 	}
 }
@@ -67,8 +76,8 @@ func (c *Cluster) outranked(mine Home) (winner Home, lost bool) {
 		// Whether its node is alive is not known yet when a partition has just healed. If it is not, the next claim will tell.
 		return known, known.older(mine) < 0
 	default:
-		// Two copies of one store, so both are of one age: the older run stays.
-		return known, known.Boot < mine.Boot && c.roster.alive(known.Node, known.Boot)
+		// Two copies of one store, so both are of one age: the older run stays, unless it has given the store away.
+		return known, !known.isGiven() && known.Boot < mine.Boot && c.roster.alive(known.Node, known.Boot)
 	}
 }
 
@@ -93,7 +102,7 @@ func (c *Cluster) Close(ctx context.Context, keep func(context.Context, Home) er
 		if !has || !known.sameRun(h) {
 			continue
 		}
-		known.Turn, known.Mark = known.Turn+1, h.Boot+closed
+		known.Turn, known.Mark = known.Turn+1, h.Mark+closed
 		if err := keep(ctx, known); err != nil {
 			errs = append(errs, fmt.Errorf("mark the store of %s as closed: %w", h.Module, err))
 			continue
@@ -107,8 +116,8 @@ func (c *Cluster) Close(ctx context.Context, keep func(context.Context, Home) er
 func (c *Cluster) lose(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	c.mu.Lock()
-	_, held := c.settled[mine.Module]
-	if held { // Holds must not find it gone from there and not lost yet
+	now, held := c.settled[mine.Module]
+	if held = held && now.Mark == mine.Mark; held { // Holds must not find it gone from there and not lost yet
 		c.tenure.lose(mine.Module, err)
 		delete(c.settled, mine.Module)
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +23,8 @@ type Home struct {
 	// Epoch is 0 for a module's first store and grows with each that was put in the place of another on purpose: it is the
 	// Unix time of that, in seconds. The higher one is the store that is known.
 	Epoch uint32 `json:"epoch"`
-	// Mark is the last that was written into the store to tell it from copies of it: the boot of the run, or, once that run has
-	// closed it, something only the closed store has.
+	// Mark is the last that was written into the store to tell it from copies of it: it begins with the boot of the run, and is
+	// another for each tenure, and once the run has closed the store or given it away.
 	Mark string `json:"mark"`
 	// Turn counts the runs that had this store, so that the newest word on who has it is known as such.
 	Turn uint32 `json:"turn"`
@@ -58,6 +59,11 @@ func (h Home) older(o Home) int {
 // sameRun reports whether both are the same run of a node.
 func (h Home) sameRun(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
+// settles reports whether this home is what has come of a claim. A run that has released a home may claim it again.
+func (h Home) settles(claim Home) bool {
+	return h.sameRun(claim) && (!h.isGiven() || h.compare(claim) < 0)
+}
+
 // mergeHomes adds from to into and returns the homes that were news.
 func mergeHomes(into map[string]Home, from ...Home) []Home {
 	var news []Home
@@ -74,8 +80,21 @@ func mergeHomes(into map[string]Home, from ...Home) []Home {
 // run is the run that has the home, as far as the home tells of it.
 func (h Home) run() entry { return entry{record: record{addr: h.Addr}, node: h.Node, boot: h.Boot} }
 
-// closed follows the boot in the mark of a store that was closed in order.
-const closed = ".closed"
+const (
+	// closed ends the mark of a store that was closed in order.
+	closed = ".closed"
+	// given ends the mark of a store that its node has closed and given away. Releases that know no moves take it for closed.
+	given = ".given" + closed
+)
+
+// isGiven reports whether the run that had the home has released it. That run may still be alive.
+func (h Home) isGiven() bool { return strings.HasSuffix(h.Mark, given) }
+
+// markedIn reports whether a store with these marks has all that was written up to this home's mark. A home that was released without a
+// last mark is known by the mark of its tenure.
+func (h Home) markedIn(marks []string) bool {
+	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, given))
+}
 
 // isClosed reports whether the run that had the home has closed its store.
 func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closed) }

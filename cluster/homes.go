@@ -56,7 +56,7 @@ func (t *homes) learn(now time.Time, from ...claimed) []claimed {
 		if len(mergeHomes(t.settled, h.Home)) > 0 {
 			news = append(news, h)
 		}
-		if p, ok := t.pending[h.Module]; ok && p.sameRun(h.Home) {
+		if p, ok := t.pending[h.Module]; ok && h.settles(p.Home) {
 			delete(t.pending, h.Module)
 		}
 	}
@@ -67,7 +67,7 @@ func (t *homes) learn(now time.Time, from ...claimed) []claimed {
 }
 
 func (t *homes) learnPending(h Home, now time.Time) bool {
-	if s, ok := t.settled[h.Module]; ok && s.sameRun(h) {
+	if s, ok := t.settled[h.Module]; ok && s.settles(h) {
 		return false // it is settled by now
 	}
 	old, ok := t.pending[h.Module]
@@ -96,12 +96,13 @@ func (t *homes) withdraw(h Home) {
 	}
 }
 
-// sweep forgets claims whose node is gone, so that others need not wait for them.
+// sweep forgets claims whose node is gone, or whose store has moved on since, so that others need not wait for them.
 func (t *homes) sweep(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for module, p := range t.pending {
-		if now.Sub(p.heard) > pendingKept && !alive(p.Node, p.Boot) {
+		s := t.settled[module]
+		if now.Sub(p.heard) > pendingKept && (s.StoreID == p.StoreID && s.Turn > p.Turn || !alive(p.Node, p.Boot)) {
 			delete(t.pending, module)
 		}
 	}

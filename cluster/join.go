@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"time"
 )
 
@@ -25,6 +26,13 @@ func (c *Cluster) join(addr string) error {
 // exchange tells the nodes at some gossip addresses what this node knows, and learns what they know. It returns those that have answered
 // within a second.
 func (c *Cluster) exchange(addrs []string) (answered []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
+	defer cancel()
+	return c.exchangeUntil(ctx.Done(), addrs)
+}
+
+// exchangeUntil waits for the answers until enough is closed. The exchanges that have not ended by then go on.
+func (c *Cluster) exchangeUntil(enough <-chan struct{}, addrs []string) (answered []string) {
 	answers := make(chan string, len(addrs))
 	c.mu.Lock()
 	if c.stage != running { // nobody would wait for them
@@ -40,15 +48,13 @@ func (c *Cluster) exchange(addrs []string) (answered []string) {
 		})
 	}
 	c.mu.Unlock()
-	enough := time.NewTimer(askWithin)
-	defer enough.Stop()
 	for range addrs {
 		select {
 		case addr := <-answers:
 			if addr != "" {
 				answered = append(answered, addr)
 			}
-		case <-enough.C:
+		case <-enough:
 			return answered
 		}
 	}

@@ -34,32 +34,38 @@ func (m *moduleRecord) briefSize() int {
 	return 6 + 2 + len(m.version)
 }
 
-// brief is the record as the metadata shows it: with as many modules as fit, whatever id the cluster has.
+// brief is the record as the metadata shows it.
 func (r *record) brief() record {
 	short := *r
-	short.modules, short.moreKeys = nil, nil // keys come and go, and must not move modules to other pages
-	room := metaLimit - 1 - len(short.encode()) + len(r.cluster) - maxID
-	short.moreKeys = r.moreKeys
-	for n, m := range r.modules {
-		if room -= m.briefSize(); room < 0 {
-			short.modules = r.modules[:n]
-			return short
-		}
-	}
-	short.modules = r.modules
+	short.modules = placed(r.modules[:r.fitting()])
 	return short
 }
 
-// pages are the modules that are not in the metadata. Which module is on which page does not change while the node runs.
+// fitting is how many modules fit into the metadata, whatever id the cluster has.
+func (r *record) fitting() int {
+	bare := *r
+	bare.modules, bare.moreKeys = nil, nil // keys come and go, and must not move modules to other pages
+	room := metaLimit - 1 - len(bare.encode()) + len(r.cluster) - maxID
+	for n, m := range r.modules {
+		if room -= m.briefSize(); room < 0 {
+			return n
+		}
+	}
+	return len(r.modules)
+}
+
+// pages are the modules that are not in the metadata. Which module is on which page does not change while the node runs. A page whose
+// modules were all removed stays, and is empty.
 func (r *record) pages(name string, revision uint32) (all []page) {
 	room := 0
-	for _, m := range r.modules[len(r.brief().modules):] {
+	for _, m := range r.modules[r.fitting():] {
 		if room -= m.size(); room < 0 {
 			all = append(all, page{name: name, number: uint8(len(all)), revision: revision})
 			room = pageLimit - m.size()
 		}
-		last := &all[len(all)-1]
-		last.modules = append(last.modules, m)
+		if last := &all[len(all)-1]; !m.removed {
+			last.modules = append(last.modules, m)
+		}
 	}
 	return all
 }

@@ -155,13 +155,21 @@ func (p *Params) record() (record, error) {
 		r.setKeys(p.Trust.Keys())
 	}
 	for _, m := range p.Modules {
-		if m.Major < 0 || m.Major > 255 {
-			return record{}, fmt.Errorf("module %q: major version %d is not within 0 to 255", m.Name, m.Major)
+		placed, err := m.record()
+		if err != nil {
+			return record{}, err
 		}
-		if len(m.Version) > maxVersion || !plain(m.Version) {
-			return record{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersion)
-		}
-		r.modules = append(r.modules, moduleRecord{hash: hashName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared})
+		r.modules = append(r.modules, placed)
 	}
 	return r, nil
+}
+
+func (m Module) record() (moduleRecord, error) {
+	if m.Major < 0 || m.Major > 255 {
+		return moduleRecord{}, fmt.Errorf("module %q: major version %d is not within 0 to 255", m.Name, m.Major)
+	}
+	if len(m.Version) > maxVersion || !plain(m.Version) {
+		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersion)
+	}
+	return moduleRecord{hash: hashName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil
 }

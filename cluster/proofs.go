@@ -56,7 +56,7 @@ func (c *Cluster) believe(homes []claimed, from string) []claimed {
 func (t *homes) knows(h claimed) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s, ok := t.settled[h.Module]; ok && (s.compare(h.Home) == 0 || h.pending && s.sameRun(h.Home)) {
+	if s, ok := t.settled[h.Module]; ok && (s.compare(h.Home) == 0 || h.pending && s.settles(h.Home)) {
 		return true
 	}
 	p, ok := t.pending[h.Module]

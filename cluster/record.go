@@ -38,6 +38,8 @@ type moduleRecord struct {
 	shared bool
 	// version is empty for a module that has none of its own.
 	version string
+	// removed says that the module has left this node. It keeps its room, so that no other module moves to another page.
+	removed bool
 }
 
 // flagShared stands beside a module's state. A release that does not know it takes the module for one that is starting, and calls it

@@ -17,9 +17,8 @@ type entry struct {
 // roster holds the nodes that memberlist believes alive, by gossip name, and this node's own record. Its mutex is taken
 // inside memberlist's callbacks and held for nothing but these maps.
 type roster struct {
-	names map[uint32]string // known module names by hash
-
 	mu     sync.Mutex
+	names  map[uint32]string // known module names by hash
 	self   entry
 	shown  []byte // this node's metadata as memberlist has it
 	others map[string]entry
@@ -194,7 +193,7 @@ func (r *roster) view() *View {
 func (r *roster) node(e *entry) Node {
 	n := Node{Name: e.node, Boot: e.boot, Addr: e.addr, Gossip: e.gossip, Version: e.version, State: e.state,
 		Modules: make([]ModuleState, 0, len(e.modules))}
-	modules := e.modules
+	modules := placed(e.modules)
 	for _, p := range r.books[gossipName(e.node, e.boot)] {
 		modules = append(slices.Clip(modules), p.modules...)
 	}

@@ -37,11 +37,9 @@ type Claim struct {
 // home that is lost later is reported by Fault.
 //
 // Once a claim was refused, or after an error, it may be made again. A node stays the home while it closes and reopens a store, so a
-// claim for that store returns at once.
+// claim for that store returns at once. So does one for a store that its home has released (Release).
 func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
-	c.mu.Lock()
-	held, has := c.settled[claim.Module]
-	c.mu.Unlock()
+	held, has := c.held(claim.Module)
 	if has && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
 		if claim.Keep != nil {
 			if err := claim.Keep(ctx, held); err != nil {
@@ -51,7 +49,7 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		return held, nil
 	}
 	own := c.roster.own()
-	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: own.boot, Node: own.node, Boot: own.boot, Addr: own.addr}
+	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: c.marks.tenure(own.boot), Node: own.node, Boot: own.boot, Addr: own.addr}
 	if err := mine.check(); err != nil {
 		return Home{}, err
 	}
@@ -70,10 +68,12 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		c.homes.withdraw(mine)
 		return Home{}, err
 	}
+	c.declaring.Lock()
 	c.mu.Lock()
 	c.settled[home.Module] = home
 	c.mu.Unlock()
 	c.declare(claimed{Home: home})
+	c.declaring.Unlock()
 	c.changed.Send()
 	if claim.NewStore { // the next start must know it as the one that counts
 		err = c.disk.writeHomes(c)
@@ -103,6 +103,8 @@ func (s *settling) run(ctx context.Context) (Home, error) {
 		s.draw(known, has)
 		var wait time.Duration
 		switch {
+		case has && s.inherits(known) && !(claims && s.rival(claim) && claim.older(known) < 0):
+			return s.mine, nil
 		case has && s.rival(known):
 			s.since, s.asked = time.Time{}, false
 			if wait = time.Until(over); wait <= 0 {
@@ -141,9 +143,15 @@ func (s *settling) mayWake(known Home, has bool) bool {
 	return has && known.Node != s.mine.Node && !known.isClosed()
 }
 
-// rival reports whether a home belongs to another node that is in the cluster.
+// inherits reports whether the claim brings the very store that the home before has released. That node has made sure that only one gets
+// it, so the claim need not stand.
+func (s *settling) inherits(known Home) bool {
+	return known.isGiven() && !s.claim.NewStore && known.StoreID == s.claim.StoreID && known.markedIn(s.claim.Marks)
+}
+
+// rival reports whether a home belongs to another node that is in the cluster and has not released it.
 func (s *settling) rival(h Home) bool {
-	return h.Node != s.mine.Node && s.c.roster.alive(h.Node, h.Boot)
+	return h.Node != s.mine.Node && !h.isGiven() && s.c.roster.alive(h.Node, h.Boot)
 }
 
 // refused compares the store with the one that is remembered.
@@ -165,7 +173,7 @@ func (s *settling) refused(known Home, has bool) error {
 
 // forked reports whether the store got a mark that the one that was brought has not: it is a copy from before.
 func (s *settling) forked(known Home) bool {
-	return len(s.claim.Marks) > 0 && known.Boot != s.mine.Boot && !slices.Contains(s.claim.Marks, known.Mark)
+	return len(s.claim.Marks) > 0 && (known.Boot != s.mine.Boot || known.isGiven()) && !known.markedIn(s.claim.Marks)
 }
 
 // draw fills in what follows from what is remembered, which may grow while the claim waits. A store that is put in the place
