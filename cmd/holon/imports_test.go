@@ -87,6 +87,7 @@ var rules = []rule{
 	internal("credentials", "admin exit folder settings telemetry text", "commands issue tokens and certificates without a node"),
 	internal("backups", "admin exit folder settings text", "commands back up and restore stopped nodes"),
 	internal("archive", "archive/target", "the writer and the commands share the layout of a continuous backup"),
+	internal("moves", "admin exit folder", "commands read the records of moves without a node"),
 	internal("homes", "admin backups exit folder", "a claim to data depends on the stores and the cluster alone"),
 	internal("ports", "address exit settings", "a port does not know what it serves"),
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),

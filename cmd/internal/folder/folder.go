@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
@@ -70,6 +71,16 @@ func Claim(dataDir, name string) (*Folder, error) {
 		return nil, errors.Join(err, f.lock.Release())
 	}
 	return f, nil
+}
+
+// InUse reports whether a running node has the folder at a path.
+func InUse(path string) bool {
+	f, err := os.Open(filepath.Join(path, lockFile))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // which gives back the lock that it may have got
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
 // OtherFolders are those of the other nodes that have used the data dir, whether they run or not.

@@ -1,0 +1,196 @@
+package moves
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+)
+
+// The folders of a data dir for files that no module opens.
+const (
+	IncomingDir = "incoming"
+	MovedDir    = "moved"
+)
+
+// dataDir does the file operations. What root makes belongs to the owner of the data dir.
+type dataDir struct {
+	path string
+	// changed is called after each operation. Tests set it, to see every state that a crash can leave.
+	changed func()
+}
+
+func (d dataDir) live(module string) string { return filepath.Join(d.path, storage.FileOf(module)) }
+
+func (d dataDir) incoming(module string) string {
+	return filepath.Join(d.path, IncomingDir, storage.FileOf(module))
+}
+
+func (d dataDir) moved(module string) string {
+	return filepath.Join(d.path, MovedDir, storage.FileOf(module))
+}
+
+// exists reports whether there is a file. One that cannot be looked at counts as there, so that its use reports why.
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// resolve returns the records as the files say they are: an intent becomes its outcome or goes, and so does what was overruled.
+func (d dataDir) resolve(stored Records) Records {
+	all := append(Records(nil), stored...)
+	for _, r := range stored {
+		if r.Kind == NoFiles {
+			continue
+		}
+		here := exists(d.live(r.Module))
+		noted, _ := storage.Remembered(d.path, r.Module) // the store reports a note that cannot be read
+		other := here && noted != "" && noted != r.StoreID
+		switch {
+		case r.State == Taken && !here && d.leftByBackup(noted):
+			all = all.drop(r)
+		case r.Kind != Copy:
+		case r.State == giving && here:
+			all = all.drop(r)
+		case r.State == giving:
+			all = all.decide(r, Given)
+		case r.State == Given && other: // by a restore, or with --new-store
+			all = all.without(func(o Record) bool { return o.Module == r.Module && o.State == Given && o.Kind != NoFiles })
+		case r.State != Whole || exists(d.incoming(r.Module)):
+		case here && !other:
+			all = all.decide(r, Taken)
+		default:
+			all = all.drop(r)
+		}
+	}
+	return all
+}
+
+// leftByBackup reports whether holon backup --stopped --move has taken a store out of the data dir.
+func (d dataDir) leftByBackup(storeID string) bool {
+	_, aside := backup.MovedAway(d.path, storeID)
+	return aside != ""
+}
+
+// done reports an operation to the test that watches.
+func (d dataDir) done(err error) error {
+	if d.changed != nil && err == nil {
+		d.changed()
+	}
+	return err
+}
+
+func (d dataDir) mkdir(path string) error {
+	if exists(path) {
+		return nil
+	}
+	heir, err := storage.HeirOf(d.path)
+	if err == nil {
+		err = storage.MkdirAllSynced(path)
+	}
+	if err == nil {
+		err = heir.GiveDir(path)
+	}
+	return d.done(err)
+}
+
+// create makes an empty file in the place of any other. It follows no link.
+func (d dataDir) create(path string) (*os.File, error) {
+	heir, err := storage.HeirOf(d.path)
+	if err == nil {
+		err = d.remove(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := heir.Give(f); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, d.done(nil)
+}
+
+// replace writes a file in one step. The caller holds the lock that guards it.
+func (d dataDir) replace(path string, text []byte) error {
+	f, err := d.create(path + ".new")
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(text); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return d.rename(f.Name(), path)
+}
+
+// errUnsynced says that a file has its new name, and may have its old one again after a loss of power.
+var errUnsynced = errors.New("not synced")
+
+func (d dataDir) rename(from, to string) error {
+	if err := d.done(os.Rename(from, to)); err != nil {
+		return err
+	}
+	err := storage.SyncDir(filepath.Dir(to))
+	if filepath.Dir(from) != filepath.Dir(to) {
+		err = errors.Join(err, storage.SyncDir(filepath.Dir(from)))
+	}
+	if err != nil {
+		return fmt.Errorf("%s is %w: %w", to, errUnsynced, err)
+	}
+	return nil
+}
+
+func (d dataDir) remove(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return d.done(err)
+	}
+	return nil
+}
+
+// removeStore removes a database file, and then its journals.
+func (d dataDir) removeStore(path string) error {
+	err := d.remove(path)
+	for _, suffix := range storage.Suffixes {
+		if err == nil {
+			err = d.remove(path + suffix)
+		}
+	}
+	return err
+}
+
+// moveStore moves a database file, and then its journals. Run again, it moves what is left.
+func (d dataDir) moveStore(from, to string) error {
+	for _, suffix := range append([]string{""}, storage.Suffixes[:]...) {
+		if !exists(from + suffix) {
+			continue
+		}
+		if err := d.rename(from+suffix, to+suffix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// note has the data dir remember a store that has no more right than any other.
+func (d dataDir) note(module, storeID string) error {
+	return d.done(storage.RememberServer(d.path, module, storeID, ""))
+}
+
+// ownData returns a file of a module that is in the data dir, "" for none. A journal alone counts: it would be played into another file.
+func (d dataDir) ownData(module string) string {
+	for _, suffix := range append([]string{""}, storage.Suffixes[:]...) {
+		if path := d.live(module) + suffix; exists(path) {
+			return path
+		}
+	}
+	return ""
+}

@@ -1,0 +1,92 @@
+package moves
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"holon/modules/storage"
+)
+
+// ErrUndecided says that the disk failed at the point of no return. The source must neither serve the module nor tell the target: its next
+// start finds out what the disk has kept.
+var ErrUndecided = errors.New("the disk has not confirmed whether the module was given")
+
+// Give records that this node has given a module away: the point of no return. For a Copy it also moves the module's file to MovedDir. The
+// store is closed, and the caller does not hold its lock. After any other error than ErrUndecided nothing has changed.
+func (b *Book) Give(move Record) error {
+	move = b.stamp(move, giving)
+	if err := (Records{move}).check(); err != nil {
+		return err
+	}
+	return b.locked(func(stored Records) error {
+		all := b.dir.resolve(stored)
+		if move.Kind != Copy {
+			return undecided(b.write(all.decide(move, Given)))
+		}
+		lock, err := b.acquire(storage.LockFile(b.dir.path, move.Module), 0)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = lock.Release() }() // closing its file frees it in any case
+		if err := b.prepareGiving(move); err != nil {
+			return err
+		}
+		if err := b.write(append(all, move)); err != nil {
+			return err
+		}
+		live, moved := b.dir.live(move.Module), b.dir.moved(move.Module)
+		if err := b.dir.rename(live, moved); err != nil {
+			return undecided(fmt.Errorf("set the data of %s aside: %w", move.Module, err))
+		}
+		// It is given. Whoever reads the intent sees that, and the next start does what fails here.
+		if b.dir.moveStore(live, moved) == nil {
+			_ = b.write(all.decide(move, Given))
+		}
+		return nil
+	})
+}
+
+// prepareGiving makes room for the module's file, and makes sure that the data dir will miss it.
+func (b *Book) prepareGiving(move Record) error {
+	d := b.dir
+	if !exists(d.live(move.Module)) {
+		return fmt.Errorf("give module %s away: %s is missing", move.Module, d.live(move.Module))
+	}
+	noted, err := storage.Remembered(d.path, move.Module)
+	switch {
+	case err != nil:
+		return err
+	case noted == "": // a full disk has kept the node from noting it
+		err = d.note(move.Module, move.StoreID)
+	case noted != move.StoreID:
+		err = fmt.Errorf("give module %s away: the data dir has store %s, and not %s", move.Module, noted, move.StoreID)
+	}
+	if err == nil {
+		err = d.mkdir(filepath.Dir(d.moved(move.Module)))
+	}
+	if err != nil {
+		return err
+	}
+	return d.removeStore(d.moved(move.Module))
+}
+
+func undecided(err error) error {
+	if errors.Is(err, errUnsynced) {
+		return fmt.Errorf("%w: %w", ErrUndecided, err)
+	}
+	return err
+}
+
+// Tidy removes the copy in MovedDir of a module that has come back. Removing a large file takes time, so Take leaves it.
+func (b *Book) Tidy(module string) error {
+	return b.locked(func(stored Records) error { return b.dir.tidy(b.dir.resolve(stored), module) })
+}
+
+func (d dataDir) tidy(all Records, module string) error {
+	_, back := all.last(func(r Record) bool { return r.Module == module && r.State == Taken && r.Kind == Copy })
+	if !back || !exists(d.live(module)) {
+		return nil
+	}
+	return d.removeStore(d.moved(module))
+}
