@@ -112,10 +112,16 @@ func (h *Host) Stop() {
 	}
 }
 
-// StopTimeout is the longest that Shutdown can take.
+// StopTimeout is the longest that Shutdown can take, also after other modules have moved here.
 func (h *Host) StopTimeout() time.Duration {
+	all := slices.Clone(h.instances())
+	for _, p := range h.layout.absent.offers {
+		if all.find(p.owner) == nil && h.CanMove(p.owner) == nil {
+			all = append(all, &instance{name: p.owner, part: p})
+		}
+	}
 	sum := handlersPatience
-	for _, i := range h.instances() {
+	for _, i := range all {
 		sum += handlersPatience + i.stopTimeout() + h.node.hub.CloseTimeout(i.name)
 	}
 	return sum

@@ -10,17 +10,18 @@ import (
 
 // BrokerReporter describes the outlets and inlets of a node.
 type BrokerReporter struct {
-	Node       string
-	Configured admin.Brokers
-	Host       interface {
+	Node      string
+	Placement modules.Placement
+	Host      interface {
 		Events() *events.Office
 		Inlets() []modules.InletState
+		Placed() []string
 	}
 }
 
 // Report returns them with their present state. It reads no disk, because the map calls it every second.
 func (r *BrokerReporter) Report() admin.Brokers {
-	b := admin.Brokers{Outlets: slices.Clone(r.Configured.Outlets), Inlets: slices.Clone(r.Configured.Inlets)}
+	b := admin.BrokersOf(r.Placement, r.Host.Placed())
 	lines, inlets := r.Host.Events().Lines(), r.Host.Inlets()
 	for i := range b.Outlets {
 		o := &b.Outlets[i]

@@ -38,9 +38,8 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		Node: h.Node, Gateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.Candidate{},
 		Pulled: admin.PullsOf(h.Guards.States()).OfModule(module),
 	}
-	here := h.Settings.Runs(module) && h.Ready()
-	states := h.Instances(module)
-	v := h.Cluster.View()
+	states, v := h.Instances(module), h.Cluster.View()
+	here := stateOn(v.Self, module) != cluster.Starting && h.Ready()
 	add := func(at cluster.Node, lost bool) {
 		i := slices.IndexFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name == module })
 		if i < 0 {

@@ -12,7 +12,7 @@ import (
 // DrainHandler drains a node: it still serves requests, but is chosen last, fails /readyz and delivers no events.
 type DrainHandler struct {
 	Node   modules.Node
-	Placed []string
+	Placed func() []string
 	State  *readiness.State
 	// View is the node's view of the cluster.
 	View    func() *cluster.View
@@ -59,7 +59,7 @@ func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	}
 	v := d.View()
 	needed := d.Registry.neededBy(ctx)
-	for _, name := range d.Placed {
+	for _, name := range d.Placed() {
 		m := admin.DrainModule{Module: name, Others: []string{}}
 		for _, other := range v.Nodes {
 			if other.Name != d.Node.Name && other.State == cluster.Ready && stateOn(other, name) == cluster.Ready {

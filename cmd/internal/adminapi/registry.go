@@ -16,9 +16,9 @@ import (
 
 // RegistryHandler shows the catalogue of services and releases leases.
 type RegistryHandler struct {
-	// Client is nil where the program has no registry, Local where this node runs none.
+	// Client is nil where the program has no registry, and Local returns nil while this node runs none.
 	Client  registry.Service
-	Local   *registryfx.Desk
+	Local   func() *registryfx.Desk
 	Modules []modules.Module
 	State   *readiness.State
 }
@@ -49,10 +49,11 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 
 // releaseVerb ends the leases that the guards of all registry nodes keep.
 func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error) {
-	if h.Local == nil {
+	local := h.Local()
+	if local == nil {
 		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")
 	}
-	return h.Local.Release(ctx), nil
+	return local.Release(ctx), nil
 }
 
 // neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.

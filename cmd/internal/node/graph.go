@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
@@ -43,8 +44,8 @@ type graph struct {
 	// Routes are those to services outside, TLS is the public port's, nil for none.
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
-	// Registry is that of this node, nil where none runs.
-	Registry *registryfx.Desk `optional:"true"`
+	// Registry has that of this node, nil while none runs.
+	Registry *atomic.Pointer[registryfx.Desk]
 }
 
 // assemble makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
@@ -54,7 +55,7 @@ func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...f
 		// The API is optional to the node, and to fx an optional value is absent also when something in it is missing.
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
-	return s.Placement().Wire(log, fx.Supply(s, n), fx.Provide(newMetrics), fx.Options(extra...))
+	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registryfx.Desk])), fx.Provide(newMetrics), fx.Options(extra...))
 }
 
 // operator has the clients that the admin API uses. A client is nil where the program has no such module.

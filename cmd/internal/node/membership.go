@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
@@ -17,6 +19,7 @@ import (
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
+	"holon/transport/balance"
 	"holon/transport/events"
 	"holon/transport/rpc"
 )
@@ -89,6 +92,9 @@ func (m *membership) join(ctx context.Context) error {
 	w.remote.Start()
 	m.watching.Go(m.watchFaults)
 	m.watching.Go(m.watchView)
+	for _, module := range s.Program.Names() {
+		m.watching.Go(func() { m.wakeEvents(module) })
+	}
 	if m.settings.Config.InsecureNetwork {
 		m.watching.Go(m.warnInsecure)
 	}
@@ -194,26 +200,41 @@ func (m *membership) warnOfFiles(v *cluster.View, module string) bool {
 	return false
 }
 
-// watchView has what waits for a module handed over when the module has come.
+// watchView logs the changes of the cluster, and warns of what they bring.
 func (m *membership) watchView() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
-	before := make(map[string]bool)
 	var last *cluster.View
-	guarded := slices.Clone(m.settings.Config.GuardedModules)
+	guarded, hashing := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
 	for v := range changes {
 		m.tellChanges(last, v)
 		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnOfFiles(v, module) })
 		last = v
-		now := make(map[string]bool)
-		for _, module := range m.settings.Placement().All {
-			for _, in := range v.Instances(module.Name) {
-				id := module.Name + " " + in.Node + "~" + in.Boot
-				if now[id] = true; !before[id] {
-					m.host.Events().Wake(module.Name)
-				}
+		if _, here := v.Self.Module("user"); here && !hashing {
+			hashing = true
+			warnOfMemory(m.log, memlimit.FromCgroup, settings.HashesOf(m.settings))
+		}
+	}
+}
+
+// wakeEvents delivers the events that wait for a module whenever its instances on other nodes change, until the cluster is left. It follows
+// the instances that calls choose from: the view changes a moment earlier.
+func (m *membership) wakeEvents(module string) {
+	left, stop := m.network.cluster.Watch()
+	defer stop()
+	_, changed := m.network.remote.Instances(module)
+	m.host.Events().Wake(module)
+	for {
+		select {
+		case <-changed:
+			var now []balance.Instance
+			if now, changed = m.network.remote.Instances(module); len(now) > 0 {
+				m.host.Events().Wake(module)
+			}
+		case _, open := <-left:
+			if !open {
+				return
 			}
 		}
-		before = now
 	}
 }

@@ -37,16 +37,22 @@ func easeMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
 		log.Debug("no memory limit found", "err", err) // none, or no cgroup to ask
 		return
 	}
-	if least := uint64(leastMemory + hashes*hashMemory); bytes < least {
-		log.Warn("little memory: the system may kill this node under load", "limit_bytes", bytes, "needs_bytes", least,
-			"hint", "raise the limit, or hash fewer passwords at once with user.hashes, "+strconv.Itoa(hashMemory>>20)+" MiB each")
-	}
+	warnOfMemory(log, limit, hashes)
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
 	heap := heapLimit(bytes)
 	debug.SetMemoryLimit(heap)
 	log.Debug("memory limit set", "limit", bytes, "heap", heap)
+}
+
+// warnOfMemory warns if the limit is too low for a node that hashes so many passwords at once.
+func warnOfMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
+	least := uint64(leastMemory + hashes*hashMemory)
+	if bytes, err := limit(); err == nil && bytes < least {
+		log.Warn("little memory: the system may kill this node under load", "limit_bytes", bytes, "needs_bytes", least,
+			"hint", "raise the limit, or hash fewer passwords at once with user.hashes, "+strconv.Itoa(hashMemory>>20)+" MiB each")
+	}
 }
 
 // forgetStart gives back what only the start needed: the parser of migrations alone keeps 16 MiB in a pool, which two

@@ -35,7 +35,7 @@ type network struct {
 	door *trust.Door
 
 	node modules.Node
-	// gatewayConns is how many connections of gateways it takes: 0 unless one of its modules is a handler.
+	// gatewayConns is how many connections of gateways it takes: 0 unless a module of the program is a handler, which may move here.
 	gatewayConns int
 }
 
@@ -93,7 +93,7 @@ func newNetwork(
 	if w.cluster, err = cluster.New(p); err != nil {
 		return nil, fmt.Errorf("take part in the cluster: %w", err)
 	}
-	if slices.ContainsFunc(p.Modules, func(m cluster.Module) bool { return m.Version != "" }) { // only handlers have one
+	if slices.ContainsFunc(s.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil }) {
 		w.gatewayConns, err = ports.RoomForGateways()
 	}
 	return w, err

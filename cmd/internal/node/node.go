@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -30,12 +29,11 @@ const (
 	StopTimeout  = 60 * time.Second
 )
 
+// stopTimeout counts all modules of the program, because any may move here.
 func stopTimeout(s *settings.Settings) time.Duration {
 	sum := StopTimeout + s.Config.LBGrace
 	for _, m := range s.Program.Modules {
-		if slices.Contains(s.Placed, m.Name) {
-			sum += m.StopTimeout
-		}
+		sum += m.StopTimeout
 	}
 	return sum
 }

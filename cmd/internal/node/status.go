@@ -42,8 +42,8 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 		}
 		out.Gateway = &s
 	}
-	if n.graph.Registry != nil {
-		s := n.graph.Registry.State()
+	if local := n.graph.Registry.Load(); local != nil {
+		s := local.State()
 		out.Registry = &s
 	}
 	n.modules.Report(ctx, &out, faults)

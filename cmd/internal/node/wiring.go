@@ -40,7 +40,8 @@ func (n *node) wire(ctx context.Context) error {
 		return err
 	}
 	opener := &ports.Opener{Settings: s, Sockets: n.given, Ports: n.identity.Ports, Fail: n.broken, Log: n.log}
-	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*len(g.Host.Stores())); err != nil {
+	stores := len(g.Host.Stores()) + len(s.Program.Modules) - len(s.Placed) // each of the others may move here with a database
+	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*stores); err != nil {
 		return err
 	}
 	toHTTPS, err := newRedirect(s, g.Routes, g.TLS, n.public.Addr)
@@ -60,7 +61,7 @@ func (n *node) wire(ctx context.Context) error {
 	}
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
 	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
-	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Configured: admin.BrokersOf(s.Placement(), s.Placed), Host: g.Host}
+	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Placement: s.Placement(), Host: g.Host}
 	n.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
@@ -88,7 +89,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Guards: g.Guards,
 		Ready: n.state.Ready, Status: n.status,
 	}
-	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry, Modules: s.Program.Modules, State: n.state}
+	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: n.state}
 	counter := &pulse.Counter{
 		Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: n.modules.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
 	}
@@ -105,7 +106,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Canary:  &adminapi.CanaryHandler{Guards: g.Guards},
 		Cluster: nodes,
 		Drain: &adminapi.DrainHandler{
-			Node: n.identity, Placed: s.Placed, State: n.state, View: w.cluster.View, Fellows: fellows, Modules: n.modules, Registry: services,
+			Node: n.identity, Placed: g.Host.Placed, State: n.state, View: w.cluster.View, Fellows: fellows, Modules: n.modules, Registry: services,
 			Requests: n.public.InFlight, Calls: w.mesh.InFlight, Exit: n.leaveNow,
 		},
 		Events: &adminapi.EventHandler{

@@ -2,7 +2,6 @@ package readiness
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"holon/cluster"
@@ -15,7 +14,7 @@ func (s *State) AnnounceReady(context.Context) error {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
 	faults := s.Handlers.Faults()
-	for _, name := range append(slices.Clone(s.Settings.Placed), admin.NodeContract.Module) {
+	for _, name := range append(s.Host.Placed(), admin.NodeContract.Module) {
 		if err := s.Cluster.SetModule(name, stateFor(faults[name])); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 // Host is what readiness needs of the modules.
 type Host interface {
 	Check(context.Context) map[string]error
+	Placed() []string
 	Opening() (module, progress string)
 	PauseRelays()
 	ResumeRelays()
@@ -123,7 +124,7 @@ func (s *State) Awaited() string {
 		return "its own start"
 	}
 	w := s.Cluster
-	at := prospects{all: s.Settings.Program.Modules, placed: s.Settings.Placed, looking: !w.Joined() && !w.Tried(), joined: w.Joined(), view: w.View()}
+	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.Tried(), joined: w.Joined(), view: w.View()}
 	at.patient = time.Since(s.started)-s.took < patienceForPeers
 	if r := s.Routes; r != nil {
 		at.routes, at.keys = r.List(), r.HasKeys()

@@ -22,7 +22,8 @@ import (
 	"holon/transport/web"
 )
 
-// Module is the registry module. Its graph also gives the node a *Desk.
+// Module is the registry module. Its graph also gives the node a *Desk, but a node that takes it cannot restart or move the registry. A node
+// that supplies an *atomic.Pointer[Desk] instead finds the Desk of the present run there, and nil while the registry does not run.
 func Module() modules.Module {
 	return modules.Module{
 		Name:     "registry",
@@ -35,8 +36,9 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Methods(api.Methods),
 			modules.Run(func(c *core.Core) modules.Runner { return c }),
-			fx.Provide(fx.Private, newCore, newView, (*Settings).readers),
+			fx.Provide(fx.Private, newCore, newView, (*Settings).readers, new(runs).next),
 			fx.Provide(newDesk),
+			fx.Invoke(showDesk),
 		),
 	}
 }
@@ -74,10 +76,11 @@ type users struct {
 	user.Service `optional:"true"`
 }
 
-func newCore(v core.View, n modules.Node, s *Settings, l rpc.Link, u users, log *slog.Logger) *core.Core {
+func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u users, log *slog.Logger) *core.Core {
 	p := core.Params{
-		Node: n.Name, Boot: n.Boot, View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
+		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
 		Control: checked(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log, Now: time.Now,
+		Withdrawn: l.Withdrawn,
 	}
 	if census, can := u.Service.(user.Census); can {
 		p.Gone = census.Gone

@@ -26,6 +26,10 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	}
 	until := time.NewTimer(time.Duration(min(max(r.Wait, 0), registry.MaxWait)) * time.Millisecond)
 	defer until.Stop()
+	var withdrawn <-chan struct{}
+	if c.params.Withdrawn != nil {
+		withdrawn = c.params.Withdrawn()
+	}
 	for {
 		now, turned := c.catalog.Since(seq, page)
 		if len(now.List) > 0 || now.Snapshot || r.Wait <= 0 {
@@ -36,6 +40,8 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 		case <-until.C:
 			return c.reply(now.Seq, false, false, nil), nil
 		case <-c.stopping:
+			return c.reply(now.Seq, false, false, nil), nil
+		case <-withdrawn:
 			return c.reply(now.Seq, false, false, nil), nil
 		case <-ctx.Done():
 			return registry.ChangesReply{}, ctx.Err()

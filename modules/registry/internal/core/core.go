@@ -36,13 +36,15 @@ type View interface {
 
 // Params are what a core needs.
 type Params struct {
-	// Node and Boot are those of this process.
+	// Node is the name of this node, and Boot the id of this run.
 	Node, Boot string
 	View       View
 	Sync       func(ctx context.Context, node string, r registry.SyncRequest) (registry.SyncReply, error)
 	Fetch      func(ctx context.Context, node string, r registry.FetchRequest) (registry.FetchReply, error)
 	// Gone tells which API keys and accounts are there no more; nil where nobody can.
 	Gone func(ctx context.Context, r user.GoneRequest) (user.GoneReply, error)
+	// Withdrawn returns a channel that is closed when the module takes no more calls, so that long polls end. It may be nil.
+	Withdrawn func() <-chan struct{}
 	// MaxLeases is how many there may be, GuardMin how many must be silent for the guard to hold.
 	MaxLeases, GuardMin int
 	// Control may refuse to check an address, and Roots are whose certificates are good there; nil refuses none, and is the system's.
