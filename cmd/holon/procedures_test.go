@@ -33,7 +33,7 @@ func TestMoveAsWritten(t *testing.T) {
 	o.open()
 	require.Contains(t, o.enter(exit.Taken, "holon backup --move --to /backups/early"), "holon drain old --exit")
 
-	for _, line := range procedure(t, "cluster.md", "Move a module")[0] {
+	for _, line := range procedure(t, "cluster.md", "Move it by a backup")[0] {
 		out := o.follow([]string{line})
 		switch {
 		case strings.HasPrefix(line, "holon backup"):

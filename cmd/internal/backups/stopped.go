@@ -20,7 +20,7 @@ import (
 )
 
 // MoveAdvice is for someone who may be about to move a module with data that is out of date.
-const MoveAdvice = "To move a module without loss, stop its node first, and restore a backup taken with: holon backup --move"
+const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
 // BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
 func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.Stopped, to string, log *slog.Logger) (admin.BackupTaken, error) {
