@@ -1,0 +1,7 @@
+//go:build !linux
+
+package targettest
+
+import "syscall"
+
+func endWithThread() *syscall.SysProcAttr { return nil }

@@ -1,0 +1,167 @@
+package targettest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// Server is a seaweedfs process with one bucket.
+type Server struct {
+	program, dir string
+	// addr is the S3 port. All ports stay the same across a restart, since seaweedfs stores them.
+	addr    string
+	ports   []string
+	sockets []string
+	process *os.Process
+	ended   chan struct{}
+}
+
+// OwnServer starts a server that the test may stop and start again. It skips under -short.
+func OwnServer(t testing.TB) *Server {
+	t.Helper()
+	testenv.SkipIfShort(t)
+	s := newServer(t)
+	t.Cleanup(s.remove)
+	return s
+}
+
+func newServer(t testing.TB) *Server {
+	t.Helper()
+	s := &Server{program: program(t, "weed", "seaweedfs")}
+	var err error
+	for range 3 { // another process may take a port before seaweedfs does
+		s.dir, err = os.MkdirTemp("", "holon-s3-") //nolint:usetesting // a shared server outlives the test that starts it
+		require.NoError(t, err)
+		if err = s.choosePorts(); err == nil {
+			err = s.start()
+		}
+		if err == nil {
+			break
+		}
+		s.remove()
+	}
+	require.NoError(t, err)
+	return s
+}
+
+func (s *Server) choosePorts() error {
+	s.ports, s.sockets = nil, nil
+	for _, part := range []string{"master", "volume", "filer", "s3"} {
+		var ports [2]int
+		for i := range ports {
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				return err
+			}
+			defer l.Close()
+			ports[i] = l.Addr().(*net.TCPAddr).Port
+		}
+		s.addr = fmt.Sprintf("127.0.0.1:%d", ports[0]) // s3 is the last
+		s.ports = append(s.ports, fmt.Sprintf("-%s.port=%d", part, ports[0]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[1]))
+		s.sockets = append(s.sockets, fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[1])) // no flag moves these
+	}
+	return nil
+}
+
+const identities = `{"identities": [{"name": "test", "actions": ["Admin", "Read", "Write", "List"],
+	"credentials": [{"accessKey": "` + accessKey + `", "secretKey": "` + secretKey + `"}]}]}`
+
+func (s *Server) start() error {
+	if err := os.WriteFile(filepath.Join(s.dir, "s3.json"), []byte(identities), 0o600); err != nil {
+		return err
+	}
+	log, err := os.Create(filepath.Join(s.dir, "log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	command := exec.Command(s.program, append([]string{"-logtostderr", "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+		"-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.minFreeSpace=0",
+		"-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.iam=false", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"}, s.ports...)...)
+	command.Dir, command.Stderr, command.SysProcAttr = s.dir, log, endWithThread()
+	command.Env = []string{"HOME=" + s.dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1", "AWS_EC2_METADATA_DISABLED=true"}
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		defer close(ended)
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := command.Start()
+		if started <- err; err == nil {
+			_ = command.Wait() // it is killed
+		}
+	}()
+	if err := <-started; err != nil {
+		return err
+	}
+	s.process, s.ended = command.Process, ended
+	if err := s.await(); err != nil {
+		said, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("start seaweedfs: %w\n%s", err, said[max(0, len(said)-2000):])
+	}
+	return nil
+}
+
+// await returns when the server has stored a file.
+func (s *Server) await() error {
+	transport, err := minio.DefaultTransport(false)
+	if err != nil {
+		return err
+	}
+	defer transport.CloseIdleConnections()
+	client, err := minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Region: region, Transport: transport, MaxRetries: 1})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for {
+		_ = client.MakeBucket(ctx, bucketName, minio.MakeBucketOptions{}) // it exists after a restart
+		if _, err = client.PutObject(ctx, bucketName, "ready", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err == nil {
+			return nil
+		}
+		select {
+		case <-s.ended:
+			return err
+		case <-ctx.Done():
+			return err
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// Kill ends the server as a crash does.
+func (s *Server) Kill() {
+	if s.process != nil {
+		_ = s.process.Kill() // it may have ended
+		<-s.ended
+		s.process = nil
+	}
+	for _, socket := range s.sockets {
+		_ = os.Remove(socket)
+	}
+}
+
+// Restart starts a killed server with the files that it had.
+func (s *Server) Restart(t testing.TB) {
+	t.Helper()
+	require.NoError(t, s.start())
+}
+
+func (s *Server) remove() {
+	s.Kill()
+	_ = os.RemoveAll(s.dir)
+}
