@@ -12,7 +12,7 @@ import (
 
 // Changes are the pages of one file that have changed, as they were at one instant. They can be read until ReadChanges returns.
 type Changes struct {
-	// At is the instant, and Since the time of the oldest change. Since is zero if there is none.
+	// At is the instant, and Since the time of the oldest change. Since is zero if there is none but those of [DB.Check].
 	At, Since time.Time
 	// PageSize is in bytes. Pages is the size of the file, and Count how many pages Each gives.
 	PageSize int
@@ -43,7 +43,7 @@ const (
 //
 // Errors: ErrChangesLost, Unavailable when a store closes during a large read, ErrCorrupt, read's and ctx's.
 func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
-	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.file.db.module, b.file.db.module) })
+	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := reading{followers: followers, limit: limit}
 	for _, f := range sorted {
 		f.reading.Lock()

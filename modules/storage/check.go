@@ -38,6 +38,7 @@ func (f *file) check(ctx context.Context) error {
 		return errors.New("database file " + f.path + " was replaced while open")
 	}
 	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
+		f.tail.probed = true
 		_, err := q.probe.ExecContext(ctx, now.UnixMicro())
 		return err
 	})

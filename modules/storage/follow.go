@@ -26,10 +26,12 @@ const (
 // ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
 var ErrChangesLost = errors.New("the store was closed before its last changes were read")
 
+var errFollowerClosed = errors.New("the follower is closed")
+
 // Follower knows which pages of a module's file have changed since [ReadChanges] read them last. It takes one bit for each page, however
 // long nobody reads. It is the kernel's, for backups and moves.
 type Follower struct {
-	file     *file
+	module   string
 	pageSize int
 	changed  pageSet
 	// closing is set when the store waits for a read to end.
@@ -37,6 +39,7 @@ type Follower struct {
 
 	// reading is held during a read, and guards the fields below.
 	reading sync.Mutex
+	file    *file
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
@@ -49,20 +52,43 @@ type Follower struct {
 
 // Follow returns a follower of an open store in a file. All pages count as changed, unless closed is the Changes.Closed of the store's
 // last run and the file is still as it was then. That holds from Open until some megabytes are written.
-func (d *DB) Follow(ctx context.Context, closed string) (_ *Follower, err error) {
-	file, ok := d.engine.(*file)
-	if !ok {
-		return nil, fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
-	}
-	if !d.gate.enter() {
-		return nil, d.notOpen()
-	}
-	defer d.gate.leave()
-	f := &Follower{file: file}
-	if err := f.start(ctx, closed); err != nil {
-		return nil, fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(file.explain(err), f.Close()))
+func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
+	f := &Follower{module: d.module}
+	if err := f.attach(ctx, d, closed); err != nil {
+		return nil, err
 	}
 	return f, nil
+}
+
+// Continue goes on with the module's next run, after the store of f has closed. What had changed still counts as changed, and so does
+// every page unless the file is as it was closed. After an error f can only be closed.
+func (f *Follower) Continue(ctx context.Context, d *DB) error {
+	f.reading.Lock()
+	closed, over := f.closed, errors.Is(f.lost, errFollowerClosed)
+	f.reading.Unlock()
+	if closed == "" || over || d.module != f.module {
+		return fmt.Errorf("follow the storage of %s: the follower is not one of its last run", d.module)
+	}
+	return f.attach(ctx, d, closed)
+}
+
+func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
+	file, ok := d.engine.(*file)
+	if !ok {
+		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
+	}
+	if !d.gate.enter() {
+		return d.notOpen()
+	}
+	defer d.gate.leave()
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	f.file, f.closed, f.last, f.lost = file, "", nil, nil
+	f.closing.Store(false)
+	if err := f.start(ctx, closed); err != nil {
+		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(file.explain(err), f.disconnect()))
+	}
+	return f.lost
 }
 
 func (f *Follower) start(ctx context.Context, closed string) (err error) {
@@ -72,15 +98,23 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if f.conn, err = f.pool.Conn(ctx); err != nil {
 		return err
 	}
-	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&f.pageSize); err != nil {
+	var pageSize int
+	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&pageSize); err != nil {
 		return err
 	}
 	if err := f.file.tail.lockWithin(ctx); err != nil {
 		return err
 	}
 	defer f.file.tail.unlock()
-	// The pages of the file itself are the known ones. Those beyond it are in the journal.
-	f.changed.begin(uint32(sizeOf(f.file.path) / int64(f.pageSize)))
+	if f.pageSize == 0 {
+		// The pages of the file itself are the known ones. Those beyond it are in the journal.
+		f.pageSize = pageSize
+		f.changed.add(nil, uint32(sizeOf(f.file.path)/int64(pageSize)), false)
+		f.changed.take(f.changed.pages, 0)
+		f.changed.finish(true)
+	} else if f.pageSize != pageSize {
+		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
+	}
 	if err := f.file.tail.add(f); err != nil {
 		return err
 	}
@@ -105,7 +139,8 @@ func stampOf(path string) string {
 	return fmt.Sprintf("%d-%d-%d", inode.Ino, info.Size(), info.ModTime().UnixNano())
 }
 
-// Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change.
+// Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change. The time is zero
+// while only [DB.Check] has written.
 func (f *Follower) Pending() (bytes int64, since time.Time) {
 	count, since := f.changed.pending()
 	if count == 0 {
@@ -118,7 +153,7 @@ func (f *Follower) Pending() (bytes int64, since time.Time) {
 func (f *Follower) Close() error {
 	f.reading.Lock()
 	defer f.reading.Unlock()
-	f.last, f.lost = nil, errors.New("the follower is closed")
+	f.last, f.lost = nil, errFollowerClosed
 	return f.disconnect()
 }
 

@@ -13,7 +13,7 @@ type pageSet struct {
 	count int
 	// pages is the size of the file, and next the page at which a partial take goes on.
 	pages, next uint32
-	// since is the time of the oldest change in the set.
+	// since is the time of the oldest change in the set that matters.
 	since time.Time
 	// taken are the pages that are being read, and takenSince their oldest change. They return unless the read succeeds.
 	taken      []uint32
@@ -24,12 +24,21 @@ type pageSet struct {
 func (s *pageSet) begin(pages uint32) { s.pages, s.words = pages, make([]uint64, pages/64+1) }
 
 // add notes a commit that has left the file with so many pages.
-func (s *pageSet) add(numbers []uint32, pages uint32) {
+func (s *pageSet) add(numbers []uint32, pages uint32, matters bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
 	for _, n := range numbers {
 		s.set(n)
+	}
+	if matters {
+		s.touch()
+	}
+}
+
+func (s *pageSet) touch() {
+	if s.since.IsZero() {
+		s.since = time.Now()
 	}
 }
 
@@ -39,6 +48,7 @@ func (s *pageSet) addAll() {
 	for n := range s.pages {
 		s.set(n + 1)
 	}
+	s.touch()
 }
 
 // resize counts new pages as changed: a free page is added to the file without being written.
@@ -59,9 +69,7 @@ func (s *pageSet) set(n uint32) {
 		return
 	}
 	s.words[n/64] |= 1 << (n % 64)
-	if s.count++; s.since.IsZero() {
-		s.since = time.Now()
-	}
+	s.count++
 }
 
 func (s *pageSet) clear(n uint32) {
@@ -106,7 +114,7 @@ func (s *pageSet) finish(read bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !read && len(s.taken) > 0 {
-		s.since = s.takenSince
+		s.since = s.oldest()
 		for _, n := range s.taken {
 			s.set(n)
 		}
@@ -117,8 +125,13 @@ func (s *pageSet) finish(read bool) {
 func (s *pageSet) pending() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.taken) > 0 {
-		return s.count + len(s.taken), s.takenSince
+	return s.count + len(s.taken), s.oldest()
+}
+
+// oldest includes the pages that are being read.
+func (s *pageSet) oldest() time.Time {
+	if s.takenSince.IsZero() {
+		return s.since
 	}
-	return s.count, s.since
+	return s.takenSince
 }

@@ -18,6 +18,10 @@ type tail struct {
 	followers []*Follower
 	journal   *os.File
 	frames    frames
+
+	// The writer counts the members of its transaction, and notes whether the probe of Check is one. It needs no turn for that.
+	members int
+	probed  bool
 }
 
 func newTail() *tail { return &tail{turn: make(chan struct{}, 1)} }
@@ -38,8 +42,8 @@ func (t *tail) lockWithin(ctx context.Context) error {
 func (t *tail) begun() {
 	t.lock()
 	defer t.unlock()
-	t.read()
-	t.writing = true
+	t.read(false)
+	t.writing, t.members, t.probed = true, 0, false
 }
 
 // finish runs the writer's commit or rollback.
@@ -47,18 +51,19 @@ func (t *tail) finish(end func() error) error {
 	t.lock()
 	defer t.unlock()
 	err := end()
-	t.read()
+	t.read(t.probed && t.members == 1)
 	t.writing = false
 	return err
 }
 
-func (t *tail) read() {
+// read notes the new commits. Those of a probe hold nothing that anybody would miss.
+func (t *tail) read(probe bool) {
 	if len(t.followers) == 0 {
 		return
 	}
 	startedOver, err := t.frames.read(func(numbers []uint32, pages uint32) {
 		for _, f := range t.followers {
-			f.changed.add(numbers, pages)
+			f.changed.add(numbers, pages, !probe)
 		}
 	})
 	if err != nil || startedOver && !t.writing { // what is not known may have changed
@@ -87,7 +92,7 @@ func (t *tail) add(f *Follower) (err error) {
 		}
 	}
 	all := newFrames(t.journal, f.pageSize)
-	_, err = all.read(f.changed.add)
+	_, err = all.read(func(numbers []uint32, pages uint32) { f.changed.add(numbers, pages, true) })
 	if len(t.followers) == 0 {
 		t.frames = all
 	}
@@ -108,7 +113,7 @@ func (t *tail) remove(f *Follower) {
 // end is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
 func (t *tail) end(ctx context.Context, checkpoint func(context.Context)) {
 	t.lock()
-	t.read()
+	t.read(false)
 	t.ended = true
 	followers := slices.Clone(t.followers)
 	t.unlock()

@@ -82,6 +82,7 @@ func (t *transaction) begin(ctx context.Context) error {
 // member runs r within the transaction and undoes it alone when it fails. The first error is r's own; the second says
 // why the transaction cannot go on.
 func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, fatal error) {
+	t.tail.members++
 	twice := t.twice && !r.once
 	alone = alone && !twice
 	if !alone {
