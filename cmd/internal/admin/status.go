@@ -45,6 +45,8 @@ type NodeStatus struct {
 	BackupFault *BackupFault  `json:"backup_fault,omitempty"`
 	Process     ProcessStatus `json:"process"`
 	Limits      []NodeLimit   `json:"limits,omitempty"`
+	// Continuous is there where backup.to is set.
+	Continuous *ContinuousBackup `json:"continuous_backup,omitempty"`
 	// TokenWarnings are about long-lived tokens of the data dir that end soon.
 	TokenWarnings []string `json:"token_warnings,omitempty"`
 	// Pulled are the versions of routes and modules that the node's guards have pulled.

@@ -107,6 +107,9 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 		backup = fmt.Sprintf("%s ago, in %s", text.Ago(s.Backup.TakenAt, now), s.Backup.Dir)
 	}
 	t.Row("  backup", backup)
+	for i, line := range continuousInWords(s) {
+		t.Row([]string{"  continuous backup", ""}[min(i, 1)], line)
+	}
 	t.Row("  log", levelInWords(s.Log))
 	t.Row("  traces", tracesInWords(s))
 	if s.ClockJump != "" {
@@ -164,7 +167,7 @@ func troublesOf(s *admin.NodeStatus, p program.Program) []string {
 	if s.Process.Full {
 		out = append(out, fmt.Sprintf("all %d public connections are in use, and new ones wait (gateway.max_connections)", s.Process.Connections))
 	}
-	out = slices.Concat(out, gatewayTroubles(s), registryTroubles(s), s.TokenWarnings)
+	out = slices.Concat(out, continuousTroubles(s.Continuous), gatewayTroubles(s), registryTroubles(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
 		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", pullInWords(pull), admin.RetryCommand("holon", pull)))
 	}

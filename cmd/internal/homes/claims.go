@@ -26,6 +26,8 @@ type Claims struct {
 	Host    Stores
 	Fellows admin.Fellows
 	Log     *slog.Logger
+	// Settled gets each store in a file that this node has become the home of, before its module starts. It may be nil.
+	Settled func(context.Context, *storage.DB)
 
 	refused refusedStores
 }
@@ -46,6 +48,9 @@ func (c *Claims) Settle(ctx context.Context) error {
 		})
 		if err == nil {
 			d.Confirm(func(context.Context) error { return c.Cluster.Holds(d.Module()) })
+			if c.Settled != nil {
+				c.Settled(ctx, d)
+			}
 		}
 		return c.refused.note(d.Module(), err)
 	}), c.Placed)

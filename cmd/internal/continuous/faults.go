@@ -1,0 +1,110 @@
+package continuous
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// task is work that can fail by itself. The status shows the first one that does.
+type task int
+
+const (
+	taskRounds task = iota
+	taskCopy
+	taskMarks
+	taskCompaction
+	taskRetention
+	tasks
+)
+
+const (
+	firstRetry = 50 * time.Millisecond
+	lastRetry  = 2 * time.Second
+	// remindEvery is the time between two log lines about a backup that keeps failing.
+	remindEvery = 5 * time.Minute
+)
+
+// faults counts failures, and logs when they begin and end.
+type faults struct {
+	log   *slog.Logger
+	count prometheus.Counter
+
+	mu   sync.Mutex
+	errs [tasks]error
+	// since is when the failures began, and logged when the log said so last.
+	since, logged time.Time
+}
+
+// report records the outcome of an attempt.
+func (f *faults) report(t task, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	failed := f.first() != nil
+	if f.errs[t] = err; err != nil {
+		f.count.Inc()
+	}
+	switch now := time.Now(); {
+	case err != nil && !failed:
+		f.since, f.logged = now, now
+		f.log.Warn("the continuous backup fails; the node serves on and keeps trying", "err", err)
+	case err != nil && now.Sub(f.logged) >= remindEvery:
+		f.logged = now
+		f.log.Error("the continuous backup still fails", "for", now.Sub(f.since).Round(time.Second).String(), "err", f.first())
+	case failed && f.first() == nil:
+		f.log.Info("the continuous backup works again", "after", now.Sub(f.since).Round(time.Millisecond).String())
+	}
+}
+
+func (f *faults) first() error {
+	for _, err := range f.errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// present returns what fails now, and since when something has.
+func (f *faults) present() (since time.Time, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.since, f.first()
+}
+
+// finalError is a failure that no retry mends. It ends a stream.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+// retry reports each failure of do and calls it again, until it succeeds, returns a finalError or ctx ends. It does not report a
+// success, because do may be only a part of the task.
+func (f *faults) retry(ctx context.Context, t task, do func(context.Context) error) error {
+	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		err := do(ctx)
+		if _, final := errors.AsType[finalError](err); final || err == nil {
+			return err
+		}
+		if ctx.Err() == nil {
+			f.report(t, err)
+			sleep(ctx, pause)
+		}
+	}
+}
+
+// sleep returns early when ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
