@@ -111,7 +111,10 @@ func TestAlertsFireAndRest(t *testing.T) {
 		"HolonDiskFills": {
 			series{`holon_disk_free_bytes`: "3000-10x90"},
 			series{`holon_disk_free_bytes{module="a"}`: "3000-1x90", `holon_disk_free_bytes{module="on_a_server"}`: "0x90", `holon_disk_low`: "0x90"}},
-		"HolonNodeDown": {series{`up{job="holon"}`: "1x80 0x10"}, series{`up{job="holon"}`: "1x87 0x3", `up{job="other"}`: "0x90"}},
+		"HolonBackupLags":                 {series{`holon_backup_lag_seconds`: "0x80 70+60x9"}, series{`holon_backup_lag_seconds`: "0.5x87 +Inf +Inf +Inf"}},
+		"HolonBackupLags, without a copy": {series{`holon_backup_lag_seconds`: "0x80" + strings.Repeat(" +Inf", 10)}, series{`holon_backup_lag_seconds`: "0x90"}},
+		"HolonBackupFails":                {series{`holon_backup_errors_total`: "0x60 2+2x29"}, series{`holon_backup_errors_total`: "0x80 9x9"}},
+		"HolonNodeDown":                   {series{`up{job="holon"}`: "1x80 0x10"}, series{`up{job="holon"}`: "1x87 0x3", `up{job="other"}`: "0x90"}},
 		"HolonEventsParked": {
 			series{`holon_event_parked{instance="a"}`: "_x80 1x10", `holon_event_parked{instance="b"}`: "_x80 1x10"},
 			series{`holon_event_parked`: "1x80 0x10"}},

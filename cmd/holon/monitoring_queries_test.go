@@ -58,7 +58,7 @@ func TestShippedQueries(t *testing.T) {
 	for _, name := range []string{"user-1", "order-1", "order-2", "invoice-1", "invoice-2"} {
 		m.start(name, name[:len(name)-2])
 	}
-	m.start("gateway-2", "gateway", publicCertificate(t)...)
+	m.start("gateway-2", "gateway", append(publicCertificate(t), "HOLON_BACKUP_TO="+t.TempDir())...)
 	m.scrape(bankMetrics(t))
 	ada.register("ada@example.com")
 

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -29,10 +30,14 @@ func AdviseRestore(err error, dir string, stores []string) error {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStore(err)}
 	}
 	const kept = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
-	next := RestoreCommand("BACKUP", dir, nil) + "   (BACKUP is the folder of a backup; this data dir knows none)"
-	if last := newestBackup(dir, stores); last != nil {
-		next = RestoreCommand(last.Dir, dir, lessThan(last.Dir, stores)) + "   (the last backup, as of " + last.TakenAt.Format(time.RFC3339) + ")"
+	var ways []string
+	if command := continuousRestore(dir, stores); command != "" {
+		ways = append(ways, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
 	}
+	if last := newestBackup(dir, stores); last != nil {
+		ways = append(ways, RestoreCommand(last.Dir, dir, lessThan(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+	}
+	next := cmp.Or(strings.Join(ways, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; this data dir knows none)")
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + kept + newStore(err)}
 }
 

@@ -85,6 +85,26 @@ groups:
           summary: The disk of {{ $labels.module }} on {{ $labels.instance }} is full, or will be within four hours.
           description: Free space or enlarge the disk. Below data.min_free the module refuses writes, and it resumes by itself.
 
+      - alert: HolonBackupLags
+        # Only nodes with backup.to have the metric. Raise the 60 seconds if backup.every is longer, and "for" if a full copy is.
+        expr: holon_backup_lag_seconds > 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The continuous backup of {{ $labels.instance }} is more than a minute behind, or has no copy of a module.
+          description: >-
+            Type "holon describe" there for what would be lost and why. The node serves on, and catches up by itself
+            when the target works again.
+
+      - alert: HolonBackupFails
+        # The lag can be fine meanwhile: a full copy, compaction or the deletion of old files fails.
+        expr: increase(holon_backup_errors_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of {{ $labels.instance }} keeps failing to write, read or delete in its target.
+          description: Type "holon describe" there for the error. Check the target's free space and the rights of the access key.
+
       - alert: HolonNodeDown
         expr: up{job="holon"} == 0
         for: 5m
