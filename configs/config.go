@@ -4,8 +4,8 @@ import "time"
 
 // Config is what the node itself is told; a module's settings live in a Section of their own.
 type Config struct {
-	// Modules are the modules to run here; the single name "all" means every one.
-	Modules []string `yaml:"modules" short:"m" help:"modules this node runs, as a comma or YAML list; all means every one"`
+	// Modules are the modules to run here; the single name "all" means every one, and "none" none.
+	Modules []string `yaml:"modules" short:"m" help:"modules this node runs, as a comma or YAML list; all means every one, and none waits for holon move"`
 	// Name is what the cluster calls this node. Empty lets the node derive one.
 	Name string `yaml:"name" help:"name of this node in the cluster; empty derives one from the host and the modules"`
 	// Join are nodes of the cluster to find the others by, host or host:port of their gossip. Empty begins a cluster that

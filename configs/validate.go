@@ -15,6 +15,9 @@ import (
 // All is the module name that stands for every module.
 const All = "all"
 
+// None is the module name that stands for no module, unless the program has one of that name. Such a node waits for holon move.
+const None = "none"
+
 // MaxName is the greatest length of a node name in bytes. The name is a folder of the data dir and travels in gossip.
 const MaxName = 63
 
@@ -112,12 +115,16 @@ func loopback(key, addr string) error {
 // caller of Load knows the valid ones.
 func checkModules(modules, valid []string) []itemError {
 	if len(modules) == 0 {
-		return []itemError{{0, &invalid{key: "modules", message: "must name at least one module"}}}
+		return []itemError{{0, &invalid{key: "modules", message: "must name at least one module", hint: "for a node without modules, say none"}}}
 	}
 	var errs []itemError
 	names := slices.Sorted(slices.Values(append([]string{All}, valid...)))
 	for i, m := range modules {
 		switch {
+		case m == None && !slices.Contains(valid, None):
+			if len(modules) > 1 {
+				errs = append(errs, itemError{i, &invalid{key: "modules", message: `must be "none" alone or a list without it`}})
+			}
 		case !slices.Contains(names, m):
 			errs = append(errs, itemError{i, &invalid{
 				key: "modules", message: "names an unknown module " + quote(m), hint: suggest(m, names, "valid modules"),

@@ -1,7 +1,7 @@
 # Every setting of a node, with its default, commented out: this file changes nothing. It is generated.
 # A setting is taken from the first of these that names it: flag, HOLON_* variable, file, default.
 
-# modules this node runs, as a comma or YAML list; all means every one
+# modules this node runs, as a comma or YAML list; all means every one, and none waits for holon move
 # --modules, HOLON_MODULES
 #modules: all
 

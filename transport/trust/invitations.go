@@ -17,7 +17,7 @@ import (
 
 // Invitation is what a token is good for.
 type Invitation struct {
-	// Modules are those that a node may run with it.
+	// Modules are those that a node may run with it. Its certificate names all of them, the gateway only if the node runs that.
 	Modules []string `json:"modules"`
 	// Operator has the nodes command others.
 	Operator bool      `json:"operator,omitempty"`
@@ -221,6 +221,12 @@ func writeFile(path string, flags int, text []byte) error {
 	}
 	_, err = f.Write(text)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// grants returns the modules for the certificate of a node that runs some of them: all, because the others may move to it. The gateway
+// never moves, and its name lets a node sign for any user, so only a node that runs it gets that.
+func (i Invitation) grants(runs []string) []string {
+	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gateway && !slices.Contains(runs, gateway) })
 }
 
 // admits reports why a node may not join with the invitation, if so.

@@ -154,7 +154,7 @@ func (p *Porter) invited(a *Authority, q *joinRequest, csr *x509.CertificateRequ
 	}
 	key := sha256.Sum256(csr.RawSubjectPublicKeyInfo)
 	i, err := p.invitations.take(a, q.Secret, who, key[:], now)
-	who.Operator = i.Operator
+	who.Operator, who.Modules = i.Operator, i.grants(who.Modules)
 	return who, err
 }
 

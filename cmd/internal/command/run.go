@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/moves"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -23,7 +25,8 @@ func newRun(e program.Environment) *cobra.Command {
 		Long: "run runs a node until a signal. The flags set the settings of the node. A module's settings (holon config reference) come from the\n" +
 			"file or the environment, such as HOLON_USER_TOKEN_TTL for user.token_ttl.",
 		Example: "  holon run                          everything, here\n" +
-			"  holon run -m gateway,registry      only these modules",
+			"  holon run -m gateway,registry      only these modules\n" +
+			"  holon run -m none --join HOST      no module, until holon move brings one",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.LoadSettings(c, e)
@@ -58,9 +61,16 @@ func newRun(e program.Environment) *cobra.Command {
 
 // placedStores checks the modules of --new-store.
 func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	records, err := moves.Read(s.Config.Data.Dir)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range names {
-		if !slices.Contains(s.Placed, name) {
-			return nil, exit.Misuse(c, fmt.Sprintf("--new-store %s: this node runs %s", name, strings.Join(s.Placed, ", ")))
+		if !slices.Contains(s.Placed, name) && !records.Came(name) {
+			return nil, exit.Misuse(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
 		}
 	}
 	return names, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
+	"holon/transport/contract"
 	"holon/transport/trust"
 )
 
@@ -43,7 +45,8 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create -m MODULES", Short: "create a token for a new node, and print the command to type there",
 		Long: "create makes a token for a node on another machine. The node uses it at its first start only, to get a certificate for these\n" +
-			"modules. Use the data dir where the cluster was started: it has the key of the cluster's authority.",
+			"modules. It may start with fewer of them, or with -m none, and get the others by holon move.\n" +
+			"Use the data dir where the cluster was started: it has the key of the cluster's authority.",
 		Example: "  holon token create -m order\n" +
 			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
 		Args: cobra.NoArgs,
@@ -127,6 +130,9 @@ func (r *NewTokenReply) write(w io.Writer, program string) error {
 		note = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
+	if !slices.Contains(r.Modules, string(contract.Gateway)) {
+		note += "For modules that run elsewhere now, use -m none instead, and bring them there with " + program + " move.\n"
+	}
 	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. On its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
 		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), program, modules, join, r.Token, note)
 	return err

@@ -67,9 +67,12 @@ func (l *Loader) join(ctx context.Context, f *folder.Folder, token trust.Token) 
 	}
 	if err != nil {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
-			Next: "where the cluster was started: holon token ls, or holon token create -m " + strings.Join(s.Placed, ",")}
+			Next: "where the cluster was started: holon token ls, or " + tokenCommand(s.Placed)}
 	}
 	if err := f.Write(joinedFile, []byte(token.ID()+"\n")); err != nil {
+		return err
+	}
+	if err := f.Write(flagsFile, []byte(strings.Join(l.Flags, "\n"))); err != nil {
 		return err
 	}
 	if err := keepBundle(f, b); err != nil {

@@ -3,6 +3,7 @@ package credentials
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"holon/cmd/internal/exit"
@@ -81,11 +82,18 @@ func gossipKeys(s *settings.Settings) (string, error) {
 
 // needsBundle is for a node that is to run a module which its bundle does not name.
 func (l *Loader) needsBundle(b *trust.Bundle, module string) error {
-	holder, arg := "node "+b.Node, b.Node
-	if group := b.Group(); group != "" {
-		holder, arg = "group "+group, "--group "+group
+	next := "get another: " + bundleCommand(b, l.Settings.Placed)
+	if slices.Contains(l.Flags, module) { // else it has moved here, and runs whatever -m says
+		next = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), next)
 	}
-	return &exit.Error{Code: exit.Config,
-		Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, strings.Join(b.Modules, ", "), module),
-		Next: fmt.Sprintf("run it with -m %s, or get another: holon cluster bundle %s=%s", strings.Join(b.Modules, ","), arg, strings.Join(l.Settings.Placed, ","))}
+	return lacksModule(b, module, next)
+}
+
+// bundleCommand prints a bundle for the holder of another one.
+func bundleCommand(b *trust.Bundle, modules []string) string {
+	holder := b.Node
+	if group := b.Group(); group != "" {
+		holder = "--group " + group
+	}
+	return fmt.Sprintf("holon cluster bundle %s=%s", holder, strings.Join(modules, ","))
 }

@@ -57,7 +57,7 @@ func (l *Loader) fromSecret(node string) (Credentials, error) {
 		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
 	read := following(s.Origin(secretKey).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: s.Placed, Operator: true}, l.Log)
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSigned(s), Operator: true}, l.Log)
 	return Credentials{source: source, Secret: true}, err
 }
 

@@ -57,7 +57,9 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 // Loader finds the credentials of a node that starts.
 type Loader struct {
 	Settings *settings.Settings
-	Log      *slog.Logger
+	// Flags are the modules of -m, before moves have corrected them.
+	Flags []string
+	Log   *slog.Logger
 	// Signals end the wait for a certificate.
 	Signals <-chan os.Signal
 }
@@ -117,7 +119,7 @@ func (l *Loader) signer(a *trust.Authority, node string) Credentials {
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
-	return Credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: l.Settings.Placed, Operator: true}), porter: porter}
+	return Credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: selfSigned(l.Settings), Operator: true}), porter: porter}
 }
 
 // needed returns the token that the node was started with, nil where it has none or is of that cluster already.
@@ -159,7 +161,7 @@ func (l *Loader) authority(node string) (*trust.Authority, error) {
 // needsToken tells how to get one.
 func (l *Loader) needsToken(node, why string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(why, args...),
-		Next: "where the cluster was started: holon token create -m " + strings.Join(l.Settings.Placed, ",") + "   (it prints what to type here)\n" +
+		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
@@ -193,7 +195,7 @@ func (l *Loader) fits(source trust.Source, node string) error {
 		case l.Settings.Config.Bundle != "":
 			return l.needsBundle(b, m)
 		default:
-			return l.needsToken(node, ": the one that it has is for %s", strings.Join(b.Modules, ", "))
+			return l.needsToken(node, ": the one that it has is for %s", listed(b.Modules))
 		}
 	}
 	if c := l.Settings.Config; !b.Seals() && !text.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {

@@ -9,13 +9,17 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/moves"
 	"holon/cmd/internal/settings"
 	"holon/modules/storage"
 	"holon/transport/trust"
 )
 
-// joinedFile is in the folder of a node that has joined with a token, and has the id of that token.
-const joinedFile = "token.id"
+// The folder of a node that has joined with a token has the id of that token in joinedFile, and the modules of its -m in flagsFile.
+const (
+	joinedFile = "token.id"
+	flagsFile  = "token.modules"
+)
 
 // ClaimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
 func ClaimOwnFolder(s *settings.Settings, prefix, name string) (*folder.Folder, error) {
@@ -53,9 +57,20 @@ func formerNames(s *settings.Settings, everything bool) (names []string) {
 		}
 		joined, _ := os.ReadFile(filepath.Join(nodes, e.Name(), joinedFile))
 		sameToken := s.Token == "" || strings.TrimSpace(string(joined)) == token.ID()
-		if sameToken && slices.Equal(slices.Sorted(slices.Values(b.Modules)), s.Placed) {
+		if sameToken && sameModules(s, b) {
 			names = append(names, b.Node)
 		}
 	}
 	return names
+}
+
+// sameModules reports whether the holder of a certificate has joined with this node's modules, or has got exactly those by moves since.
+func sameModules(s *settings.Settings, b *trust.Bundle) bool {
+	dir := s.Config.Data.Dir
+	former := moves.Node{Name: b.Node, Flags: slices.Sorted(slices.Values(b.Modules))} // what earlier releases asked for
+	if text, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, b.Node, flagsFile)); err == nil {
+		former.Flags = strings.Fields(string(text))
+	}
+	records, _ := moves.Read(dir) // the start tells when they cannot be read
+	return slices.Equal(former.Flags, s.Placed) || slices.Equal(records.Place(former, s.Program.Names()).Placed, s.Placed)
 }

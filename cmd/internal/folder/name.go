@@ -32,13 +32,16 @@ func UsualName(dataDir string, placed []string, everything bool) (string, error)
 	if err != nil {
 		return "", fmt.Errorf("find the host's name for the node: %w (or give one with --name)", err)
 	}
-	if everything {
+	switch {
+	case everything:
 		placed = nil
+	case len(placed) == 0:
+		placed = []string{configs.None}
 	}
 	return defaultName(dataDir, host, placed), nil
 }
 
-// defaultName is <host> for a node with all modules and <host>-<modules> for one with some. A name that is too long or has odd characters
+// defaultName is <host> for a node with all modules and <host>-<modules> for any other. A name that is too long or has odd characters
 // gets a hash in place of what it loses, so that two hosts do not get the same.
 func defaultName(dataDir, host string, some []string) string {
 	suffix := ""

@@ -23,7 +23,7 @@ type Placement struct {
 // Place corrects the flags of a node. Known are the modules of the program.
 func (rs Records) Place(self Node, known []string) Placement {
 	own := rs.Of(self.Name)
-	p := Placement{Waiting: own.Unfinished()}
+	p := Placement{Placed: []string{}, Waiting: own.Unfinished()}
 	for _, module := range self.Flags {
 		r, left := rs.Away(module)
 		if !left {

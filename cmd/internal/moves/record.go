@@ -99,6 +99,11 @@ func (rs Records) Away(module string) (Record, bool) {
 	return rs.last(func(r Record) bool { return r.Module == module && r.State == Given && r.Kind == Copy })
 }
 
+// Came reports whether a module has moved to a node of the data dir, and has stayed.
+func (rs Records) Came(module string) bool {
+	return slices.ContainsFunc(rs, func(r Record) bool { return r.Module == module && r.State == Taken })
+}
+
 // Of returns the records of one node.
 func (rs Records) Of(node string) Records {
 	return rs.where(func(r Record) bool { return r.Node.Name == node })

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -33,6 +34,8 @@ type banner struct {
 	scheme, awaited string
 	took            time.Duration
 	credentials     credentials.Credentials
+	// moved says where the node's modules differ from -m.
+	moved []string
 }
 
 // tellReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
@@ -108,7 +111,10 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	if found := b.settings.Found; found.Addr.IsValid() {
 		row("Address", "%s   (%s)", found.Addr, found.Why)
 	}
-	row("Modules", "%s", strings.Join(b.settings.Placed, " "))
+	row("Modules", "%s", cmp.Or(strings.Join(b.settings.Placed, " "), "none   (holon move MODULE --to "+b.node.Name+" brings one here)"))
+	for i, text := range b.moved {
+		row([]string{"Moved", ""}[min(i, 1)], "%s", text)
+	}
 	outlets, inlets := b.brokers()
 	for _, text := range outlets {
 		row("Outlet", "%s", text)

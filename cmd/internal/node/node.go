@@ -66,7 +66,7 @@ type node struct {
 }
 
 func newNode(l *life) *node {
-	return &node{basis: basis{life: l}, fault: make(chan error, 1), asked: make(chan struct{}, 1)}
+	return &node{basis: basis{life: l, settings: l.settings}, fault: make(chan error, 1), asked: make(chan struct{}, 1)}
 }
 
 // start is the whole start from top to bottom, and the stop from bottom to top. It reports whether a signal ended it.
@@ -74,6 +74,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	err = n.setup.start(ctx, []step{
 		{name: "folder", start: n.claimFolder, stop: n.releaseFolder},
 		{name: "audit log", start: n.openAudit, stop: n.closeAudit},
+		{name: "moves", start: n.followMoves},
 		{name: "settings", start: n.noteSettings},
 		{name: "sockets", start: n.copySockets, stop: n.closeSockets},
 		{name: "identity", start: n.identify},
@@ -125,7 +126,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	}
 	banner{
 		settings: n.settings, node: n.identity, cluster: n.graph.Network.cluster, stores: n.graph.Host.Stores(),
-		scheme: n.public.Scheme(), awaited: n.state.Awaited(), took: n.state.Took(), credentials: n.credentials,
+		scheme: n.public.Scheme(), awaited: n.state.Awaited(), took: n.state.Took(), credentials: n.credentials, moved: n.placement.Lines(),
 	}.tellReady(n.outside, n.log)
 	tellManager(n.log, daemon.SdNotifyReady)
 	forgetStart()

@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/moves"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
@@ -18,7 +19,12 @@ import (
 type basis struct {
 	*life
 
-	folder *folder.Folder
+	// settings are those of life, and after the step "moves" have the modules that the node really runs.
+	settings *settings.Settings
+	folder   *folder.Folder
+	// book has the node's moves, and placement is what they made of -m at the start.
+	book      *moves.Book
+	placement moves.Placement
 	// given are this node's copies of the inherited sockets.
 	given    ports.Sockets
 	identity modules.Node
@@ -43,6 +49,19 @@ func (b *basis) releaseFolder(context.Context) error {
 func (b *basis) openAudit(context.Context) error  { return b.audit.Open(b.folder.Path) }
 func (b *basis) closeAudit(context.Context) error { return b.audit.Close() }
 
+// followMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
+func (b *basis) followMoves(ctx context.Context) (err error) {
+	s := b.settings
+	b.book = moves.Open(s.Config.Data.Dir, s.Mover(b.folder.Name), s.Program.Version)
+	b.placement, err = b.book.Start(ctx, moves.StartParams{Known: s.Program.Names(), NewStores: s.NewStores, First: !settings.Noted(b.folder), Log: b.log})
+	if err != nil {
+		return folder.ExplainFolder(err, s.Config.Data.Dir)
+	}
+	b.placement.Log(b.log)
+	b.settings = s.With(b.placement.Placed)
+	return nil
+}
+
 func (b *basis) noteSettings(context.Context) error {
 	s := b.settings
 	return settings.NoteSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
@@ -63,7 +82,7 @@ func (b *basis) identify(context.Context) (err error) {
 }
 
 func (b *basis) loadCredentials(ctx context.Context) (err error) {
-	loader := credentials.Loader{Settings: b.settings, Log: b.log, Signals: b.signals}
+	loader := credentials.Loader{Settings: b.settings, Flags: b.life.settings.Placed, Log: b.log, Signals: b.signals}
 	b.credentials, err = loader.Load(ctx, b.folder)
 	return err
 }

@@ -37,6 +37,12 @@ func NoteSettings(f *folder.Folder, dataDir string, known []string, release stri
 	return f.Write(SettingsFile, raw)
 }
 
+// Noted reports whether a node has started in a folder before, and has come as far as NoteSettings.
+func Noted(f *folder.Folder) bool {
+	_, err := os.Stat(filepath.Join(f.Path, SettingsFile))
+	return err == nil
+}
+
 // laterSettings returns settings that releases knew which ran in a data dir, and that this one does not, with the release. A note
 // that cannot be read says nothing: the settings are refused then, as any unknown ones.
 func laterSettings(dataDir string, known []string) map[string]string {

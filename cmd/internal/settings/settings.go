@@ -73,8 +73,11 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
 	}
 	out.Placed = slices.Sorted(slices.Values(loaded.Config.Modules))
-	if len(out.Placed) == 1 && out.Placed[0] == configs.All {
+	switch {
+	case slices.Equal(out.Placed, []string{configs.All}):
 		out.Placed = p.Names()
+	case slices.Equal(out.Placed, []string{configs.None}) && !p.Has(configs.None):
+		out.Placed = []string{}
 	}
 	out.Warnings = append(out.Warnings, out.guardWarnings()...)
 	return out, err
@@ -132,10 +135,21 @@ func (s *Settings) delivery() events.Settings {
 }
 
 // Everywhere are the settings of a node that runs all modules.
-func (s *Settings) Everywhere() *Settings {
+func (s *Settings) Everywhere() *Settings { return s.With(s.Program.Names()) }
+
+// With returns the settings of a node that runs these modules instead.
+func (s *Settings) With(placed []string) *Settings {
 	out := *s
-	out.Placed = s.Program.Names()
+	out.Placed = placed
 	return &out
+}
+
+// ModulesFlag is the value of -m that places these modules.
+func ModulesFlag(placed []string) string {
+	if len(placed) == 0 {
+		return configs.None
+	}
+	return strings.Join(placed, ",")
 }
 
 // TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
