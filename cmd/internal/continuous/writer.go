@@ -206,11 +206,12 @@ func (w *Writer) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop writes the last round, within StopTimeout. Call it when the stores are closed, also if Start was not called.
+// Stop writes the last round, within StopTimeout, and closes the target. Call it when the stores are closed, also if Start was not called.
 func (w *Writer) Stop(ctx context.Context) {
 	if w == nil {
 		return
 	}
+	defer w.Target.Close()
 	w.changing.Lock()
 	close(w.stopping)
 	w.closeEarly()
