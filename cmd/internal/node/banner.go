@@ -30,6 +30,8 @@ type banner struct {
 	node     modules.Node
 	cluster  *cluster.Cluster
 	stores   []*storage.DB
+	// backup is nil without backup.to.
+	backup *admin.ContinuousBackup
 	// scheme is that of the public port, and awaited what the node still needs of others.
 	scheme, awaited string
 	took            time.Duration
@@ -47,6 +49,9 @@ func (b banner) tellReady(e program.Environment, log *slog.Logger) {
 	}
 	log.Info("node ready", "node", b.node.Name, "took", b.took.Round(time.Millisecond).String(),
 		"modules", s.Placed, slog.Group("addresses", attrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
+	if b.backup != nil {
+		log.Info("continuous backup is on", "to", b.backup.To, "modules", b.backup.Modules, "every", s.Config.Backup.Every.String())
+	}
 	if outlets, inlets := b.brokers(); len(outlets)+len(inlets) > 0 {
 		log.Info("outlets and inlets of this node", "outlets", outlets, "inlets", inlets)
 	}
@@ -104,6 +109,9 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		row([]string{"Database", ""}[min(i, 1)], "%s", text)
 	}
 	row("Data", "%s   (%s)", b.dataDir(), files)
+	if b.backup != nil {
+		row("Backup", "%s   (%s)", b.backup.To, b.backedUp(len(servers) > 0))
+	}
 	for i, text := range b.security(addrs) {
 		row([]string{"Security", ""}[min(i, 1)], "%s", text)
 	}
@@ -186,6 +194,18 @@ func (b banner) dataAt() (files string, servers []string) {
 		return "this node's own files", servers
 	}
 	return "SQLite, every answer on disk first", servers
+}
+
+// backedUp says what the continuous backup gets.
+func (b banner) backedUp(onServer bool) string {
+	what := "continuous; this node keeps no data in files"
+	if len(b.backup.Modules) > 0 {
+		what = fmt.Sprintf("continuous, the changes of %s every %s", strings.Join(b.backup.Modules, ", "), b.settings.Config.Backup.Every)
+	}
+	if onServer {
+		what += "; NOT the data on PostgreSQL"
+	}
+	return what
 }
 
 // dataDir is the folder as a person would type it.

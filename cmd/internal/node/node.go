@@ -10,6 +10,7 @@ import (
 
 	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/backups"
+	"holon/cmd/internal/continuous"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/homes"
@@ -63,6 +64,8 @@ type node struct {
 	backups  *backups.Manager
 	modules  *adminapi.ModuleReporter
 	api      *adminapi.API
+	// continuous is nil without backup.to.
+	continuous *continuous.Writer
 }
 
 func newNode(l *life) *node {
@@ -92,6 +95,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	stopped, err = n.boot.start(ctx, []step{
 		{name: "traces", start: nothing, stop: n.traces.Stop, budget: time.Second},
 		{name: "gossip", start: nothing, stop: n.member.leave, budget: 2 * time.Second},
+		{name: "last changes of the backup", start: nothing, stop: n.stopContinuous, budget: continuous.StopTimeout + time.Second},
 		{name: "locks", start: n.inFolder(host.ClaimStores), stop: host.CloseStores, budget: time.Second},
 		// Before the storage, which may take minutes to check and to migrate: a probe must find the process alive.
 		{name: "admin port", start: n.admin.Start, stop: n.admin.Stop, budget: time.Second},
@@ -104,6 +108,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "node port", start: n.member.startNodePort, stop: n.member.closeNodePort, budget: time.Second},
 		{name: "cluster", start: n.member.join, stop: n.member.stopCalls, budget: time.Second},
 		{name: "homes", start: n.claims.Settle, stop: n.claims.Unsettle, budget: time.Second},
+		{name: "continuous backup", start: n.continuous.Start, stop: nothing, budget: time.Second},
 		{name: "modules", start: host.Start, stop: host.Shutdown, budget: host.StopTimeout()},
 		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
@@ -126,6 +131,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	}
 	banner{
 		settings: n.settings, node: n.identity, cluster: n.graph.Network.cluster, stores: n.graph.Host.Stores(),
+		backup: n.continuous.Status(),
 		scheme: n.public.Scheme(), awaited: n.state.Awaited(), took: n.state.Took(), credentials: n.credentials, moved: n.placement.Lines(),
 	}.tellReady(n.outside, n.log)
 	tellManager(n.log, daemon.SdNotifyReady)

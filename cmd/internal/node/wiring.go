@@ -60,7 +60,10 @@ func (n *node) wire(ctx context.Context) error {
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
 	}
 	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
-	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log}
+	if n.continuous, err = n.newContinuous(); err != nil {
+		return err
+	}
+	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Settled: n.continuous.Follow, Log: n.log}
 	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Placement: s.Placement(), Host: g.Host}
 	n.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
