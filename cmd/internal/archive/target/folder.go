@@ -64,6 +64,20 @@ func (f *folder) present() error {
 	return nil
 }
 
+func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
+	var own, other syscall.Stat_t
+	err := f.jobs.do(ctx, func() error {
+		if err := f.present(); err != nil {
+			return err
+		}
+		for syscall.Stat(dir, &other) != nil && dir != filepath.Dir(dir) {
+			dir = filepath.Dir(dir)
+		}
+		return syscall.Stat(f.root, &own)
+	})
+	return err == nil && own.Dev == other.Dev, explainDisk(err)
+}
+
 func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 	var entries []Entry
 	err := f.jobs.do(ctx, func() error {

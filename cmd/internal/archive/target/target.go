@@ -72,6 +72,15 @@ func (t *Target) String() string { return t.backend.address(t.prefix) }
 // ReplicaURL returns the address as `litestream restore` takes it. It has no secret, but may need quotes in a shell.
 func (t *Target) ReplicaURL() string { return t.backend.replicaURL(t.prefix) }
 
+// SharesDisk reports whether t is a folder on the same file system as dir, or as dir would be if it were created.
+func (t *Target) SharesDisk(ctx context.Context, dir string) (bool, error) {
+	f, isFolder := t.backend.(*folder)
+	if !isFolder {
+		return false, nil
+	}
+	return f.sharesDisk(ctx, dir)
+}
+
 // Close releases the connections of t and of all its parts.
 func (t *Target) Close() { t.backend.close() }
 

@@ -41,7 +41,7 @@ func OwnServer(t testing.TB) *Server {
 
 func newServer(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{program: program(t, "weed", "seaweedfs")}
+	s := &Server{program: program(t, "weed", installSeaweedfs)}
 	var err error
 	for range 3 { // another process may take a port before seaweedfs does
 		s.dir, err = os.MkdirTemp("", "holon-s3-") //nolint:usetesting // a shared server outlives the test that starts it

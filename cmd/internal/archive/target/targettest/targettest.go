@@ -23,6 +23,13 @@ const (
 	secretKey  = "holon-test-secret-key"
 )
 
+const (
+	// seaweedfs 4.18 works too, but holds all writes after the first for 15 s.
+	installSeaweedfs = "micromamba install -c conda-forge seaweedfs=4.09"
+	// Litestream before 0.5.16 cannot read the files.
+	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.18"
+)
+
 // Bucket is an empty place on an S3 server, with a network path of its own that a test can break.
 type Bucket struct {
 	// Address is s3://bucket/prefix.
@@ -98,7 +105,7 @@ func Litestream(t testing.TB, args ...string) string {
 	for _, arg := range args {
 		require.True(t, !strings.HasPrefix(arg, "s3:") || strings.Contains(arg, "endpoint=http://127.0.0.1:"), "%s would go to AWS", arg)
 	}
-	command := exec.CommandContext(t.Context(), program(t, "litestream", "litestream"), args...)
+	command := exec.CommandContext(t.Context(), program(t, "litestream", installLitestream), args...)
 	command.Env = []string{"HOME=" + t.TempDir(), "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey,
 		"AWS_EC2_METADATA_DISABLED=true"}
 	out, err := command.CombinedOutput()
@@ -107,7 +114,7 @@ func Litestream(t testing.TB, args ...string) string {
 }
 
 // program returns the path of a program. If it is missing the test is skipped, and fails in CI.
-func program(t testing.TB, name, condaPackage string) string {
+func program(t testing.TB, name, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -115,7 +122,7 @@ func program(t testing.TB, name, condaPackage string) string {
 		if os.Getenv("CI") == "true" {
 			end = t.Fatalf
 		}
-		end("%s is not on PATH: install the package %s of conda-forge", name, condaPackage)
+		end("%s is not on PATH: %s", name, install)
 	}
 	return path
 }
