@@ -2,6 +2,9 @@ package configs
 
 import "time"
 
+// backupKey is a name that a module may have too. Its section then replaces the group, and the program has no continuous backup.
+const backupKey = "backup"
+
 // Backup is the continuous backup of the modules' data files.
 type Backup struct {
 	// To is a folder that exists, or s3://bucket/prefix. Empty means off.

@@ -26,3 +26,13 @@ func TestSectionWithADash(t *testing.T) {
 	_, err = configs.Load(sources, nil, configs.Section{Key: "gift-card", Into: &cards{}}, configs.Section{Key: "gift_card", Into: &cards{}})
 	require.EqualError(t, err, "configs: gift-card.issuer and gift_card.issuer would both be HOLON_GIFT_CARD_ISSUER: rename one of them")
 }
+
+func TestModuleCalledBackupKeepsItsSection(t *testing.T) {
+	var own struct {
+		To string `yaml:"to" help:"h"`
+	}
+	loaded, err := configs.Load(configs.Sources{File: "none", Env: []string{"HOLON_BACKUP_TO=tape"}}, []string{"backup"}, configs.Section{Key: "backup", Into: &own})
+	require.NoError(t, err)
+	require.Equal(t, "tape", own.To)
+	require.Empty(t, loaded.Config.Backup.To)
+}

@@ -37,6 +37,7 @@ type settings struct {
 	warnings []string
 	absent   map[string]string // see Sources.Absent
 	named    []*namedSection
+	leftOut  string // a group of Config that gives way to a section of its name
 }
 
 func noSettings() *settings {
@@ -46,6 +47,9 @@ func noSettings() *settings {
 // newSettings walks the core and the sections. Its errors are mistakes of a programmer, not of a user.
 func newSettings(core *Config, sections []Section) (*settings, error) {
 	st := noSettings()
+	if slices.ContainsFunc(sections, func(s Section) bool { return s.Key == backupKey }) {
+		st.leftOut = backupKey
+	}
 	if err := st.walk("", reflect.ValueOf(core).Elem()); err != nil {
 		return nil, err
 	}
@@ -117,7 +121,7 @@ func (st *settings) walk(group string, v reflect.Value) error {
 		name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 		key := join(group, name)
 		switch {
-		case name == "-":
+		case name == "-", st.leftOut != "" && key == st.leftOut:
 			continue
 		case !validName.MatchString(name):
 			return fmt.Errorf("configs: %s: field %s: the yaml tag must be lower-case letters, digits and underscores",

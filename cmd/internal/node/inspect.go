@@ -50,6 +50,9 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := settings.RootsOf(s); err != nil {
 		return err
 	}
+	if err := settings.CheckBackup(ctx, s); err != nil {
+		return err
+	}
 	if _, err := settings.DatabaseOf(s); err != nil {
 		return err
 	}

@@ -74,7 +74,10 @@ func (b *basis) copySockets(context.Context) (err error) {
 
 func (b *basis) closeSockets(context.Context) error { return b.given.Close() }
 
-func (b *basis) identify(context.Context) (err error) {
+func (b *basis) identify(ctx context.Context) (err error) {
+	if err := settings.CheckBackup(ctx, b.settings); err != nil {
+		return err
+	}
 	if b.identity, err = identity(b.settings, b.folder); err == nil {
 		settings.WarnOfDatabase(b.settings, b.log)
 	}

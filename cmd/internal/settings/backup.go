@@ -1,7 +1,9 @@
 package settings
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"holon/cmd/internal/archive/target"
 	"holon/cmd/internal/exit"
@@ -28,4 +30,23 @@ func BackupTarget(s *Settings, address string) (*target.Target, error) {
 			Next: s.Program.Name + " config validate"}
 	}
 	return t, nil
+}
+
+// CheckBackup refuses a bad backup.to, and adds to s.Warnings what is likely a mistake. It sends no request.
+func CheckBackup(ctx context.Context, s *Settings) error {
+	t, err := BackupTarget(s, "")
+	if t == nil {
+		return err
+	}
+	defer t.Close()
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	switch same, err := t.SharesDisk(ctx, s.Config.Data.Dir); {
+	case err != nil:
+		s.Warnings = append(s.Warnings, "backup.to cannot be used now: "+err.Error())
+	case same:
+		s.Warnings = append(s.Warnings, fmt.Sprintf("backup.to (%s) is on the same disk as the data dir, and would be lost with it: "+
+			"name a folder on another disk, and check that it is mounted", t))
+	}
+	return nil
 }
