@@ -114,17 +114,18 @@ func (o *Office) Wake(module string) {
 	}
 }
 
-// hurry ends the pause of a line that rests, and of events that wait for an upgrade.
+// hurry ends the pause of a line that rests, and of events that were put off.
 func (l *line) hurry() {
+	l.hurries.Add(1)
+	l.endPauses()
+}
+
+func (l *line) endPauses() {
 	l.mu.Lock()
-	waits := l.rest.on() || l.awaitsUpgrade
-	if waits {
+	if l.rest.on() {
 		l.rest.hurry()
-		l.awaitsUpgrade = false
-		l.lanes.hurry()
 	}
+	l.lanes.hurry()
 	l.mu.Unlock()
-	if waits {
-		l.nudge()
-	}
+	l.nudge()
 }

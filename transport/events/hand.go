@@ -13,9 +13,12 @@ import (
 
 // hand hands deliveries over until each is settled. Those whose jobs are at work stay in flight, and are handed over again and again.
 func (l *line) hand(ctx context.Context, batch []*item) {
-	instance := batch[0].instance
+	instance, hurries := batch[0].instance, l.hurries.Load()
 	atWork, waits := l.handOnce(ctx, instance, batch, mayWait)
 	l.landed(batch)
+	if l.hurries.Load() != hurries { // the subscriber has come while the batch was on its way to where it was before
+		l.endPauses()
+	}
 	for {
 		if waits && l.spread != nil {
 			instance, atWork = l.tryElsewhere(ctx, instance, atWork)
@@ -267,7 +270,6 @@ func (l *line) settle(it *item, e *Event, failure error) {
 		l.metrics.postponed(1)
 		l.later(it, func() time.Time {
 			it.rests++
-			l.awaitsUpgrade = true
 			return now.Add(jitter(min(pause<<min(it.rests, 10), upgradePause)))
 		})
 	case v == hopeless || attempts > len(o.settings.Retry):

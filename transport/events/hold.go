@@ -71,6 +71,5 @@ func (o *Outbox) Resume() {
 	o.gate.set(false)
 	for _, l := range o.lines {
 		l.hurry()
-		l.nudge()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holon/transport/contract"
@@ -26,6 +27,8 @@ type line struct {
 	outlet *outlet
 	// batch is how many first-comers are handed over in one Publish at most.
 	batch int
+	// hurries counts the calls of hurry.
+	hurries atomic.Uint32
 
 	mu sync.Mutex
 	// room is how many more first-comers may be in flight.
@@ -49,8 +52,6 @@ type line struct {
 	// compared is the run of the subscriber's side that the log was compared with last, and comparedIn the log's epoch then. The line's own
 	// goroutine does.
 	compared, comparedIn string
-	// awaitsUpgrade says that events wait for a later release of the subscriber's module.
-	awaitsUpgrade bool
 	// reads is the pause between reads of the log. What is in the lanes goes on meanwhile.
 	reads rest
 

@@ -1,0 +1,207 @@
+package modules_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/storage"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/web"
+)
+
+func ringTopic(name string) contract.Topic[ring] {
+	return contract.Topic[ring]{Name: name, Schema: 1, Key: rang.Key, Version: rang.Version}
+}
+
+var (
+	sell     = contract.Method[ring, pong]{Name: "shop.sell", Callers: []contract.Caller{"z"}}
+	shopPing = method("shop", "books")
+	sold     = ringTopic("shop.sold")
+	booked   = ringTopic("books.booked")
+	booking  = contract.Subscriber{Name: "books.sales", Topics: []contract.AnyTopic{sold}}
+	settling = contract.Subscriber{Name: "shop.settle", Topics: []contract.AnyTopic{booked}}
+)
+
+// trade is two modules whose events go both ways. The books call the shop back for each of its events.
+type trade struct {
+	mu sync.Mutex
+	// settled has what has come back to the shop and was committed, by key.
+	settled map[string][]int64
+	// failedBack counts the calls back that failed.
+	failedBack atomic.Int64
+}
+
+func (tr *trade) of(key string) []int64 {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return slices.Clone(tr.settled[key])
+}
+
+func (tr *trade) shop() modules.Module {
+	return modules.Module{
+		Name: "shop", Subscribers: []contract.Subscriber{settling},
+		Contract: contract.Contract{Module: "shop", Major: 1, Methods: []contract.Described{sell, shopPing}, Topics: []contract.AnyTopic{sold}},
+		Offer: fx.Options(withNotebook(), modules.Methods(func(b *notebook, o *events.Outbox) []rpc.Handler {
+			return []rpc.Handler{
+				rpc.Handle(shopPing, func(context.Context, ping) (pong, error) { return pong{}, nil }),
+				rpc.Handle(sell, func(ctx context.Context, r ring) (pong, error) {
+					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return o.Announce(ctx, sold.Fact(r)) })
+				}),
+			}
+		}), modules.Subscriptions(func() []events.Subscription {
+			return []events.Subscription{events.Subscribe(settling, events.On(booked, func(ctx context.Context, r ring) error {
+				return storage.AfterCommit(ctx, func() {
+					tr.mu.Lock()
+					defer tr.mu.Unlock()
+					tr.settled[r.Bell] = append(tr.settled[r.Bell], r.N)
+				})
+			}))}
+		})),
+	}
+}
+
+func (tr *trade) books() modules.Module {
+	return modules.Module{
+		Name: "books", Subscribers: []contract.Subscriber{booking},
+		Contract: contract.Contract{Module: "books", Major: 1, Topics: []contract.AnyTopic{booked}},
+		Offer: fx.Options(withNotebook(), modules.Subscriptions(func(l rpc.Link, o *events.Outbox) []events.Subscription {
+			back := rpc.Bind(l, shopPing)
+			return []events.Subscription{events.Subscribe(booking, events.OnPrepared(sold, func(ctx context.Context, _ ring) error {
+				_, err := back(ctx, ping{})
+				if err != nil {
+					tr.failedBack.Add(1)
+				}
+				return err
+			}, func(ctx context.Context, r ring) error { return o.Announce(ctx, booked.Fact(r)) }))}
+		})),
+	}
+}
+
+// load runs steps again and again, each in a goroutine of its own. An error fails the test.
+type load struct {
+	t      *testing.T
+	rounds []*atomic.Int64
+	over   atomic.Bool
+	all    sync.WaitGroup
+}
+
+// add gives the step the number of its round, from 1.
+func (l *load) add(step func(round int64) error) *atomic.Int64 {
+	rounds := new(atomic.Int64)
+	l.rounds = append(l.rounds, rounds)
+	l.all.Go(func() {
+		for tick := time.Tick(2 * time.Millisecond); !l.over.Load(); <-tick {
+			if err := step(rounds.Load() + 1); err != nil {
+				l.t.Error(err)
+			}
+			rounds.Add(1)
+		}
+	})
+	return rounds
+}
+
+// flows waits until every step has made more rounds.
+func (l *load) flows() {
+	for _, rounds := range l.rounds {
+		before := rounds.Load()
+		require.Eventually(l.t, func() bool { return rounds.Load() > before+2 }, 30*time.Second, time.Millisecond)
+	}
+}
+
+func (l *load) stop() {
+	l.over.Store(true)
+	l.all.Wait()
+}
+
+func TestMoveUnderCallsAndEvents(t *testing.T) {
+	t.Parallel()
+	tr := &trade{settled: make(map[string][]int64)}
+	s := newSite(t, tr.shop(), tr.books(), toy("z", []contract.Caller{"z"}))
+	a, b, c := s.start("a", "books", "shop"), s.start("b", "z"), s.start("c")
+	l, sales := &load{t: t}, make(map[string]*atomic.Int64)
+	defer l.stop()
+	for key, n := range map[string]*siteNode{"source": a, "target": b, "third": c} {
+		link := n.calls.For("z")
+		sells, named := rpc.Bind(link, sell), rpc.BindAt(link, method("z", "z"))
+		sales[key] = l.add(func(round int64) error {
+			_, err := sells(t.Context(), ring{Bell: key, N: round})
+			return err
+		})
+		l.add(func(int64) error { // on a connection that is older than the module there
+			if faults := n.Check(t.Context()); len(faults) > 0 {
+				return fmt.Errorf("the %s is not ready: %v", key, faults)
+			}
+			_, err := named(t.Context(), "b", ping{})
+			return err
+		})
+	}
+	for _, way := range [][2]*siteNode{{a, b}, {b, a}, {a, c}, {c, b}} {
+		l.flows()
+		s.move("shop", way[0], way[1])
+	}
+	l.flows()
+	l.stop()
+
+	require.Equal(t, [][]string{{"books"}, {"shop", "z"}, nil}, [][]string{a.Placed(), b.Placed(), c.Placed()})
+	for key, n := range sales {
+		var want []int64
+		for round := range n.Load() {
+			want = append(want, round+1)
+		}
+		require.Eventually(t, func() bool { return len(tr.of(key)) >= len(want) }, 30*time.Second, time.Millisecond)
+		require.Equal(t, want, tr.of(key), "each once, in order")
+	}
+	require.Zero(t, tr.failedBack.Load())
+}
+
+func TestHandlerMovesBehindAGateway(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
+		Name: "market", Version: "1.0.0", Prefix: "/market/", Access: web.Public,
+		Handler: func(n modules.Node) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body) // the test compares it
+				_, _ = io.WriteString(w, string(body)+n.Name)
+			})
+		},
+	}))
+	a, b := s.start("a", "market"), s.start("b", "gateway")
+	ask := func() *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		b.api.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/market/", strings.NewReader("on ")))
+		return w
+	}
+	l := &load{t: t}
+	defer l.stop()
+	l.add(func(int64) error {
+		if w := ask(); w.Code != http.StatusOK {
+			return fmt.Errorf("%d: %s", w.Code, w.Body)
+		}
+		return nil
+	})
+	for range 2 {
+		l.flows()
+		s.move("market", a, b)
+		require.Equal(t, "on b", ask().Body.String())
+		l.flows()
+		s.move("market", b, a)
+		require.Equal(t, "on a", ask().Body.String())
+	}
+}

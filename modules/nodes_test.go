@@ -1,0 +1,150 @@
+package modules_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/go-kit/kit/sd"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/transport/adapter"
+	"holon/transport/balance"
+	"holon/transport/events"
+	"holon/transport/mesh"
+	"holon/transport/rpc"
+	"holon/transport/trust"
+	"holon/transport/web"
+)
+
+// site is nodes with real sockets and one data dir. The test tells them where modules run, in place of gossip.
+type site struct {
+	t         *testing.T
+	all       []modules.Module
+	dir       string
+	authority *trust.Authority
+	places    map[string]*place
+	nodes     []*siteNode
+}
+
+type siteNode struct {
+	*modules.Host
+	instance string
+	calls    *rpc.Dispatcher
+	mesh     *mesh.Node
+	board    *modules.Board
+	api      *web.API
+}
+
+// place is the sd.Instancer of one module.
+type place struct {
+	mu        sync.Mutex
+	now       []string
+	followers []chan<- sd.Event
+}
+
+func (p *place) Register(ch chan<- sd.Event) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.followers = append(p.followers, ch)
+	ch <- sd.Event{Instances: p.now}
+}
+
+func (p *place) Deregister(ch chan<- sd.Event) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.followers = slices.DeleteFunc(p.followers, func(other chan<- sd.Event) bool { return other == ch })
+}
+
+func (*place) Stop() {}
+
+func (p *place) set(instance string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.now = []string{instance}
+	for _, ch := range slices.Concat(p.followers, p.followers, p.followers) { // a follower has handled the first when it takes the third
+		ch <- sd.Event{Instances: p.now}
+	}
+}
+
+func newSite(t *testing.T, all ...modules.Module) *site {
+	t.Helper()
+	authority, err := trust.NewAuthority("test")
+	require.NoError(t, err)
+	s := &site{t: t, all: all, dir: t.TempDir(), authority: authority, places: make(map[string]*place)}
+	for _, m := range all {
+		s.places[m.Name] = new(place)
+	}
+	return s
+}
+
+// start runs a node until the test ends.
+func (s *site) start(name string, placed ...string) *siteNode {
+	t, log := s.t, slog.New(slog.DiscardHandler)
+	t.Helper()
+	door, err := trust.NewDoor(trust.Issued(s.authority, trust.Subject{Node: name, Modules: modules.Names(s.all)}), false)
+	require.NoError(t, err)
+	metrics, n := prometheus.NewRegistry(), new(siteNode)
+	n.mesh, err = mesh.New(mesh.Params{
+		Name: name, Boot: "boot", Contracts: modules.Contracts(s.all), Trust: door, Log: log, Metrics: metrics, Cluster: func() string { return "test" },
+		Instancer: func(module string) sd.Instancer { return s.places[module] }, Version: func(string, balance.Instance) string { return "1.0.0" },
+	})
+	require.NoError(t, err)
+	p := modules.Placement{All: s.all, Placed: placed, Settings: make(map[string]any), Delivery: events.DefaultSettings()}
+	p.Delivery.MinFree = 0
+	for _, m := range s.all {
+		if m.Settings != nil {
+			p.Settings[m.Name] = m.Settings()
+		}
+	}
+	var out struct {
+		fx.In
+
+		API      *web.API `optional:"true"`
+		Handlers *adapter.Adapter
+	}
+	require.NoError(t, p.Wire(log, fx.Populate(&out, &n.Host, &n.calls, &n.board), fx.Supply(door, n.mesh, n.mesh.Remote()),
+		fx.Supply(modules.Node{Name: name, Boot: "boot", DataDir: s.dir, Dir: t.TempDir()}, fx.Annotate(metrics, fx.As(new(prometheus.Registerer))))))
+	n.api = out.API
+	require.NoError(t, n.mesh.Attach(n.calls, out.Handlers, 64))
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	n.instance = balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String()
+	n.mesh.Listen(ln, func(error) {})
+	n.mesh.Remote().Start()
+	t.Cleanup(func() {
+		require.NoError(t, n.StopModules(context.WithoutCancel(t.Context()), n.Placed()...))
+		n.mesh.Remote().Stop()
+		require.NoError(t, n.mesh.Close())
+	})
+	s.nodes = append(s.nodes, n)
+	require.NoError(t, n.StartModules(t.Context(), placed...))
+	for _, module := range placed {
+		s.announce(module, n)
+	}
+	return n
+}
+
+func (s *site) announce(module string, at *siteNode) {
+	s.places[module].set(at.instance)
+	for _, n := range s.nodes {
+		n.Events().Wake(module)
+	}
+}
+
+// move takes the steps of a move in which the lock of the data changes hands.
+func (s *site) move(module string, from, to *siteNode) {
+	t := s.t
+	t.Helper()
+	require.NoError(t, to.Prepare(t.Context(), module))
+	require.NoError(t, from.Hold(t.Context(), module))
+	from.Remove(module)
+	require.NoError(t, to.StartModules(t.Context(), module))
+	s.announce(module, to)
+}

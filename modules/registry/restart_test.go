@@ -1,0 +1,59 @@
+package registry_test
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/registry"
+	"holon/modules/registry/internal/api"
+	"holon/modules/registry/registryfx"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+)
+
+func TestRegistryLeavesAndComesBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var h *modules.Host
+		var calls *rpc.Dispatcher
+		m, desk := registryfx.Module(), new(atomic.Pointer[registryfx.Desk])
+		p := modules.Placement{All: []modules.Module{m}, Placed: []string{m.Name}, Settings: map[string]any{m.Name: m.Settings()}}
+		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&h, &calls),
+			fx.Supply(desk, modules.Node{Name: "a", Boot: "boot"}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))
+		require.NoError(t, h.StartModules(t.Context(), m.Name))
+		synctest.Wait()
+		s := api.NewClient(calls.For(contract.Gateway))
+		before, err := s.Changes(t.Context(), registry.ChangesRequest{})
+		require.NoError(t, err)
+		require.Equal(t, "boot", before.Boot)
+		first, polled := desk.Load(), make(chan error, 1)
+		require.NotNil(t, first)
+		go func() {
+			_, err := s.Changes(t.Context(), registry.ChangesRequest{Boot: before.Boot, Seq: before.Seq, Wait: registry.MaxWait})
+			polled <- err
+		}()
+		synctest.Wait()
+		require.Empty(t, polled)
+
+		require.NoError(t, h.Hold(t.Context(), m.Name), "the long poll ends")
+		require.NoError(t, <-polled)
+		h.Remove(m.Name)
+		require.Nil(t, desk.Load())
+
+		require.NoError(t, h.Prepare(t.Context(), m.Name))
+		require.NoError(t, h.StartModules(t.Context(), m.Name))
+		require.NotNil(t, desk.Load())
+		require.NotSame(t, first, desk.Load())
+		after, err := s.Changes(t.Context(), registry.ChangesRequest{Boot: before.Boot, Seq: 1})
+		require.NoError(t, err)
+		require.True(t, after.Snapshot, "a mark of the run before means nothing")
+		require.NoError(t, h.Shutdown(t.Context()))
+	})
+}
