@@ -67,27 +67,28 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 }
 
 // Hold stops a module for a hand-over, with the shortest pause for its callers. First it finishes the module's events and inlets while calls
-// are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end.
+// are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end. The time that it returns is when calls began
+// to wait.
 //
 // With an error the module serves as before; the reason is "module_busy" if calls did not end. Otherwise it is stopped and its database is
 // closed, and StartModules or Remove should follow: for ten seconds the module does not count as a fault of the node.
-func (h *Host) Hold(ctx context.Context, module string) error {
+func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
 	some, err := h.runs.choose([]string{module}, false)
 	if err == nil {
 		err = h.CanMove(module)
 	}
 	if err != nil {
-		return err
+		return since, err
 	}
 	i, steady := some[0], context.WithoutCancel(ctx)
 	if !i.running {
 		h.runs.stop(some)
-		return some.down(steady) // a store that was busy at the stop is still open
+		return time.Now(), some.down(steady) // a store that was busy at the stop is still open
 	}
-	if err := i.hold(ctx); err != nil {
+	if since, err = i.hold(ctx); err != nil {
 		err = errors.Join(err, i.resume(steady))
 		h.Events().Wake(module)
-		return err
+		return since, err
 	}
 	i.unseen = true
 	h.runs.hold(module)
@@ -95,9 +96,9 @@ func (h *Host) Hold(ctx context.Context, module string) error {
 		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
 	}
 	if err := some.close(steady); err != nil {
-		return errors.Join(fmt.Errorf("close the database of module %s: %w", module, err), h.StartModules(steady, module))
+		return since, errors.Join(fmt.Errorf("close the database of module %s: %w", module, err), h.StartModules(steady, module))
 	}
-	return nil
+	return since, nil
 }
 
 // Remove takes a stopped or a prepared module off this node. Its data stays where it is. Remove does nothing to any other module.
@@ -118,29 +119,30 @@ func (h *Host) Remove(module string) {
 //
 // Calls come last, because a handler of an event may call the module, from any node. Such a call would wait for the hand-over, and the
 // hand-over for the handler.
-func (i *instance) hold(ctx context.Context) error {
+func (i *instance) hold(ctx context.Context) (since time.Time, err error) {
 	one := instances{i}
 	one.stopInlets()
 	for _, o := range i.Outboxes {
 		if err := o.Hold(ctx); err != nil {
-			return err
+			return since, err
 		}
 	}
 	one.stopRouters()
 	if err := ctx.Err(); err != nil {
-		return err
+		return since, err
 	}
+	since = time.Now()
 	wait, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	// Requests before calls: a handler may call its own module.
-	err := i.adapter.Hold(wait, i.name)
+	err = i.adapter.Hold(wait, i.name)
 	if err == nil {
 		err = i.dispatcher.Hold(wait, i.name)
 	}
 	if err == nil || ctx.Err() != nil {
-		return ctx.Err()
+		return since, ctx.Err()
 	}
-	return status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", i.name, holdTimeout, err)
+	return since, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", i.name, holdTimeout, err)
 }
 
 // resume undoes hold, calls first.

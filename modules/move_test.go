@@ -39,6 +39,11 @@ func lone(t *testing.T, p modules.Placement, node ...fx.Option) (h *modules.Host
 	return h
 }
 
+func hold(ctx context.Context, h *modules.Host, module string) error {
+	_, err := h.Hold(ctx, module)
+	return err
+}
+
 // secretHook is a hook whose secret cannot be read while missing is set.
 type secretHook struct{ missing *error }
 
@@ -78,10 +83,10 @@ func TestOnlyAPlacedModuleShows(t *testing.T) {
 		modulestest.Refused(t, h.Prepare(t.Context(), "a"), status.Conflict, "module_here")
 		h.Remove("a") // it runs
 		shows(1)
-		require.NoError(t, h.Hold(t.Context(), "a"))
+		require.NoError(t, hold(t.Context(), h, "a"))
 		require.NoError(t, h.StartModules(t.Context(), "a"))
 		shows(1)
-		require.NoError(t, h.Hold(t.Context(), "a"))
+		require.NoError(t, hold(t.Context(), h, "a"))
 		h.Remove("a")
 		shows(0)
 	}
@@ -103,7 +108,7 @@ func TestModulesThatCannotComeLeaveTheStartAlone(t *testing.T) {
 	} {
 		require.Contains(t, modulestest.Refused(t, h.Prepare(t.Context(), module), status.Conflict, "module_not_movable").Message, why)
 	}
-	modulestest.Refused(t, h.Hold(t.Context(), "giver"), status.Conflict, "module_not_movable")
+	modulestest.Refused(t, hold(t.Context(), h, "giver"), status.Conflict, "module_not_movable")
 	modulestest.Refused(t, h.CanMove("other"), status.NotFound, "no_such_module")
 	require.Contains(t, modulestest.Refused(t, h.Prepare(t.Context(), "panics"), status.Conflict, "module_not_wired").Message, "no luck")
 	require.Equal(t, []string{"giver"}, h.Placed())
@@ -134,7 +139,7 @@ func TestModuleThatFailsOnArrivalCanLeaveAgain(t *testing.T) {
 	require.NoError(t, h.Prepare(t.Context(), "a"))
 	require.ErrorContains(t, h.StartModules(t.Context(), "a"), "no luck")
 	require.ErrorContains(t, h.Check(t.Context())["a"], "no luck")
-	require.NoError(t, h.Hold(t.Context(), "a"))
+	require.NoError(t, hold(t.Context(), h, "a"))
 	h.Remove("a")
 	require.Empty(t, h.Check(t.Context()))
 }
@@ -184,7 +189,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 			go hang()
 			synctest.Wait()
 			began := time.Now()
-			require.Contains(t, modulestest.Refused(t, h.Hold(t.Context(), "a"), status.Conflict, "module_busy").Message, want)
+			require.Contains(t, modulestest.Refused(t, hold(t.Context(), h, "a"), status.Conflict, "module_busy").Message, want)
 			require.Equal(t, 1500*time.Millisecond, time.Since(began))
 			call("")
 			release <- struct{}{}
@@ -193,8 +198,8 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 		go call("poll")
 		go request(true)
 		synctest.Wait()
-		began := time.Now()
-		require.NoError(t, h.Hold(t.Context(), "a"))
+		began, err := h.Hold(t.Context(), "a")
+		require.NoError(t, err)
 		require.Zero(t, time.Since(began), "a long poll and a stream end at once")
 		require.Empty(t, h.Check(t.Context()))
 		<-time.After(10 * time.Second)
@@ -230,7 +235,7 @@ func TestEventsFlowAfterAHoldIsGivenUp(t *testing.T) {
 		first <- err
 	}()
 	<-inside
-	require.ErrorIs(t, h.Hold(ctx, "shop"), context.Canceled)
+	require.ErrorIs(t, hold(ctx, h, "shop"), context.Canceled)
 	close(release)
 	require.NoError(t, <-first)
 	_, err := sells(t.Context(), ring{Bell: "k", N: 2})

@@ -143,7 +143,7 @@ func (s *site) move(module string, from, to *siteNode) {
 	t := s.t
 	t.Helper()
 	require.NoError(t, to.Prepare(t.Context(), module))
-	require.NoError(t, from.Hold(t.Context(), module))
+	require.NoError(t, hold(t.Context(), from.Host, module))
 	from.Remove(module)
 	require.NoError(t, to.StartModules(t.Context(), module))
 	s.announce(module, to)

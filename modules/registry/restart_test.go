@@ -42,7 +42,8 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 		synctest.Wait()
 		require.Empty(t, polled)
 
-		require.NoError(t, h.Hold(t.Context(), m.Name), "the long poll ends")
+		_, err = h.Hold(t.Context(), m.Name)
+		require.NoError(t, err, "the long poll ends")
 		require.NoError(t, <-polled)
 		h.Remove(m.Name)
 		require.Nil(t, desk.Load())

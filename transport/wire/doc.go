@@ -78,7 +78,8 @@
 // a go-away with the id of the last call of which it has read a frame. Calls up to that one are answered as ever;
 // later ones are not run, and the dialer knows it. The dialer acknowledges and begins no call after that. When
 // the acknowledgement is there and the last answer is written, the acceptor closes its direction and the dialer, who
-// has then read everything, the connection.
+// has then read everything, the connection. An acceptor that stays, and only wants its hello read again, names the
+// greatest id: every call before the acknowledgement is answered, and the dialer connects anew.
 //
 // Either side that hears nothing for a while sends a ping and closes when nothing at all comes back.
 package wire
