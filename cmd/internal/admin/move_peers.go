@@ -1,5 +1,30 @@
 package admin
 
+import (
+	"context"
+
+	"holon/transport/contract"
+	"holon/transport/rpc"
+)
+
+// The methods between the two nodes of a move. Neither need be an operator: the target takes only the messages that an operator has told it
+// to expect, and only from the node that was named.
+var (
+	SendMove = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	AskMove  = contract.Method[MoveQuery, MoveAnswer]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+)
+
+// MovePeers calls those methods on other nodes.
+type MovePeers struct {
+	Send func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
+	Ask  func(ctx context.Context, node string, q MoveQuery) (MoveAnswer, error)
+}
+
+// NewMovePeers binds the methods to a link.
+func NewMovePeers(l rpc.Link) MovePeers {
+	return MovePeers{Send: rpc.BindAt(l, SendMove), Ask: rpc.BindAt(l, AskMove)}
+}
+
 // The paths at which the node that got a MoveOrder reaches the source and the target, as an operator.
 const (
 	MoveOfferPath  = "/move/offer"  // source: MoveOrder, returns MoveOffer
@@ -13,9 +38,8 @@ type MoveOffer struct {
 	Module  string `json:"module"`
 	From    string `json:"from"`
 	Release string `json:"release"`
-	// Engine is as in MovePlan. Schema is the module's on a database server.
+	// Engine is as in MovePlan.
 	Engine  string `json:"engine"`
-	Schema  string `json:"schema,omitempty"`
 	StoreID string `json:"store_id,omitempty"`
 	Bytes   int64  `json:"bytes"`
 	Stopped bool   `json:"stopped,omitempty"`
@@ -23,8 +47,6 @@ type MoveOffer struct {
 	Migrations map[string]int64 `json:"migrations,omitempty"`
 	// Settings are those of the module, its outlets and its inlets, with secrets hidden.
 	Settings map[string]string `json:"settings,omitempty"`
-	// Folder is a hash of the source's admin token. A target that finds the token in its own data dir shares that with the source.
-	Folder string `json:"folder"`
 	// SyncMS is how long the source's disk takes to sync, and CallMS how long a call to the target takes.
 	SyncMS float64 `json:"sync_ms"`
 	CallMS float64 `json:"call_ms"`
@@ -66,7 +88,7 @@ type MoveMessage struct {
 	Left int64 `json:"left,omitempty"`
 }
 
-// MoveAck answers a MoveMessage. Its fields are for MessageGiven.
+// MoveAck answers a MoveMessage. Its fields are for a message that makes the target start the module.
 type MoveAck struct {
 	// Starting says that the target is still at work, and wants the message again.
 	Starting bool `json:"starting,omitempty"`

@@ -22,7 +22,9 @@ var (
 	AskUndrain = contract.Method[UndrainRequest, UndrainReply]{Name: "node.undrain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
 )
 
-var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Methods: []contract.Described{AskStatus, AskPulse, AskEvents, AskDrain, AskUndrain, AskDesk, AskCommand}}
+var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Methods: []contract.Described{
+	AskStatus, AskPulse, AskEvents, AskDrain, AskUndrain, AskDesk, AskCommand, SendMove, AskMove,
+}}
 
 // StatusRequest asks for what /status tells.
 type StatusRequest struct{}

@@ -32,6 +32,7 @@ type API struct {
 	Events    *EventHandler
 	Gateway   *GatewayHandler
 	Level     *LevelHandler
+	Moves     *MoveHandler
 	Registry  *RegistryHandler
 	Restart   *RestartHandler
 	Schedules *ScheduleHandler
@@ -60,6 +61,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /schedules/run", a.Auth.verb("schedules run", ordered(a.Schedules.runSchedule)))
 	mux.HandleFunc("POST /drain", a.Auth.verb("drain", ordered(a.Drain.drainVerb)))
 	mux.HandleFunc("POST /undrain", a.Auth.verb("undrain", ordered(a.Drain.undrainVerb)))
+	mux.HandleFunc("POST "+admin.MovePath, a.serveMove)
 	mux.HandleFunc("POST /call", a.Calls.serve)
 	mux.HandleFunc("POST /backup", a.Auth.verb("backup", ordered(a.Backup)))
 	mux.HandleFunc("POST /user/promote", a.Auth.verb("user promote", ordered(a.Users.promote)))

@@ -30,6 +30,7 @@ func (a *API) mountDesks(mux *http.ServeMux) {
 	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
 	mux.HandleFunc("POST /restart", a.Auth.verb("restart", ordered(a.Restart.restart)))
 	a.Events.mountEvents(mux)
+	a.Moves.mountMoves(mux, a.Auth)
 }
 
 // ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
@@ -50,7 +51,7 @@ func (a *API) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (a
 	a.mountDesks(mux)
 	if _, known := mux.Handler(req); known == "" {
 		return admin.DeskReply{}, status.New(status.NotFound, "",
-			"%s /requests, /routes, /canary, /events, /log-level and /restart, not for %s %.64q", admin.DeskPaths, r.Method, r.Path)
+			"%s /requests, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.DeskPaths, r.Method, r.Path)
 	}
 	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
 	mux.ServeHTTP(answer, req)
@@ -91,13 +92,7 @@ func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
 	}
 	name := r.PathValue("node")
 	ask := admin.DeskRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, By: by}
-	var reply admin.DeskReply
-	if name == a.Node {
-		reply, err = a.ownDesk(r.Context(), ask, trusted)
-	} else {
-		ask.By += ", by way of node " + a.Node
-		reply, err = a.askDesk(r.Context(), name, ask, trusted)
-	}
+	reply, err := a.desk(r.Context(), name, ask, trusted)
 	if err != nil {
 		web.WriteProblem(w, r, aboutNode(err))
 		return
@@ -108,6 +103,15 @@ func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", reply.Type)
 	w.WriteHeader(reply.Status)
 	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
+}
+
+// desk has the node of that name answer a request, this one or another.
+func (a *API) desk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (admin.DeskReply, error) {
+	if name == a.Node {
+		return a.ownDesk(ctx, ask, trusted)
+	}
+	ask.By += ", by way of node " + a.Node
+	return a.askDesk(ctx, name, ask, trusted)
 }
 
 // askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.

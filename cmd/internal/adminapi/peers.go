@@ -21,6 +21,10 @@ func (a *API) OfferNode(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.AskCommand, func(ctx context.Context, r admin.DeskRequest) (admin.DeskReply, error) {
 			return a.ownDesk(ctx, r, true)
 		}),
+		rpc.Handle(admin.AskMove, a.Moves.Source.Answer),
+		rpc.Handle(admin.SendMove, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
+			return a.Moves.Target.Receive(ctx, rpc.PeerOf(ctx), m)
+		}),
 		rpc.Handle(admin.AskDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 			reply, err := a.Drain.drain(ctx, r)
 			reply.Calls = max(reply.Calls-1, 0) // this one does not count

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
@@ -25,6 +26,8 @@ type RestartHandler struct {
 	HoldBackups func() (release func(), ok bool)
 	Log         *slog.Logger
 
+	// busy is held during a restart.
+	busy sync.Mutex
 	// life ends with the node, not with a request: a client that hangs up must not leave a module stopped.
 	life context.Context
 	end  context.CancelFunc
@@ -32,21 +35,17 @@ type RestartHandler struct {
 
 // Start allows restarts.
 func (h *RestartHandler) Start(ctx context.Context) error {
-	if err := h.Runs.Lock(ctx); err != nil {
-		return err
-	}
-	defer h.Runs.Unlock()
+	h.busy.Lock()
+	defer h.busy.Unlock()
 	h.life, h.end = context.WithCancel(context.WithoutCancel(ctx))
 	return nil
 }
 
 // Stop cancels the start of a module that is under way, and waits for it.
-func (h *RestartHandler) Stop(ctx context.Context) error {
+func (h *RestartHandler) Stop(context.Context) error {
 	h.end()
-	if err := h.Runs.Lock(context.WithoutCancel(ctx)); err != nil {
-		return err
-	}
-	h.Runs.Unlock()
+	h.busy.Lock()
+	defer h.busy.Unlock()
 	return nil
 }
 
@@ -54,10 +53,10 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, 
 	if err := h.Host.CanRestart(o.Module); err != nil {
 		return nil, err
 	}
-	if err := h.Runs.TryLock(); err != nil {
-		return nil, err
+	if !h.busy.TryLock() {
+		return nil, status.New(status.Conflict, "node_busy", "node %s is restarting a module: try again when that has ended", h.Node)
 	}
-	defer h.Runs.Unlock()
+	defer h.busy.Unlock()
 	unreserve, err := h.Runs.Reserve(o.Module, "restarting")
 	if err != nil {
 		return nil, err

@@ -85,9 +85,7 @@ func newNetwork(
 	}
 	for _, m := range s.Placement().All {
 		if s.Runs(m.Name) {
-			placed := placedModule(m)
-			placed.Shared = n.Server != nil && n.Server(m.Name) != nil
-			p.Modules = append(p.Modules, placed)
+			p.Modules = append(p.Modules, placedModule(m, n))
 		}
 	}
 	if w.cluster, err = cluster.New(p); err != nil {
@@ -100,8 +98,8 @@ func newNetwork(
 }
 
 // placedModule is what others are told of a module of this node.
-func placedModule(m modules.Module) cluster.Module {
-	out := cluster.Module{Name: m.Name, Major: m.Contract.Major}
+func placedModule(m modules.Module, n modules.Node) cluster.Module {
+	out := cluster.Module{Name: m.Name, Major: m.Contract.Major, Shared: n.Server != nil && n.Server(m.Name) != nil}
 	if m.HTTP != nil {
 		out.Version = m.HTTP.Version
 	}

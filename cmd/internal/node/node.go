@@ -62,6 +62,7 @@ type node struct {
 	member   *membership
 	claims   *homes.Claims
 	backups  *backups.Manager
+	moves    *adminapi.MoveHandler
 	modules  *adminapi.ModuleReporter
 	api      *adminapi.API
 	// continuous is nil without backup.to.
@@ -115,6 +116,9 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
 		{name: "restarts", start: n.api.Restart.Start, stop: n.api.Restart.Stop, budget: n.boot.stopTimeout},
 		{name: "readiness", start: n.state.AnnounceReady, stop: n.state.AnnounceStopping, budget: grace + 2*time.Second},
+		// Last, because a module that comes is announced by a node that is ready.
+		{name: "moves to this node", start: n.moves.Target.Start, stop: stopping(n.moves.Target.Stop), budget: n.boot.stopTimeout},
+		{name: "moves from this node", start: n.moves.Source.Start, stop: stopping(n.moves.Source.Stop), budget: n.boot.stopTimeout},
 	})
 	n.refused = n.claims.Refused()
 	return stopped, adviseStart(n.explainReplaced(ctx, err), n.settings, host.Stores())

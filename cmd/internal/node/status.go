@@ -27,6 +27,7 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 		Traces: n.traces.Where, Process: processStatus(n.public.Server()), Pulled: admin.PullsOf(n.graph.Guards.States()),
 	}
 	out.Backup, out.BackupFault = n.backups.Last()
+	out.Modules, out.Moves = []admin.ModuleStatus{}, n.moves.Journal.Unfinished()
 	out.Continuous = n.continuous.Status()
 	if !out.Ready && !n.state.SendsAway() {
 		out.WaitsFor = n.state.Awaited()

@@ -72,6 +72,9 @@ func (n *node) wire(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("register backup metrics: %w", err)
 	}
+	if n.moves, err = n.newMoves(); err != nil {
+		return err
+	}
 	if n.outside.OwnsProcess {
 		g.Gatherer = telemetry.WithDefaultMetrics(g.Gatherer, n.log)
 	}
@@ -95,6 +98,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: n.state}
 	counter := &pulse.Counter{
 		Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: n.modules.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
+		Moves: n.moves.Journal.Unfinished,
 	}
 	monitor := &pulse.Monitor{
 		Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.Advice(), Log: n.log,
@@ -118,6 +122,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		},
 		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
 		Level:     &adminapi.LevelHandler{Level: n.level},
+		Moves:     n.moves,
 		Registry:  services,
 		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, Runs: n.runs, Ready: n.state.Ready, HoldBackups: n.backups.Hold, Log: n.log},
 		Schedules: &adminapi.ScheduleHandler{Host: g.Host},

@@ -1,4 +1,4 @@
-// Package runs lets restarts and moves take turns at starting and stopping the modules of a running node.
+// Package runs has what restarts and moves share: each has a module to itself, and starts it in the same way.
 package runs
 
 import (
@@ -9,14 +9,11 @@ import (
 	"holon/transport/status"
 )
 
-// Control has two locks. A module is reserved for all of a restart or a move, which may take hours. The host is locked only while a module
-// starts or stops, because it does one such thing at a time.
+// Control knows which modules of a running node are being restarted or moved.
 type Control struct {
 	node  string
 	host  Host
 	state State
-	// turn is full while the host is locked.
-	turn chan struct{}
 
 	mu sync.Mutex
 	// reserved says what happens to each module.
@@ -35,7 +32,7 @@ type State interface {
 
 // NewControl returns the control of the node with that name.
 func NewControl(node string, host Host, state State) *Control {
-	return &Control{node: node, host: host, state: state, turn: make(chan struct{}, 1), reserved: make(map[string]string)}
+	return &Control{node: node, host: host, state: state, reserved: make(map[string]string)}
 }
 
 // Reserve keeps other restarts and moves from a module until release is called. doing is a verb for their error, such as "moving".
@@ -53,34 +50,11 @@ func (c *Control) Reserve(module, doing string) (release func(), err error) {
 	}), nil
 }
 
-// Lock waits until no other module starts or stops.
-func (c *Control) Lock(ctx context.Context) error {
-	select {
-	case c.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// TryLock is Lock for a caller that does not wait.
-func (c *Control) TryLock() error {
-	select {
-	case c.turn <- struct{}{}:
-		return nil
-	default:
-		return status.New(status.Conflict, "node_busy", "node %s is restarting a module: try again when that has ended", c.node)
-	}
-}
-
-// Unlock ends the turn that Lock or TryLock has begun.
-func (c *Control) Unlock() { <-c.turn }
-
 // quickStart is how long a start may take before other nodes are told that the module is away. That news and its correction would take
 // longer than a quick start, and calls wait meanwhile.
 const quickStart = time.Second
 
-// Start starts a module and tells other nodes how that went. The caller has locked the host.
+// Start starts a module that the caller has reserved, and tells other nodes how that went.
 func (c *Control) Start(ctx context.Context, module string) error {
 	if err := ctx.Err(); err != nil {
 		return err

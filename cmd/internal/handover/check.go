@@ -1,0 +1,234 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+// The engines of a plan beside the address of a server.
+const (
+	engineFile = "file"
+	engineNone = "none"
+)
+
+// describeStore returns what this node has of a placed or a prepared module.
+func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
+	o = admin.MoveOffer{Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.Settings(module)}
+	db := p.Modules.Store(module)
+	if db == nil {
+		return o, nil
+	}
+	if o.Migrations, err = db.Versions(); err != nil {
+		return o, err
+	}
+	if db.Shared() {
+		o.Engine, o.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
+		return o, nil
+	}
+	o.Engine = engineFile
+	if info, err := os.Stat(filepath.Join(p.Node.DataDir, storage.FileOf(module))); err == nil {
+		o.Bytes = info.Size()
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return o, err
+	}
+	// A young file is mostly in its journal.
+	if info, err := os.Stat(filepath.Join(p.Node.DataDir, storage.FileOf(module)+"-wal")); err == nil {
+		o.Bytes = max(o.Bytes, min(info.Size(), batchSize))
+	}
+	o.StoreID, err = storeIDOf(p, module)
+	return o, err
+}
+
+// storeIDOf returns the id of a placed module's store, also of one that could not be opened.
+func storeIDOf(p *Params, module string) (string, error) {
+	db := p.Modules.Store(module)
+	switch {
+	case db == nil:
+		return "", nil
+	case db.StoreID() != "" || db.Shared():
+		return db.StoreID(), nil
+	default:
+		return storage.Remembered(p.Node.DataDir, module)
+	}
+}
+
+// plan compares an offer with the module as this node has prepared it.
+func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
+	out := admin.MovePlan{Module: o.Module, From: o.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: o.Engine, Bytes: o.Bytes}
+	own, err := describeStore(p, o.Module)
+	if err == nil {
+		err = checkEngine(ctx, p, o, own)
+	}
+	if err == nil {
+		out.Room, err = room(p.Node.DataDir, p.MinFree)
+	}
+	if err != nil {
+		return out, err
+	}
+	switch {
+	case o.Engine != engineFile:
+	case p.Book.SharesDir(o.From):
+		out.Kind = admin.MoveLock
+	default:
+		out.Kind = admin.MoveCopy
+		if err := p.Book.CanReceive(o.Module); err != nil {
+			return out, err
+		}
+		if err := checkRoom(p.Node.DataDir, o.Bytes, p.MinFree); err != nil {
+			return out, err
+		}
+	}
+	migrations, err := compareMigrations(o, own, out.To)
+	if err != nil {
+		return out, err
+	}
+	if migrations != "" {
+		when := "while calls wait. Calls fail if that takes more than 4 s"
+		if out.Kind == admin.MoveNoFiles || o.Stopped {
+			when = "when it starts the module"
+		}
+		out.Warnings = append(out.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
+			out.To, migrations, when, o.From))
+	}
+	if names := differing(o.Settings, own.Settings); len(names) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("These settings differ, and those of node %s will count: %s.", out.To, strings.Join(names, ", ")))
+	}
+	if o.Stopped {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
+	}
+	return out, estimate(&out, o, p.Node.DataDir, migrations != "")
+}
+
+// checkEngine refuses a target that would not have the source's data.
+func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
+	const same = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
+	onServer := func(o admin.MoveOffer) bool { return o.Engine != engineFile && o.Engine != engineNone }
+	if !onServer(o) || !onServer(own) {
+		if o.Engine == own.Engine {
+			return nil
+		}
+		return refuse(same, "for %s, node %s has %s and node %s has %s", o.Module, o.From, engineInWords(o.Engine), p.Node.Name, engineInWords(own.Engine))
+	}
+	// Two machines may know one server by different addresses, so the store decides.
+	storeID, err := storeOnServer(ctx, p, o.Module)
+	if err == nil && o.StoreID != "" && storeID != o.StoreID {
+		return refuse(same, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
+	}
+	return err
+}
+
+func engineInWords(engine string) string {
+	switch engine {
+	case engineFile:
+		return "a file"
+	case engineNone:
+		return "no storage"
+	default:
+		return "the database at " + engine
+	}
+}
+
+// storeOnServer returns the id of the store that this node's database server has of a module, "" for none.
+func storeOnServer(ctx context.Context, p *Params, module string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.Limits.Call)
+	defer cancel()
+	server := p.Node.Server(module)
+	schema, err := server.Schema(module)
+	if err != nil {
+		return "", err
+	}
+	pool := server.Database.Open(postgres.Role{Schema: schema, Name: "holon move", Loose: true}, 1)
+	standing, err := server.StandingOf(ctx, pool, module)
+	if err = errors.Join(err, pool.Close()); err != nil {
+		return "", refuse("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
+	}
+	return standing.StoreID, nil
+}
+
+// compareMigrations refuses a target that lacks migrations of the source, and names those that only the target has.
+func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
+	for _, part := range slices.Sorted(maps.Keys(o.Migrations)) {
+		if has, knows := o.Migrations[part], own.Migrations[part]; has > knows {
+			return "", refuse("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
+				to, own.Release, part, knows, o.From, o.Release, has)
+		}
+	}
+	var parts []string
+	for _, part := range slices.Sorted(maps.Keys(own.Migrations)) {
+		if has, knows := o.Migrations[part], own.Migrations[part]; knows > has {
+			parts = append(parts, fmt.Sprintf("%s from %d to %d", part, has, knows))
+		}
+	}
+	return strings.Join(parts, ", "), nil
+}
+
+// differing returns the keys that only one of two maps has, or both with different values.
+func differing(a, b map[string]string) (keys []string) {
+	for _, m := range []map[string]string{a, b} {
+		for key := range m {
+			if a[key] != b[key] {
+				keys = append(keys, key)
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds.
+const (
+	sourceSyncs, targetSyncs, pauseCalls = 10, 14, 4
+	restartMS                            = 40
+)
+
+// estimate fills in the expected pause.
+func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) error {
+	switch {
+	case out.Kind == admin.MoveNoFiles:
+		out.PauseBasis = "the module starts on the target before it stops on the source"
+		return nil
+	case o.Stopped:
+		out.PauseBasis = "the module is stopped, so no call waits for the move"
+		return nil
+	}
+	syncMS, err := timeSync(dataDir)
+	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
+	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls add their time",
+		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
+	if migrates {
+		out.PauseBasis += ", and so do the migrations"
+	}
+	return err
+}
+
+// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three.
+func timeSync(dir string) (float64, error) {
+	f, err := os.CreateTemp(dir, ".sync-*")
+	if err != nil {
+		return 0, err
+	}
+	err = os.Remove(f.Name())
+	var times [3]time.Duration
+	for i := 0; i < len(times) && err == nil; i++ {
+		began := time.Now()
+		if _, err = f.Write(make([]byte, 4096)); err == nil {
+			err = f.Sync()
+		}
+		times[i] = time.Since(began)
+	}
+	slices.Sort(times[:])
+	return milliseconds(times[1]), errors.Join(err, f.Close())
+}

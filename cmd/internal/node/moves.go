@@ -1,0 +1,34 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/adminapi"
+	"holon/cmd/internal/handover"
+	"holon/modules"
+	"holon/transport/contract"
+)
+
+// newMoves makes the two sides of the moves to and from this node.
+func (n *node) newMoves() (*adminapi.MoveHandler, error) {
+	s, g, members := n.settings, n.graph, n.graph.Network.cluster
+	p := &handover.Params{
+		Node: n.identity, MinFree: int64(s.Config.Data.MinFree), Book: n.book, Journal: handover.NewJournal(n.log),
+		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: n.runs.Reserve, HoldBackups: n.backups.Hold, Limits: handover.DefaultLimits,
+		Modules: &handover.Local{
+			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: n.state, Runs: n.runs,
+			Allows: n.credentials.Allows, Left: n.continuous.Left, Log: n.log,
+			Announcement: func(module string) cluster.Module {
+				all := s.Program.Modules
+				return placedModule(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], n.identity)
+			},
+		},
+	}
+	if err := g.Metrics.Register(p.Journal); err != nil {
+		return nil, fmt.Errorf("register metrics of moves: %w", err)
+	}
+	return &adminapi.MoveHandler{Source: handover.NewSource(p), Target: handover.NewTarget(p), Journal: p.Journal, View: members.View}, nil
+}
