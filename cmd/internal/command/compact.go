@@ -77,6 +77,9 @@ func storedIn(ctx context.Context, dir string, only []string, verb string) ([]st
 			stored = append(stored, module)
 		}
 	}
+	if err := refuseMoved(dir, only); err != nil {
+		return nil, err
+	}
 	if len(stored) == 0 {
 		return nil, exit.Errorf("name the folder that has the data with --data-dir", "no module has data in %s", dir)
 	}

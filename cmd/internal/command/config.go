@@ -41,6 +41,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 			}
 			if wrong == nil {
 				tellAddress(c, s)
+				afterMoves(c, s)
 			}
 			// What was understood is shown beside what was not: that is what the command is for.
 			if output == "json" {
@@ -99,6 +100,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			if s.Token, err = s.TokenOfEnvironment(); err != nil {
 				return err
 			}
+			s = afterMoves(c, s)
 			if err := node.Validate(c.Context(), s); err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/moves"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -119,6 +120,9 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	if _, err := os.Stat(p.dir); err != nil && p.toServer() {
 		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
 	}
+	if modules, err = withoutMoved(c, p, modules); err != nil {
+		return err
+	}
 	mover, err := move.Begin(move.Params{
 		DataDir: p.dir, Server: p.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
@@ -144,6 +148,9 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	var done []move.Result
 	for _, module := range modules {
 		r, err := one(c.Context(), module)
+		if err == nil && !p.toServer() && r.StoreID != "" {
+			err = moves.Returned(p.dir, s.Program.Version, []string{module})
+		}
 		if err != nil {
 			return errors.Join(p.refused(err, s, module), p.print(c, done))
 		}

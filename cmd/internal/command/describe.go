@@ -102,6 +102,8 @@ func newDescribe(e program.Environment) *cobra.Command {
 			}
 			if now != nil {
 				s.Placed, _ = placedOn(now, e.Program)
+			} else {
+				s = afterMoves(c, s)
 			}
 			api, err := node.Inspect(s)
 			if err != nil {

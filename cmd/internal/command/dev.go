@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,6 +36,9 @@ func newDev(e program.Environment) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.LoadSettings(c, e)
+			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, configs.None) {
+				return exit.Misuse(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
+			}
 			if plan && err == nil {
 				return dev.PlanOf(s).Print(e.Out)
 			}

@@ -2,6 +2,7 @@ package homes
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 
@@ -62,7 +63,7 @@ func (c *Claims) Unsettle(ctx context.Context) error {
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })
 		if at < 0 {
-			return nil
+			return errors.New("the node no longer has that store") // the cluster must not hear of a mark that nobody has kept
 		}
 		return stores[at].Settle(ctx, h.Settled, h.Mark)
 	})

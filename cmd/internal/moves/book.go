@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
 	"holon/modules/storage"
 	"holon/transport/formats"
@@ -69,7 +68,7 @@ func (b *Book) Records() (Records, error) {
 
 // SharesDir reports whether another node that is running has this data dir too.
 func (b *Book) SharesDir(node string) bool {
-	return node != b.self.Name && filepath.IsLocal(node) && folder.InUse(filepath.Join(b.dir.path, admin.NodesDir, node))
+	return node != b.self.Name && filepath.IsLocal(node) && folder.InUse(b.dir.folderOf(node))
 }
 
 // Confirm records that the target has taken what this node has given.

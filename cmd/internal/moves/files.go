@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"holon/cmd/internal/admin"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
@@ -34,6 +35,8 @@ func (d dataDir) moved(module string) string {
 	return filepath.Join(d.path, MovedDir, storage.FileOf(module))
 }
 
+func (d dataDir) folderOf(node string) string { return filepath.Join(d.path, admin.NodesDir, node) }
+
 // exists reports whether there is a file. One that cannot be looked at counts as there, so that its use reports why.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
@@ -54,7 +57,7 @@ func (d dataDir) resolve(stored Records) Records {
 		case r.State == Taken && !here && d.leftByBackup(noted):
 			all = all.drop(r)
 		case r.Kind != Copy:
-		case r.State == giving && here:
+		case r.State == giving && (here || !exists(d.moved(r.Module))):
 			all = all.drop(r)
 		case r.State == giving:
 			all = all.decide(r, Given)

@@ -14,6 +14,8 @@ type Placement struct {
 	// Came are the moves of modules that run here although the flags do not name them. Left are those of modules that the flags name and
 	// that do not run here.
 	Came, Left Records
+	// Refused are the moves of modules that came here, and of which the cluster uses other data by now.
+	Refused Records
 	// Waiting are this node's moves that need an answer from another node.
 	Waiting Records
 	// Stranded are moves that have brought a module to the data dir which this node does not run, and no other that is running.
@@ -38,6 +40,10 @@ func (rs Records) Place(self Node, known []string) Placement {
 	for _, r := range rs {
 		switch {
 		case r.State != Taken || slices.Contains(self.Flags, r.Module):
+		case r.Refused:
+			if r.Node.Name == self.Name {
+				p.Refused = append(p.Refused, r)
+			}
 		case r.Node.Name == self.Name && slices.Contains(known, r.Module):
 			p.Came, p.Placed = append(p.Came, r), append(p.Placed, r.Module)
 		default:
@@ -58,7 +64,10 @@ func (p Placement) Lines() (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s came here %s at %s, and runs although -m does not name it", r.Module, how, r.At.Format(time.RFC3339)))
 	}
 	for _, r := range p.Left {
-		lines = append(lines, fmt.Sprintf("%s moved to node %s at %s, and does not run here", r.Module, r.To, r.At.Format(time.RFC3339)))
+		lines = append(lines, r.Departure()+", and does not run here")
+	}
+	for _, r := range p.Refused {
+		lines = append(lines, r.Module+" had moved here, and does not run: the cluster uses other data of it")
 	}
 	for _, r := range p.Waiting {
 		if r.State == Whole {
@@ -68,6 +77,11 @@ func (p Placement) Lines() (lines []string) {
 		}
 	}
 	return lines
+}
+
+// Departure says where a module went that was Given, and when.
+func (r Record) Departure() string {
+	return fmt.Sprintf("%s moved to node %s at %s", r.Module, r.To, r.At.Format(time.RFC3339))
 }
 
 func (r Record) forceCommand() string {
@@ -82,6 +96,10 @@ func (p Placement) Log(log *slog.Logger) {
 	for _, r := range p.Left {
 		log.Info("not running a module that has moved away", "module", r.Module, "to", r.To, "at", r.At,
 			"hint", "holon move "+r.Module+" --to NODE moves it again")
+	}
+	for _, r := range p.Refused {
+		log.Warn("not running a module that had moved here, because the cluster uses other data of it", "module", r.Module,
+			"hint", "to use the data here instead, stop the node that runs the module and start this one with --new-store "+r.Module)
 	}
 	for _, r := range p.Stranded {
 		log.Info("the data dir has a module that has moved here, and this node does not run it", "module", r.Module, "moved_to", r.Node.Name,

@@ -57,9 +57,11 @@ type Record struct {
 	// Confirmed says that the target has taken what was Given.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Forced says that the module was Taken without the word of its source.
-	Forced bool      `json:"forced,omitempty"`
-	At     time.Time `json:"at"`
-	Node   Node      `json:"node"`
+	Forced bool `json:"forced,omitempty"`
+	// Refused says that the cluster uses other data of a module that was Taken, so the node no longer adds it to its flags.
+	Refused bool      `json:"refused,omitempty"`
+	At      time.Time `json:"at"`
+	Node    Node      `json:"node"`
 	// Took are the IDs of the last moves by which the node got the module, this one included.
 	Took []string `json:"took,omitempty"`
 }
@@ -143,7 +145,7 @@ func (rs Records) decide(move Record, state State) (out Records) {
 	for _, r := range rs {
 		switch own := r.Node.Name == move.Node.Name; {
 		case r.Module != move.Module:
-		case own && r.State == Whole && move.Forced:
+		case r.State == Whole && move.Forced && (own || r.Kind != NoFiles):
 			move.Took = append(move.Took, r.ID)
 			continue
 		case own:

@@ -1,6 +1,9 @@
 package moves
 
-import "slices"
+import (
+	"path/filepath"
+	"slices"
+)
 
 // Restore tells a data dir what a node knew of moves when its backup was taken, so that the node runs the right modules with its old flags.
 // Call it after the stores are in place; restored are their modules. A record that the data dir has of the same node and module stays if
@@ -31,5 +34,18 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			all = append(all.without(same), r)
 		}
 		return all, nil
+	})
+}
+
+// Returned tells a data dir that a command has put the files of modules back which had moved away, as the same stores.
+func Returned(dir, release string, modules []string) error {
+	b := Open(dir, Node{}, release)
+	if !exists(filepath.Join(dir, File)) {
+		return nil
+	}
+	return b.update(func(all Records) (Records, error) {
+		return all.without(func(r Record) bool {
+			return r.State == Given && r.Kind == Copy && slices.Contains(modules, r.Module) && b.HasFile(r.Module)
+		}), nil
 	})
 }

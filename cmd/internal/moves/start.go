@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/folder"
 	"holon/modules/storage"
 )
@@ -47,6 +46,7 @@ func (b *Book) Start(ctx context.Context, p StartParams) (Placement, error) {
 		for i := range all {
 			if all[i].Node.Name == b.self.Name {
 				all[i].Node = b.self
+				all[i].Refused = all[i].Refused && !slices.Contains(p.NewStores, all[i].Module)
 			}
 		}
 		placement = all.Place(b.self, p.Known)
@@ -57,6 +57,28 @@ func (b *Book) Start(ctx context.Context, p StartParams) (Placement, error) {
 		return Placement{}, err
 	}
 	return placement, b.removePartials()
+}
+
+// Preview returns the modules that this node would run if it started now. It changes nothing.
+func (b *Book) Preview(known []string) (Placement, error) {
+	all, err := Read(b.dir.path)
+	if former := b.dir.formerName(all, b.self); former != "" && !exists(b.dir.folderOf(b.self.Name)) {
+		all = all.rename(former, b.self.Name)
+	}
+	return all.Place(b.self, known), err
+}
+
+// Refuse records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
+// flags or --new-store name them. Their files stay.
+func (b *Book) Refuse(modules []string) error {
+	return b.update(func(all Records) (Records, error) {
+		for i, r := range all {
+			if r.State == Taken && r.Node.Name == b.self.Name && slices.Contains(modules, r.Module) {
+				all[i].Refused = true
+			}
+		}
+		return all, nil
+	})
 }
 
 // finish does the file operations that are left of each record.
@@ -121,7 +143,7 @@ func (d dataDir) formerName(all Records, self Node) string {
 		return ""
 	}
 	r, _ := all.last(func(r Record) bool {
-		return r.Node.Host != self.Host && slices.Equal(r.Node.Flags, self.Flags) && !folder.InUse(filepath.Join(d.path, admin.NodesDir, r.Node.Name))
+		return r.Node.Host != "" && r.Node.Host != self.Host && slices.Equal(r.Node.Flags, self.Flags) && !folder.InUse(d.folderOf(r.Node.Name))
 	})
 	return r.Node.Name
 }

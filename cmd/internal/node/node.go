@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -212,7 +213,11 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	return homes.ExplainReplaced(context.WithoutCancel(ctx), fault, n.graph.Network.cluster.Lost(), n.identity.DataDir)
+	lost, modules := n.graph.Network.cluster.Lost(), slices.Clone(n.refused)
+	for _, taken := range lost {
+		modules = append(modules, taken.Module)
+	}
+	return n.leaveOut(homes.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.identity.DataDir), modules)
 }
 
 // adviseStart adds what to type next to the error of a start that could not use its data.

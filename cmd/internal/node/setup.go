@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
 	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/moves"
 	"holon/cmd/internal/ports"
@@ -60,6 +63,20 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 	b.placement.Log(b.log)
 	b.settings = s.With(b.placement.Placed)
 	return nil
+}
+
+// leaveOut has the next start go without those of the modules that only a move had placed here: no flag could take them away.
+func (b *basis) leaveOut(fault error, modules []string) error {
+	modules = slices.DeleteFunc(slices.Clone(modules), b.life.settings.Runs)
+	told, ok := errors.AsType[*exit.Error](fault)
+	if len(modules) == 0 || !ok {
+		return fault
+	}
+	if err := b.book.Refuse(modules); err != nil {
+		return errors.Join(fault, err)
+	}
+	told.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
+	return fault
 }
 
 func (b *basis) noteSettings(context.Context) error {

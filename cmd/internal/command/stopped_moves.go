@@ -1,0 +1,70 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
+	"holon/cmd/internal/moves"
+	"holon/cmd/internal/settings"
+)
+
+// afterMoves returns the settings with the modules that a node would run in their data dir, and says what moves have changed. Records
+// that cannot be read are no error: the settings may be for another machine or account.
+func afterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
+	dir := s.Config.Data.Dir
+	name, prefix, _ := credentials.ToldName(s) // a bundle that cannot be read is reported by others
+	if name == "" {
+		name, _ = folder.UsualName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
+	}
+	p, err := moves.Open(dir, s.Mover(prefix+name), s.Program.Version).Preview(s.Program.Names())
+	if err != nil {
+		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
+			fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
+		}
+		return s
+	}
+	for _, line := range p.Lines() {
+		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+":", line)
+	}
+	return s.With(p.Placed)
+}
+
+// refuseMoved returns an error if one of the modules has left a data dir with its data.
+func refuseMoved(dir string, modules []string) error {
+	if len(modules) == 0 {
+		return nil
+	}
+	records, err := moves.Read(dir)
+	for _, module := range modules {
+		if r, away := records.Away(module); away {
+			return exit.Errorf("type it in the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.Departure())
+		}
+	}
+	return err
+}
+
+// withoutMoved leaves the modules out of a copy to a server whose data has left the data dir, and says so.
+func withoutMoved(c *cobra.Command, p *copying, modules []string) ([]string, error) {
+	if !p.toServer() {
+		return modules, nil
+	}
+	if err := refuseMoved(p.dir, p.only); err != nil {
+		return nil, err
+	}
+	records, err := moves.Read(p.dir)
+	return slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
+		r, away := records.Away(module)
+		if away {
+			fmt.Fprintf(c.ErrOrStderr(), "%s: copy it from that node's data dir\n", r.Departure())
+		}
+		return away
+	}), err
+}
