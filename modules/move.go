@@ -66,9 +66,8 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	return nil
 }
 
-// Hold stops a module for a hand-over, with the shortest pause for its callers. First it finishes the module's events and inlets while calls
-// are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end. The time that it returns is when calls began
-// to wait.
+// Hold stops a module for a hand-over, with the shortest pause for its callers. First it ends the module's schedules, inlets and events while
+// calls are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end. It returns the time when calls began to wait.
 //
 // With an error the module serves as before; the reason is "module_busy" if calls did not end. Otherwise it is stopped and its database is
 // closed, and StartModules or Remove should follow: for ten seconds the module does not count as a fault of the node.
@@ -121,6 +120,9 @@ func (h *Host) Remove(module string) {
 // hand-over for the handler.
 func (i *instance) hold(ctx context.Context) (since time.Time, err error) {
 	one := instances{i}
+	for _, b := range i.books() {
+		b.Stop()
+	}
 	one.stopInlets()
 	for _, o := range i.Outboxes {
 		if err := o.Hold(ctx); err != nil {
@@ -157,6 +159,9 @@ func (i *instance) resume(ctx context.Context) error {
 	}
 	for _, r := range i.Inlets {
 		r.Start()
+	}
+	for _, b := range i.books() {
+		err = errors.Join(err, b.Start(ctx))
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest"
+	"holon/modules/storage/schedule"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -207,7 +208,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 	})
 }
 
-func TestEventsFlowAfterAHoldIsGivenUp(t *testing.T) {
+func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	t.Parallel()
 	var calls *rpc.Dispatcher
 	tr := &trade{settled: make(map[string][]int64)}
@@ -215,7 +216,10 @@ func TestEventsFlowAfterAHoldIsGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	release := make(chan struct{})
-	shop.Offer = fx.Options(shop.Offer, modules.CallMiddleware(func(l rpc.Link) []endpoint.Middleware {
+	ticked := make(chan struct{}, 1)
+	shop.Offer = fx.Options(shop.Offer, modules.Schedules(func() []schedule.Schedule {
+		return []schedule.Schedule{{Name: "shop.tick", Cron: "@yearly", Run: func(context.Context) error { ticked <- struct{}{}; return nil }}}
+	}), modules.CallMiddleware(func(l rpc.Link) []endpoint.Middleware {
 		return []endpoint.Middleware{func(next endpoint.Endpoint) endpoint.Endpoint {
 			return func(ctx context.Context, request any) (any, error) {
 				if request == (ring{Bell: "k", N: 1}) { // it outlasts the hold
@@ -241,4 +245,6 @@ func TestEventsFlowAfterAHoldIsGivenUp(t *testing.T) {
 	_, err := sells(t.Context(), ring{Bell: "k", N: 2})
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return len(tr.of("k")) == 2 }, 30*time.Second, time.Millisecond)
+	require.True(t, h.RunSchedule("shop.tick"))
+	<-ticked
 }

@@ -125,8 +125,10 @@ func (s *site) start(name string, placed ...string) *siteNode {
 	})
 	s.nodes = append(s.nodes, n)
 	require.NoError(t, n.StartModules(t.Context(), placed...))
-	for _, module := range placed {
-		s.announce(module, n)
+	for _, at := range s.nodes { // to the new node too
+		for _, module := range at.Placed() {
+			s.announce(module, at)
+		}
 	}
 	return n
 }
