@@ -123,10 +123,10 @@ func (c *compactor) fill(ctx context.Context, m *member, level int, upTo ltx.TXI
 	if err != nil {
 		return err
 	}
+	if len(have) > 0 { // they are written in order, and the first ones may be merged and deleted
+		done = have[len(have)-1].MaxTXID
+	}
 	for size := c.w.limits.levels[level-1].rounds; done < upTo; done += size {
-		if slices.ContainsFunc(have, func(f *ltx.FileInfo) bool { return f.MaxTXID == done+size }) {
-			continue
-		}
 		file, err := merge(ctx, m.replica, level, done+1, done+size)
 		if err != nil {
 			return err

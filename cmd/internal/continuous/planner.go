@@ -64,9 +64,9 @@ func (p planner) plan(ctx context.Context) {
 	default:
 	}
 	p.mu.Lock()
-	stores, current, next := maps.Clone(p.stores), p.current, p.next
+	stores, current, busy := maps.Clone(p.stores), p.current, p.next != nil || time.Now().Before(p.notBefore)
 	p.mu.Unlock()
-	if next != nil || ctx.Err() != nil {
+	if busy || ctx.Err() != nil {
 		return
 	}
 	why, needed := "none can go on", len(stores) > 0 && (current == nil || !current.covers(stores))
@@ -134,78 +134,90 @@ func (p planner) launch(ctx context.Context, s *stream) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	p.streams.Go(func() {
 		defer s.cancel(nil)
-		p.ended(s, s.run(ctx))
+		began := time.Now()
+		err := s.run(ctx)
+		p.ended(s, err, time.Since(began))
 	})
 }
 
 // published makes the next stream the current one.
 func (p planner) published(s *stream) {
+	if err := p.notes.published(s.g); err != nil { // the notes have it as unfinished, so a later generation follows it too
+		p.Log.Warn("the generation of the continuous backup is valid, but was not noted in the data dir", "err", err)
+	}
 	p.mu.Lock()
 	if p.current != nil {
 		p.current.cancel(errOutdated)
 	}
 	p.current, p.next = s, nil
 	p.mu.Unlock()
-	if err := p.notes.published(s.g); err != nil { // the notes have it as unfinished, so a later generation follows it too
-		p.Log.Warn("the generation of the continuous backup is valid, but was not noted in the data dir", "err", err)
-	}
 	p.Log.Info("the continuous backup has a full copy, and follows the changes", "at", s.g.Address(),
 		"took", time.Since(s.g.Began).Round(time.Millisecond).String())
 	p.faults.report(taskCopy, nil)
 	p.news.Send()
 }
 
-// ended releases a stream, and remembers how far it came.
-func (p planner) ended(s *stream, err error) {
+// maxRest bounds the pause after a full copy that has failed. It is ten times as long as the copy took.
+const maxRest = 10 * time.Minute
+
+// ended releases a stream.
+func (p planner) ended(s *stream, err error, took time.Duration) {
 	p.changing.Lock()
 	defer p.changing.Unlock()
-	unusable, rival := errors.Is(err, errLost), errors.Is(err, errRival)
-	members, _ := s.state()
+	defer p.news.Send()
 	p.mu.Lock()
-	lacking, wasCurrent := earlier(s.lacking(), time.Now()), p.current == s
-	for _, m := range members {
-		switch d, before := p.stores[m.module], p.saved[m.module]; {
-		case wasCurrent && (unusable || rival || d == nil || d.StoreID() != s.g.Stores[m.module]):
-			delete(p.saved, m.module)
-		case wasCurrent && err == nil:
-			p.saved[m.module] = time.Time{} // its store is closed, and the target has all
-		case wasCurrent:
-			p.saved[m.module] = lacking
-		case p.next == s && s.visible.Load() && !before.IsZero(): // it may have been published
-			p.saved[m.module] = earlier(before, lacking)
-		}
+	copying := p.next == s
+	failed := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutdated) &&
+		!(copying && errors.Is(err, storage.ErrChangesLost)) // a module is restarted or moved
+	if copying && failed {
+		p.notBefore = time.Now().Add(min(max(10*took, p.limits.look), maxRest))
 	}
-	if rival {
-		p.rival = s.g.ID
-	}
-	wasNext := p.next == s
-	if wasCurrent {
-		p.current = nil
-	} else if wasNext {
-		p.next = nil
-		if s.visible.Load() && p.current != nil { // a restore may prefer it, so what the current one writes would not count
-			p.current.hold(lacking)
-			p.current.cancel(errOutdated)
-		}
-	}
+	p.retire(s, err)
 	p.mu.Unlock()
 	for _, m := range s.members {
 		m.close()
 	}
-	if rival {
+	if errors.Is(err, errRival) {
 		err = errors.Join(err, p.notes.disown(s.g.ID))
 	}
-	switch {
-	case errors.Is(err, errReplaced):
+	if errors.Is(err, errReplaced) {
 		p.cancel(err)
 		p.Log.Warn("the continuous backup has ended", "why", err)
-	case err == nil, errors.Is(err, context.Canceled):
-	case errors.Is(err, errOutdated), wasNext && errors.Is(err, storage.ErrChangesLost):
-		p.news.Send()
-	default:
+	} else if failed {
 		p.faults.report(taskCopy, fmt.Errorf("%s cannot go on: %w", s.g.Address(), err))
-		if wasCurrent { // a copy that fails waits for the next look
-			p.news.Send()
+	}
+}
+
+// retire remembers how far a stream has come, for the lag. The caller holds mu.
+func (p planner) retire(s *stream, err error) {
+	members, _ := s.state()
+	lacking, rival := earlier(s.lacking(), time.Now()), errors.Is(err, errRival)
+	if rival {
+		p.rival = s.g.ID
+	}
+	switch s {
+	case p.current:
+		p.current = nil
+		if err == nil { // its stores are closed, and the target has all
+			lacking = time.Time{}
+		}
+		for _, m := range members {
+			if d := p.stores[m.module]; rival || errors.Is(err, errLost) || d == nil || d.StoreID() != s.g.Stores[m.module] {
+				delete(p.saved, m.module)
+			} else {
+				p.saved[m.module] = lacking
+			}
+		}
+	case p.next:
+		if p.next = nil; !s.visible.Load() {
+			return
+		}
+		// It may have been published. Then a restore prefers it, and what the current one writes does not count.
+		for module, at := range p.saved {
+			p.saved[module] = earlier(at, lacking)
+		}
+		if p.current != nil {
+			p.current.abandon(lacking)
 		}
 	}
 }

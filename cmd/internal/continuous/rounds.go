@@ -50,6 +50,8 @@ type rounds struct {
 	last archive.Instant
 	// held is the time of the oldest commit that is neither at the target nor in a follower, zero for none.
 	held time.Time
+	// abandoned is since when the rounds do not count any more, zero while they do.
+	abandoned time.Time
 }
 
 // state returns the members that have not left, and the last complete round.
@@ -97,7 +99,7 @@ func (m *member) close() {
 func (r *rounds) lacking() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	oldest := r.held
+	oldest := earlier(r.held, r.abandoned)
 	for _, m := range r.members {
 		if _, since := m.follower.Pending(); !m.left {
 			oldest = earlier(oldest, since)

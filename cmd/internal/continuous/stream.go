@@ -217,6 +217,14 @@ func (s *stream) finish(ctx context.Context) error {
 	})
 }
 
+// abandon ends the stream, and has its lag count from that time on at least.
+func (s *stream) abandon(since time.Time) {
+	s.mu.Lock()
+	s.abandoned = since
+	s.mu.Unlock()
+	s.cancel(errOutdated)
+}
+
 // covers reports whether the generation has all these modules.
 func (s *stream) covers(stores map[string]*storage.DB) bool {
 	for module := range stores {
@@ -238,7 +246,7 @@ func (s *stream) worn() string {
 		return "the clock was set back"
 	case last.TXID > s.w.limits.rounds:
 		return fmt.Sprintf("the last one has more than %d rounds", s.w.limits.rounds)
-	case last.At.Sub(time.UnixMilli(began)) > min(s.w.limits.age, s.w.Keep): // so an idle node keeps its generation
+	case last.At.Sub(time.UnixMilli(began)) > s.w.limits.age: // so an idle node keeps its generation
 		return "the last one is old"
 	}
 	return ""

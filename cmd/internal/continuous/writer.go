@@ -99,6 +99,8 @@ type Writer struct {
 	saved map[string]time.Time
 	// rival is the generation in which this node has met another.
 	rival archive.ID
+	// notBefore is when a full copy may begin after one has failed.
+	notBefore time.Time
 }
 
 // New makes a Writer and registers its metrics. It touches no file.
@@ -108,6 +110,7 @@ func New(p Params, r prometheus.Registerer) (*Writer, error) {
 		notes: &notes{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, of: map[string]archive.Note{}, gone: map[string]bool{}},
 		early: map[string]*storage.Follower{}, stores: map[string]*storage.DB{}, saved: map[string]time.Time{},
 	}
+	w.limits.age = min(w.limits.age, p.Keep)
 	w.history = &history{root: p.Target, notes: w.notes, faults: w.faults, log: p.Log}
 	return w, w.register(r)
 }
@@ -142,8 +145,7 @@ func (w *Writer) Follow(ctx context.Context, d *storage.DB) {
 		return
 	}
 	if m := current.member(module); m != nil && (!same || m.follower.Continue(ctx, d) != nil) {
-		current.hold(time.Now())
-		current.cancel(errOutdated)
+		current.abandon(time.Now())
 	}
 }
 
