@@ -44,6 +44,7 @@ func (f *folder) replicaURL(name string) string {
 
 // present fails if the folder is not there. Its error is never fs.ErrNotExist, which would say that only a file is missing.
 func (f *folder) present() error {
+	marked := f.marked.Load() // first: another write may make the marker at any time
 	_, err := os.Stat(f.address(markerName))
 	switch {
 	case err == nil:
@@ -57,7 +58,7 @@ func (f *folder) present() error {
 	if _, err := os.Stat(f.root); err != nil {
 		return fmt.Errorf("the folder %s does not exist: mount its disk, or create it with mkdir", f.root)
 	}
-	if f.marked.Load() {
+	if marked {
 		return fmt.Errorf("the file %s has gone, so the disk may no longer be mounted: mount it again; if the folder was emptied on purpose, "+
 			"create that file with touch", f.address(markerName))
 	}
