@@ -41,7 +41,7 @@ func (m Move) Advice() string {
 	return m.Sentence() + " → " + m.Next
 }
 
-// Moved is a module that a node runs or lacks because of a move, whatever its flags say. One of From and To is set.
+// Moved is a module that a node runs or lacks because of a move, whatever its flags say. To is set for one that it lacks.
 type Moved struct {
 	Module string `json:"module"`
 	From   string `json:"from,omitempty"`
@@ -54,7 +54,7 @@ func (m Moved) Sentence() string {
 		return fmt.Sprintf("%s was moved to node %s, and does not start here", m.Module, m.To)
 	}
 	if m.From == "" {
-		return m.Module + " was started here by a move, and starts here without -m"
+		return m.Module + " runs here because of a move, and starts here without -m"
 	}
 	return fmt.Sprintf("%s was moved here from node %s, and starts here without -m", m.Module, m.From)
 }

@@ -195,6 +195,8 @@ func (w *moveWatch) conclude() error {
 	case m.Step == admin.MoveFailed:
 		return exit.Errorf(cmp.Or(m.Next, "holon describe --cluster"), "the move has failed: %s. %s%s",
 			m.Error, when(m.Home != "", "Node "+m.Home+" has "+m.Module+". "), w.whoServes())
+	case m.Home != "" && m.Home != m.To:
+		return exit.Errorf(again, "%s has left node %s, but runs on node %s now, and not on node %s", m.Module, m.From, m.Home, m.To)
 	}
 	line := fmt.Sprintf("%s runs on node %s", m.Module, m.To)
 	if m.TookMS > 0 {

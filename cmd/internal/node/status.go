@@ -5,11 +5,13 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 	"syscall"
 	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/adminapi"
+	"holon/cmd/internal/moves"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/web"
@@ -28,6 +30,7 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	}
 	out.Backup, out.BackupFault = n.backups.Last()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, n.moves.Journal.Unfinished()
+	out.Moved = movedOf(n.life.settings.Placed, n.graph.Host.Placed(), n.placement, n.moves.Journal.All(), n.identity.Name)
 	out.Continuous = n.continuous.Status()
 	if !out.Ready && !n.state.SendsAway() {
 		out.WaitsFor = n.state.Awaited()
@@ -49,6 +52,28 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 		out.Registry = &s
 	}
 	n.modules.Report(ctx, &out, faults)
+	return out
+}
+
+// movedOf returns how the modules of the node self differ from its flags. The other node is that of the module's latest move, or else that
+// of its record at the start, so no disk is asked.
+func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.Moved) {
+	for _, module := range slices.Concat(placed, flags) {
+		r, _ := slices.Concat(start.Came, start.Left).Last(module)
+		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
+			r.From, r.To = latest[i].From, latest[i].To
+		}
+		switch runs, named := slices.Contains(placed, module), slices.Contains(flags, module); {
+		case runs && !named && r.To == self && r.From != self:
+			out = append(out, admin.Moved{Module: module, From: r.From})
+		case runs && !named:
+			out = append(out, admin.Moved{Module: module})
+		case named && !runs && r.To == self: // its way back has not succeeded
+			out = append(out, admin.Moved{Module: module, To: r.From})
+		case named && !runs:
+			out = append(out, admin.Moved{Module: module, To: r.To})
+		}
+	}
 	return out
 }
 
