@@ -49,6 +49,8 @@ type Generation struct {
 	formats.Mark
 	ID    ID        `json:"id"`
 	Began time.Time `json:"began"`
+	// Published is the time of Publish, which puts it into the file if it is zero.
+	Published time.Time `json:"published,omitzero"`
 	// Cluster is the id of the node's cluster.
 	Cluster string `json:"cluster,omitempty"`
 	// Stores has the store id of each module.
@@ -90,7 +92,11 @@ func (g *Generation) Publish(ctx context.Context) error {
 	if err := g.validate(); err != nil {
 		return fmt.Errorf("publish generation %s: %w", g.ID, err)
 	}
-	return g.create(ctx, GenerationFile, g)
+	file := *g
+	if file.Published.IsZero() {
+		file.Published = time.Now()
+	}
+	return g.create(ctx, GenerationFile, file)
 }
 
 // Modules returns all modules of the generation, in order.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ type Instant struct {
 type Span struct {
 	First Instant `json:"first"`
 	Last  Instant `json:"last"`
+	// Bytes is the size of the databases at the last instant.
+	Bytes int64 `json:"bytes"`
 }
 
 // Empty reports that there is no instant: the first copy of some module is not complete.
@@ -45,10 +48,12 @@ type index struct {
 	modules []string
 	// files are those of each module, by their last transaction.
 	files map[string][]*ltx.FileInfo
+	// damaged are the names of files that are left out of the listing.
+	damaged map[string]bool
 }
 
 func (g *Generation) index(ctx context.Context, modules []string) (*index, error) {
-	x := &index{g: g, modules: modules, files: map[string][]*ltx.FileInfo{}}
+	x := &index{g: g, modules: modules, files: map[string][]*ltx.FileInfo{}, damaged: map[string]bool{}}
 	for _, module := range modules {
 		if err := x.list(ctx, module); err != nil {
 			return nil, err
@@ -63,7 +68,7 @@ func (x *index) list(ctx context.Context, module string) error {
 	var files []*ltx.FileInfo
 	client := x.g.Replica(module).Client()
 	for level := 0; level <= litestream.SnapshotLevel; level++ {
-		found, err := litestream.FindLTXFiles(ctx, client, level, false, func(*ltx.FileInfo) (bool, error) { return true, nil })
+		found, err := litestream.FindLTXFiles(ctx, client, level, false, func(f *ltx.FileInfo) (bool, error) { return !x.damaged[nameOf(module, f)], nil })
 		if err != nil {
 			return fmt.Errorf("list the backup of module %s: %w", module, err)
 		}
@@ -98,16 +103,27 @@ func (x *index) common() (ids []ltx.TXID) {
 	return ids
 }
 
+// nameOf names an LTX file for people.
+func nameOf(module string, f *ltx.FileInfo) string {
+	return fmt.Sprintf("%s of module %s at level %d", ltx.FormatFilename(f.MinTXID, f.MaxTXID), module, f.Level)
+}
+
 // header reads the header of a module's file that ends with a transaction.
 func (x *index) header(ctx context.Context, module string, id ltx.TXID) (h ltx.Header, err error) {
+	err = fs.ErrNotExist
 	for _, f := range slices.Backward(x.files[module]) { // higher levels first: they are kept longer
-		if f.MaxTXID == id {
-			if h, err = litestream.FetchLTXHeader(ctx, x.g.Replica(module).Client(), f); err == nil {
-				return h, nil
-			}
+		if f.MaxTXID != id {
+			continue
+		}
+		h, err = litestream.FetchLTXHeader(ctx, x.g.Replica(module).Client(), f)
+		if err == nil && (h.Validate() != nil || h.MaxTXID != id) {
+			err = ltx.ErrInvalidFile
+		}
+		if err == nil {
+			return h, nil
 		}
 	}
-	return h, err
+	return ltx.Header{}, err
 }
 
 // instant reads the time of a common transaction. The times of the files say nothing: a copy of the backup has new ones.
@@ -129,5 +145,74 @@ func (x *index) span(ctx context.Context) (s Span, err error) {
 	if s.First, err = x.instant(ctx, ids[0]); err == nil {
 		s.Last, err = x.instant(ctx, ids[len(ids)-1])
 	}
+	if err == nil {
+		s.Bytes, err = x.size(ctx, s.Last.TXID)
+	}
 	return s, err
+}
+
+// size returns how large the databases are at a common transaction.
+func (x *index) size(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
+	for _, module := range x.modules {
+		h, err := x.header(ctx, module, id)
+		if err != nil {
+			return 0, fmt.Errorf("read the size of module %s in %s: %w", module, x.g.Address(), err)
+		}
+		bytes += int64(h.Commit) * int64(h.PageSize)
+	}
+	return bytes, nil
+}
+
+// search returns the newest common instant that is not after limit, or the newest of all for a zero limit. It is the zero Instant
+// if there is none. The times ascend, so it reads only a few headers.
+func (x *index) search(ctx context.Context, limit time.Time) (found Instant, err error) {
+	ids := x.common()
+	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
+		i, err := x.instant(ctx, ids[probe])
+		switch {
+		case err != nil:
+			return Instant{}, err
+		case limit.IsZero() || !i.At.After(limit):
+			found, low = i, probe+1
+		default:
+			high = probe
+		}
+	}
+	return found, nil
+}
+
+// missing names a module whose files end too early, and the transaction that it lacks. A crash amid a round leaves some
+// modules one transaction behind the others, but never more. module is empty if nothing is missing.
+func (x *index) missing(ctx context.Context) (module string, id ltx.TXID, err error) {
+	want := map[string]ltx.TXID{}
+	for _, m := range x.modules {
+		for _, other := range x.modules {
+			files := x.files[other]
+			if _, left := x.g.Left[m]; len(files) > 0 && other == m {
+				want[m] = max(want[m], files[len(files)-1].MaxTXID)
+			} else if len(files) > 0 && !left {
+				want[m] = max(want[m], files[len(files)-1].MaxTXID-1)
+			}
+		}
+	}
+	for _, m := range x.modules {
+		if x.reach(m) >= max(want[m], 1) {
+			continue
+		}
+		if err := x.list(ctx, m); err != nil { // a running node has written more while the others were listed
+			return "", 0, err
+		}
+		if x.reach(m) < max(want[m], 1) {
+			return m, x.reach(m) + 1, nil
+		}
+	}
+	return "", 0, nil
+}
+
+// reach is the last transaction that a module can be restored to.
+func (x *index) reach(module string) ltx.TXID {
+	if ends := x.reachable(module); len(ends) > 0 {
+		return ends[len(ends)-1].MaxTXID
+	}
+	return 0
 }

@@ -1,0 +1,156 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Choice is an instant of a history, ready to be fetched.
+type Choice struct {
+	Generation *Generation
+	Instant    Instant
+	// Newest says that the history has no later instant.
+	Newest bool
+	// Modules are those to restore.
+	Modules []string
+	// Left has the generation's modules that are on another node now. They are in Modules only if they were asked for.
+	Left map[string]Left
+	// Later are the modules that came to the node after the instant.
+	Later []string
+	// Skipped names the damaged files that Fetch could do without.
+	Skipped []string
+
+	history *History
+	limit   time.Time
+	index   *index
+}
+
+// RangeError says that a history has no instant for a time.
+type RangeError struct{ Asked, First, Last time.Time }
+
+func (e *RangeError) Error() string {
+	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", stamp(e.Asked), stamp(e.First), stamp(e.Last))
+}
+
+// LeftError says that all modules of a generation are on other nodes now.
+type LeftError struct {
+	Generation *Generation
+	Left       map[string]Left
+}
+
+func (e *LeftError) Error() string {
+	var moves []string
+	for _, m := range e.Generation.Modules() {
+		moves = append(moves, fmt.Sprintf("%s is on node %s", m, e.Left[m].To))
+	}
+	return fmt.Sprintf("all modules have left node %s: %s", e.Generation.ID.Node(), strings.Join(moves, ", "))
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// attempts is how often a reader starts again after a running node has deleted the files that it had listed.
+const attempts = 4
+
+// Choose returns the newest instant that is not after limit, or the newest of all for a zero limit.
+//
+// Errors: *RangeError, *LeftError, *DamagedError when files are missing between that instant and limit, and those of the target.
+func (h *History) Choose(ctx context.Context, limit time.Time) (c *Choice, err error) {
+	for range attempts {
+		if c, err = h.choose(ctx, limit); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return c, err
+}
+
+func (h *History) choose(ctx context.Context, limit time.Time) (best *Choice, err error) {
+	for i, g := range h.Generations {
+		if !limit.IsZero() && g.Began.After(limit.Add(overlap)) {
+			continue
+		}
+		c, err := h.open(ctx, g)
+		if err == nil {
+			c.limit = limit
+			err = c.find(ctx)
+		}
+		switch {
+		case best != nil: // the generation before may have gone on while the best one made its first copy
+			if err == nil && c.Instant.At.After(best.Instant.At) {
+				return c, nil
+			}
+			return best, nil
+		case err != nil:
+			return nil, err
+		case c.Instant.TXID != 0:
+			c.Newest = c.Newest && i == 0
+			if best = c; limit.IsZero() || c.Newest || limit.After(g.Published) {
+				return best, nil
+			}
+		}
+	}
+	if best != nil {
+		return best, nil
+	}
+	return nil, h.OutOfRange(ctx, limit)
+}
+
+// OutOfRange returns the *RangeError for a time.
+func (h *History) OutOfRange(ctx context.Context, asked time.Time) error {
+	first, last, err := h.Range(ctx)
+	if err != nil {
+		return err
+	}
+	return &RangeError{Asked: asked, First: first, Last: last}
+}
+
+// open decides which modules of a generation are restored, and lists their files.
+func (h *History) open(ctx context.Context, g *Generation) (c *Choice, err error) {
+	c = &Choice{Generation: g, history: h, Left: h.Left(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.only)))}
+	if len(h.only) == 0 {
+		c.Modules = slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := c.Left[m]; return left })
+		c.Later = slices.DeleteFunc(h.family()[0].Staying(), func(m string) bool { return g.Stores[m] != "" })
+	}
+	if len(c.Modules) == 0 {
+		return nil, &LeftError{Generation: g, Left: c.Left}
+	}
+	c.index, err = g.index(ctx, c.Modules)
+	return c, err
+}
+
+// find sets the instant. It stays zero if the generation begins after the limit.
+func (c *Choice) find(ctx context.Context) error {
+	module, lacks, err := c.index.missing(ctx)
+	if err != nil {
+		return err
+	}
+	if c.Instant, err = c.index.search(ctx, c.limit); err != nil {
+		return c.unreadable(ctx, err)
+	}
+	ids := c.index.common()
+	c.Newest = len(ids) == 0 || c.Instant.TXID == ids[len(ids)-1]
+	if module == "" || !c.Newest || !c.limit.IsZero() && (c.limit.Equal(c.Instant.At) || c.limit.Before(c.Generation.Began)) {
+		c.Newest = c.Newest && module == ""
+		return nil
+	}
+	return c.damaged(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, lacks))
+}
+
+// Follows returns what the generations of the restored data follow: the history, and what its node has written since.
+func (c *Choice) Follows() (ids []ID) {
+	for _, g := range c.history.family() {
+		ids = append(ids, g.ID)
+	}
+	return ids
+}
+
+// Moves returns the node's newest move records. They say where modules are now, whatever the instant.
+func (c *Choice) Moves() json.RawMessage { return c.history.family()[0].Moves }
+
+// Node is the node whose history it is. The generation may be older than the node's present name.
+func (c *Choice) Node() string { return c.history.Head().ID.Node() }
