@@ -43,7 +43,8 @@ func newBackup(e program.Environment) *cobra.Command {
 			"there yet. Writes pause for the milliseconds that it takes to fix the instant, and go on while the copy is written and\n" +
 			"verified. The folder gets its name only after that.\n\n" +
 			"--stopped backs up the files of a node that was stopped or killed. No node can start with them until the backup is done.\n" +
-			"--move does the same, and then sets the files aside, so that the old node cannot go on with them. Use it to move a module.",
+			"--move does the same, and then sets the files aside, so that the old node cannot go on with them. Use it to move a module.\n\n" +
+			"For a backup that follows every change, set backup.to. holon backup ls lists it, and holon backup verify proves either kind.",
 		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
 			"  holon backup --move --only order --to /backups/order    after its node has stopped",
 		Args: cobra.NoArgs,
@@ -72,6 +73,7 @@ func newBackup(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
 	b.at.addTo(c)
 	b.output.AddTo(c)
+	c.AddCommand(newBackupList(e), newBackupVerify(e))
 	return c
 }
 

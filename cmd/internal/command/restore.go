@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/backups"
+	"holon/cmd/internal/archive"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -24,12 +24,12 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
-	"holon/transport/formats"
 )
 
 // restoring is a restore as it was typed.
 type restoring struct {
 	from            string
+	at              instantFlag
 	only            []string
 	replace, dryRun bool
 	redeliver       bool
@@ -39,9 +39,12 @@ type restoring struct {
 func newRestore(e program.Environment) *cobra.Command {
 	var r restoring
 	c := &cobra.Command{
-		Use: "restore --from DIR", Short: "restore a backup into the data dir of a stopped node",
+		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
 		Long: "restore verifies a backup and copies it into a data dir whose nodes are stopped. It replaces existing data only with\n" +
 			"--replace, and deletes none of it: the old files move to a folder replaced-<time> in the data dir.\n\n" +
+			"--from is the folder that holon backup has made, or the address of a continuous backup: a folder or s3://bucket/prefix, with\n" +
+			"/NODE after it if it has several nodes. Without --from, restore reads backup.to. It brings all modules to the newest instant that\n" +
+			"they all have, or to the last one before --at.\n\n" +
 			"Events that had not reached all their subscribers when the backup was taken are delivered after the next start. A module\n" +
 			"remembers which events it has handled, for a day longer than delivery.keep, so none takes effect twice. If the backup is older\n" +
 			"than that, and has such events for a module that is not restored with it, restore refuses. --redeliver restores nevertheless:\n" +
@@ -49,28 +52,33 @@ func newRestore(e program.Environment) *cobra.Command {
 			"What the modules wrote after the backup is lost. restore names each subscriber that has handled later events, and says whether\n" +
 			"holon corrects it. --dry-run names them too.",
 		Example: "  holon restore --from /backups/2026-11-23-0300\n" +
-			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing",
+			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing\n" +
+			"  holon restore --from s3://bucket/holon/shop                the newest instant of node shop\n" +
+			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if r.from == "" {
-				return exit.Misuse(c, "restore needs --from DIR, the folder of a backup")
-			}
 			s, err := settings.LoadSettings(c, e)
 			if err != nil {
 				return err
 			}
+			if r.from == "" && s.Config.Backup.To == "" {
+				return exit.Misuse(c, "restore needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
+			}
+			reader := &backupReader{c: c, s: s, from: r.from, at: r.at}
+			defer reader.close()
 			if r.dryRun {
-				return r.verify(c, s)
+				return r.verify(c, s, reader)
 			}
 			log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
 			if err != nil {
 				return err
 			}
-			return r.do(c, s, log)
+			return r.do(c, s, reader, log)
 		},
 	}
 	onlyDataDir(c)
-	c.Flags().StringVar(&r.from, "from", "", "folder of the backup")
+	c.Flags().StringVar(&r.from, "from", "", "folder of a backup, or address of a continuous backup (default backup.to)")
+	r.at.addTo(c)
 	c.Flags().StringSliceVar(&r.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
@@ -79,33 +87,34 @@ func newRestore(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (r *restoring) verify(c *cobra.Command, s *settings.Settings) error {
-	m, err := backup.Verify(c.Context(), r.from)
+func (r *restoring) verify(c *cobra.Command, s *settings.Settings, reader *backupReader) error {
+	choice, err := reader.chooseForRestore(r.only, r.replace)
 	if err != nil {
-		return restoreRefused(err, r, "")
+		return err
 	}
+	return reader.prove(choice, func(folder string, m backup.Manifest) error { return r.report(c, s, choice, folder, m) })
+}
+
+// report says what a restore of a verified backup would do. The backup's files are in folder.
+func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archive.Choice, folder string, m backup.Manifest) error {
 	if err := r.known(m); err != nil {
 		return err
 	}
 	now := time.Now()
 	stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
-	ahead := stayed.ahead(c.Context(), r.from, m, s.Config.Data.Dir, now)
+	ahead := stayed.ahead(c.Context(), folder, m, s.Config.Data.Dir, now)
 	if r.output == "json" {
 		return text.PrintJSON(c, struct {
 			backup.Manifest
-			Ahead []subscriberAhead `json:"subscribers_ahead,omitempty"`
-		}{m, ahead})
-	}
-	of := "node " + m.Node
-	if m.Stopped {
-		of = "a stopped node"
+			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
+			Continuous *chosen           `json:"continuous,omitempty"`
+		}{m, ahead, chosenOf(choice)})
 	}
 	w := c.OutOrStdout()
-	fmt.Fprintf(w, "backup %s is good: %s as of %s\n\n", r.from, of, m.TakenAt.Format(time.RFC3339))
-	if err := writeStores(w, m); err != nil {
+	if err := writeGood(w, r.from, choice, m, r.at.Time); err != nil {
 		return err
 	}
-	writeLoss(w, m, ahead)
+	writeLoss(w, m, choice != nil, ahead)
 	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
 	stayed.writeCatchUp(w, m, r.modules(m), now)
 	return nil
@@ -129,66 +138,54 @@ func (r *restoring) known(m backup.Manifest) error {
 	return nil
 }
 
-func (r *restoring) do(c *cobra.Command, s *settings.Settings, log *slog.Logger) error {
+func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupReader, log *slog.Logger) error {
 	dir, now := s.Config.Data.Dir, time.Now()
-	m, err := backup.Read(r.from)
-	if err != nil {
-		return restoreRefused(err, r, dir)
+	var ahead []subscriberAhead
+	// review runs while the files are still there that are to be replaced.
+	review := func(folder string, m backup.Manifest) error {
+		if err := r.known(m); err != nil {
+			return err
+		}
+		stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
+		if err := stayed.check(m, r.modules(m), now); err != nil && !r.redeliver {
+			return err
+		}
+		ahead = stayed.ahead(c.Context(), folder, m, dir, now)
+		return nil
 	}
-	if err := r.known(m); err != nil {
-		return err
-	}
-	restored := r.modules(m)
-	stayed := othersThan(s.Program, restored, s.Config.Delivery.Keep)
-	if err := stayed.check(m, restored, now); err != nil && !r.redeliver {
-		return err
-	}
-	ahead := stayed.ahead(c.Context(), r.from, m, dir, now) // while the files are there that are to be replaced
-	done, err := backup.Restore(c.Context(), backup.RestoreParams{
-		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log,
+	p := backup.RestoreParams{
+		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, s.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
 			return eventlog.Rearm(ctx, db, now)
 		},
-	})
+	}
+	choice, err := reader.feed(&p, review)
 	if err != nil {
-		return restoreRefused(err, r, dir)
+		return err
+	}
+	done, err := backup.Restore(c.Context(), p)
+	if err != nil {
+		return reader.refused(err, choice, r.only)
+	}
+	if done.Finished {
+		choice = nil // the interrupted restore has chosen
 	}
 	if r.output == "json" {
 		return text.PrintJSON(c, struct {
 			backup.Restored
-			Ahead []subscriberAhead `json:"subscribers_ahead,omitempty"`
-		}{done, ahead})
+			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
+			Continuous *chosen           `json:"continuous,omitempty"`
+		}{done, ahead, chosenOf(choice)})
 	}
-	if err := writeRestored(c.OutOrStdout(), done, r, dir); err != nil {
+	w, restored := c.OutOrStdout(), r.modules(done.Manifest)
+	if err := writeRestored(w, done, p.From, choice, r.at.Time, dir); err != nil {
 		return err
 	}
-	writeLoss(c.OutOrStdout(), done.Manifest, ahead)
-	writeBrokersAhead(c.OutOrStdout(), admin.BrokersOf(s.Placement(), restored), m.TakenAt)
-	stayed.writeCatchUp(c.OutOrStdout(), done.Manifest, restored, now)
+	writeLoss(w, done.Manifest, p.Fetch != nil, ahead)
+	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), restored), done.Manifest.TakenAt)
+	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
+	writeClusterAdvice(w, choice, dir)
 	return nil
-}
-
-// restoreRefused adds the command to type next.
-func restoreRefused(err error, r *restoring, dir string) error {
-	if finished, ok := errors.AsType[*backup.FinishedError](err); ok {
-		refused := restoreRefused(finished.Err, r, dir)
-		text, code := exit.Explain(refused)
-		_, next, _ := strings.Cut(text, "\n  → ")
-		return &exit.Error{Code: code, Text: err.Error(), Next: next}
-	}
-	switch e := err; {
-	case isA[*formats.NewerError](e), isA[*storage.NewerStoreError](e):
-		return err // explain knows what to do
-	case isA[*backup.ExistsError](e):
-		return exit.Errorf(backups.RestoreCommand(r.from, dir, r.only)+"   (it moves them to a folder in the data dir)", "%v", err)
-	case isA[*backup.BadError](e):
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
-	case isA[*storage.UnfinishedRestoreError](e):
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
-	case isA[*backup.RoomError](e):
-		return exit.Errorf("free some space there, and repeat the command", "%v", err)
-	}
-	return err
 }
 
 func isA[E error](err error) bool {
@@ -196,13 +193,14 @@ func isA[E error](err error) bool {
 	return ok
 }
 
-func writeRestored(w io.Writer, done backup.Restored, r *restoring, dir string) error {
+func writeRestored(w io.Writer, done backup.Restored, from string, choice *archive.Choice, asked time.Time, dir string) error {
 	at := done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
-		fmt.Fprintf(w, "finished the interrupted restore of %s: %s now has the data of %s\n", r.from, dir, at)
+		fmt.Fprintf(w, "finished the interrupted restore of %s: %s now has the data of %s\n", from, dir, at)
 	} else {
-		fmt.Fprintf(w, "%s now has the data of %s, from %s\n", dir, at, r.from)
+		fmt.Fprintf(w, "%s now has the data of %s, from %s\n", dir, at, from)
 	}
+	writeChoice(w, choice, asked)
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

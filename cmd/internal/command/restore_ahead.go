@@ -93,10 +93,13 @@ func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module strin
 }
 
 // writeLoss says what a restore loses, and who has acted on it.
-func writeLoss(w io.Writer, m backup.Manifest, ahead []subscriberAhead) {
-	if m.Stopped {
+func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
+	switch {
+	case continuous:
+		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, text.Stamp(m.TakenAt))
+	case m.Stopped:
 		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber knows more.")
-	} else {
+	default:
 		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), backups.MoveAdvice)
 	}
 	for _, a := range ahead {

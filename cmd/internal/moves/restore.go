@@ -7,10 +7,11 @@ import (
 
 // Restore tells a data dir what a node knew of moves when its backup was taken, so that the node runs the right modules with its old flags.
 // Call it after the stores are in place; restored are their modules. A record that the data dir has of the same node and module stays if
-// it is newer. Calling it twice does no harm.
+// it is newer. A restored module no longer counts as given, unless another node of the data dir has taken it.
+// Calling it twice does no harm.
 func Restore(dir, release string, saved Records, restored []string) error {
 	saved = saved.where(Record.decided) // a backup has no copy that was on its way
-	if err := saved.check(); err != nil || len(saved) == 0 {
+	if err := saved.check(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, File)) {
 		return err
 	}
 	b := Open(dir, Node{}, release)
@@ -33,7 +34,10 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			}
 			all = append(all.without(same), r)
 		}
-		return all, nil
+		return all.without(func(r Record) bool {
+			_, taken := all.last(func(o Record) bool { return o.Module == r.Module && o.State == Taken })
+			return r.State == Given && slices.Contains(restored, r.Module) && !taken
+		}), nil
 	})
 }
 
