@@ -1,0 +1,244 @@
+package cluster_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cluster"
+	"holon/cluster/clustertest"
+)
+
+var orderModule = cluster.Module{Name: "order", Major: 1}
+
+// homeFleet starts nodes that know order, of which the first one serves it with a store.
+func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *disk {
+	t.Helper()
+	for range size {
+		f.Add(knowsOrder)
+	}
+	f.AwaitAll(f.Nodes, fullView, "full view", sees(size))
+	var d disk
+	for _, n := range f.Nodes {
+		n.SetState(cluster.Ready)
+	}
+	serve(t, f.Nodes[0], &d)
+	<-time.After(fullView) // what was queued goes out
+	return &d
+}
+
+func knowsOrder(p *cluster.Params) { p.Known = append(p.Known, "order") }
+
+// serve is the target's part of a move.
+func serve(t *testing.T, n *clustertest.Node, d *disk) {
+	t.Helper()
+	require.NoError(t, n.Place(orderModule))
+	require.NoError(t, (<-settle(t.Context(), n, d.claim("s1"))).err)
+	require.NoError(t, n.SetModule("order", cluster.Ready))
+	n.Spread(t.Context())
+}
+
+// give is the source's part, up to the point of no return.
+func give(t *testing.T, from, to *clustertest.Node, d *disk) {
+	t.Helper()
+	require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
+	require.NoError(t, from.SetModule("order", cluster.Starting))
+	from.Release(t.Context(), "order", to.Name)
+}
+
+func servedBy(n *clustertest.Node) func(*cluster.View) bool {
+	return func(v *cluster.View) bool {
+		in := v.Instances("order")
+		return len(in) == 1 && in[0].Node == n.Name && in[0].State == cluster.Ready
+	}
+}
+
+func requireUntroubled(t *testing.T, nodes ...*clustertest.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		require.Empty(t, n.Fault(), n.Name)
+		require.NoError(t, n.Holds("order"), n.Name)
+	}
+}
+
+// TestHomeMovesThereAndBack holds that all nodes follow each move without a round of gossip, and that only the copy that was handed
+// over is accepted, also by the run that had the store before.
+func TestHomeMovesThereAndBack(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		d := homeFleet(t, f, 8)
+		from, to := f.Nodes[0], f.Nodes[1]
+		var old []disk
+		for range 4 {
+			require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
+			old = append(old, *d) // of a move that was given up
+			require.NoError(t, (<-settle(t.Context(), from, d.claim("s1"))).err)
+
+			began := time.Now()
+			give(t, from, to, d)
+			<-time.After(time.Millisecond) // a node answers before it takes in what it was told
+			for _, copied := range old {
+				require.ErrorAs(t, (<-settle(t.Context(), to, copied.claim("s1"))).err, new(*cluster.OldStoreError))
+			}
+			old = append(old, *d) // what the source keeps
+			serve(t, to, d)
+			f.AwaitAll(f.Nodes, 70*time.Millisecond, "the new home", servedBy(to))
+			require.Less(t, time.Since(began), 80*time.Millisecond)
+
+			from.Unplace("order")
+			from.Spread(t.Context())
+			f.AwaitAll(f.Nodes, 120*time.Millisecond, "the module to leave", func(v *cluster.View) bool {
+				n, _ := v.Node(from.Name)
+				_, has := n.Module("order")
+				return !has
+			})
+			require.Error(t, from.SetModule("order", cluster.Ready))
+			from, to = to, from
+			<-time.After(time.Second)
+		}
+		require.Len(t, slices.Compact(slices.Sorted(slices.Values(d.marks))), 13, "5 tenures and 8 attempts")
+		<-time.After(fullView)
+		from.StandStill()
+		began := time.Now()
+		requireUntroubled(t, f.Nodes...)
+		require.Less(t, time.Since(began), time.Second, "no claim of a move is left that a home would wait for")
+		f.AwaitAll(f.Nodes, 0, "the home to stay", servedBy(from))
+	})
+}
+
+// TestReleasedHome holds what may follow a release, or the death of the source before it.
+func TestReleasedHome(t *testing.T) {
+	within := func(t *testing.T, limit time.Duration, n *clustertest.Node, claim cluster.Claim) {
+		t.Helper()
+		began := time.Now()
+		require.NoError(t, (<-settle(t.Context(), n, claim)).err)
+		require.LessOrEqual(t, time.Since(began), limit)
+	}
+	for name, test := range map[string]func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk){
+		"earlier releases take it for closed": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			give(t, a, b, d)
+			require.True(t, strings.HasSuffix(a.Homes()[0].Mark, ".closed"))
+		},
+		"the target restarts before it has settled": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			give(t, a, b, d)
+			b.Crash()
+			within(t, 900*time.Millisecond, f.Add(bears(b.Name)), d.claim("s1"))
+		},
+		"the store could not be marked": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			a.Release(t.Context(), "order", b.Name)
+			within(t, 10*time.Millisecond, b, d.claim("s1"))
+		},
+		"the target never settles and gives it back": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			give(t, a, b, d)
+			give := *d
+			require.NoError(t, b.MarkGiven(t.Context(), "order", d.keep))
+			require.Equal(t, give, *d)
+			b.Release(t.Context(), "order", a.Name)
+			within(t, 0, a, d.claim("s1"))
+		},
+		"a restore takes its place": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			give(t, a, b, d)
+			b.Crash()
+			require.ErrorAs(t, (<-settle(t.Context(), a, order("s2"))).err, new(*cluster.OtherStoreError))
+			restored := order("s2")
+			restored.NewStore = true
+			within(t, 2*time.Second, f.Nodes[2], restored)
+		},
+		"the source dies before it has released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			a.Crash()
+			within(t, 10*time.Second, b, d.claim("s1"))
+		},
+		"a marked store is not released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			require.ErrorAs(t, (<-settle(t.Context(), b, d.claim("s1"))).err, new(*cluster.TakenError))
+		},
+		"the source is cut off as it releases": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			f.Net.Cut(a.Gossip)
+			began := time.Now()
+			give(t, a, b, d)
+			require.LessOrEqual(t, time.Since(began), 110*time.Millisecond)
+			serve(t, b, d)
+			f.Net.Heal()
+			f.AwaitAll(f.Nodes, 30*time.Second, "one home", servedBy(b))
+		},
+		"a third node is cut off": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			f.Net.Cut(f.Nodes[2].Gossip)
+			began := time.Now()
+			give(t, a, b, d)
+			serve(t, b, d)
+			require.LessOrEqual(t, time.Since(began), 110*time.Millisecond)
+			<-time.After(time.Minute)
+			f.Net.Heal()
+			f.AwaitAll(f.Nodes, 30*time.Second, "one home", servedBy(b))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+				d := homeFleet(t, f, 3)
+				test(t, f, f.Nodes[0], f.Nodes[1], d)
+				<-time.After(fullView)
+				requireUntroubled(t, f.Nodes...)
+			})
+		})
+	}
+}
+
+// TestForcedHomeWins holds that of a target behind a partition and a source that was forced to take the module back, the target yields.
+func TestForcedHomeWins(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		d := homeFleet(t, f, 3)
+		a, b := f.Nodes[0], f.Nodes[1]
+		give(t, a, b, d)
+		f.Net.Cut(b.Gossip)
+		serve(t, b, d)
+		forced := order("s2")
+		forced.NewStore = true
+		require.NoError(t, (<-settle(t.Context(), a, forced)).err)
+		f.Net.Heal()
+		f.Await(30*time.Second, "the target to yield", func() bool { return b.Holds("order") != nil })
+		requireUntroubled(t, a)
+	})
+}
+
+// TestPlaceBeyondTheMetadata holds that modules come and go on a node that has more of them than its metadata holds, and that no other
+// module is ever missing or there twice.
+func TestPlaceBeyondTheMetadata(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		var names []string
+		for i := range 200 {
+			names = append(names, fmt.Sprintf("m%03d", i))
+		}
+		knows := func(p *cluster.Params) { p.Known = append(p.Known, names...) }
+		big, other := f.Add(knows), f.Add(knows)
+		f.AwaitAll(f.Nodes, fullView, "full view", sees(2))
+		shows := func(want ...string) {
+			t.Helper()
+			big.Spread(t.Context())
+			<-time.After(70 * time.Millisecond)
+			for _, n := range []*clustertest.Node{big, other} {
+				var got []string
+				seen, _ := n.View().Node(big.Name)
+				for _, m := range seen.Modules {
+					got = append(got, m.Name)
+				}
+				require.Equal(t, append(slices.Clone(want), "work"), got)
+			}
+		}
+		for _, name := range append(names, names[0]) {
+			require.NoError(t, big.Place(cluster.Module{Name: name}))
+		}
+		shows(names...)
+		for _, name := range slices.Concat(names[:1], names[150:]) { // the last page is empty then
+			big.Unplace(name)
+		}
+		shows(names[1:150]...)
+		require.NoError(t, big.Place(cluster.Module{Name: names[0]}))
+		shows(names[:150]...)
+		require.ErrorContains(t, big.Place(cluster.Module{Name: "odd", Major: 256}), "major version")
+	})
+}
