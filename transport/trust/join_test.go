@@ -65,9 +65,10 @@ func TestJoin(t *testing.T) {
 		return token.Join(t.Context(), dialer(), addr, "", who, key)
 	}
 	token := invite(trust.Invitation{Modules: []string{"order", "user"}, Until: now.Add(time.Hour), Uses: 1})
+	admitted := trust.Subject{Node: order.Node, Modules: []string{"order", "user"}}
 	b, err := join(token, order, at)
 	require.NoError(t, err)
-	require.Equal(t, order, b.Subject)
+	require.Equal(t, admitted, b.Subject, "user may move to it")
 	require.Equal(t, "shop", b.Cluster)
 	_, err = join(token, order, at)
 	require.NoError(t, err, "whoever has not heard the answer asks again")
@@ -78,7 +79,7 @@ func TestJoin(t *testing.T) {
 	own, other := door(t, fixed{b}, false).OwnedBy(errOther), door(t, trust.Issued(a, admin), false).OwnedBy(errOther)
 	m := meet(t, other, own.Dial(dialer()))
 	require.NoError(t, m.dialErr)
-	require.Equal(t, order, trust.PeerOf(m.acceptor).Subject)
+	require.Equal(t, admitted, trust.PeerOf(m.acceptor).Subject)
 	require.Equal(t, other.Key(), own.Key())
 
 	key, err = trust.NewKey()
@@ -177,4 +178,23 @@ func FuzzParseToken(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, token, again)
 	})
+}
+
+// TestCertificateNamesWhatMayMove holds that a node gets all modules of its token, also at a renewal, but not a gateway that it does not run.
+func TestCertificateNamesWhatMayMove(t *testing.T) {
+	t.Parallel()
+	a, now := authority(t, "shop"), time.Now()
+	tokens, token := trust.InvitationsIn(t.TempDir()), a.NewToken()
+	at := holder(t, a, tokens)
+	require.NoError(t, tokens.Add(token, trust.Invitation{Modules: []string{"gateway", "order"}, Until: now.Add(time.Hour), Uses: 2}, now))
+	for _, c := range []struct{ runs, want []string }{{nil, []string{"order"}}, {[]string{"gateway"}, []string{"gateway", "order"}}} {
+		key, err := trust.NewKey()
+		require.NoError(t, err)
+		b, err := token.Join(t.Context(), dialer(), at, "", trust.Subject{Node: "b", Modules: c.runs}, key)
+		require.NoError(t, err)
+		require.Equal(t, c.want, b.Modules)
+		b, err = b.Renew(t.Context(), dialer(), at)
+		require.NoError(t, err)
+		require.Equal(t, c.want, b.Modules)
+	}
 }

@@ -14,9 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/backups"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/folder"
 	"holon/cmd/internal/moves"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
@@ -131,7 +129,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
 	})
 	if err != nil {
-		return p.refused(err, s, "")
+		return copyRefused(p, err, s, "")
 	}
 	defer func() { err = errors.Join(err, mover.Close()) }()
 	check, one := mover.CheckToServer, mover.ToServer
@@ -152,7 +150,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 			err = moves.Returned(p.dir, s.Program.Version, []string{module})
 		}
 		if err != nil {
-			return errors.Join(p.refused(err, s, module), p.print(c, done))
+			return errors.Join(copyRefused(p, err, s, module), p.print(c, done))
 		}
 		done = append(done, r)
 	}
@@ -181,7 +179,7 @@ func (p *copying) checkAll(ctx context.Context, check func(context.Context, stri
 		case isA[*move.UnlikeError](err):
 			unlike = append(unlike, err)
 		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Away:
-			return nil, p.refused(err, s, module)
+			return nil, copyRefused(p, err, s, module)
 		}
 	}
 	if len(unlike) > 0 {
@@ -268,45 +266,4 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 	}
 	fmt.Fprintln(w, "next:", next)
 	return nil
-}
-
-// refused adds the command to type next.
-func (p *copying) refused(err error, s *settings.Settings, module string) error {
-	running, isRunning := errors.AsType[*move.RunningError](err)
-	exists, isThere := errors.AsType[*move.ExistsError](err)
-	differ, isDifferent := errors.AsType[*move.DifferError](err)
-	schema := s.Config.DatabasePrefix + module
-	again := "type the same again: it starts over with module " + module
-	switch {
-	case errors.Is(err, context.Canceled):
-		return exit.Errorf(again, "interrupted")
-	case isRunning:
-		return &exit.Error{Code: exit.Taken, Text: running.Error(), Next: "stop them, and type the same again"}
-	case isThere && exists.Server:
-		return exit.Errorf(fmt.Sprintf(`use another database or --database-prefix. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, schema), "%v", err)
-	case isThere:
-		return exit.Errorf("use another folder", "%v", err)
-	case isDifferent:
-		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
-			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, schema, schema), "%v", err)
-	case isA[*storage.GrantError](err):
-		return exit.Errorf("then type the same again", "%v", err)
-	case isA[*storage.OtherProgramError](err):
-		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
-	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
-	case isA[*move.UnlikeError](err):
-		return exit.Errorf("mend that, and "+again, "%v", err)
-	case errors.Is(err, move.ErrBehind):
-		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
-	case isA[*storage.LaterSchemaError](err):
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
-	case postgres.KindOf(err) == postgres.Away:
-		return exit.Errorf(again, "the database server at %s cannot be reached: %v", p.server.Where(), err)
-	case folder.NoRoom(err):
-		return exit.Errorf("make room there, and "+again, "%v", err)
-	case module == "" || isA[*storage.LockedError](err):
-		return err
-	}
-	return backups.AdviseRestore(err, p.dir, []string{module})
 }

@@ -168,7 +168,7 @@ func (rs Records) check() error {
 			return fmt.Errorf("a move of %s has the unknown kind %q", r.Module, r.Kind)
 		case !slices.Contains([]State{Whole, Taken, Given, giving, forcing}, r.State):
 			return fmt.Errorf("a move of %s has the unknown state %q", r.Module, r.State)
-		case r.Kind == Copy && r.StoreID == "" && r.State != forcing:
+		case r.Kind == Copy && r.StoreID == "" && !r.Forced:
 			return fmt.Errorf("a move of %s names no store", r.Module)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
@@ -47,11 +48,17 @@ func exists(path string) bool {
 func (d dataDir) resolve(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
+		if r.State == forcing && exists(d.live(r.Module)) { // first, because it takes the place of the module's other records
+			r.StoreID, _ = storage.Remembered(d.path, r.Module) // the store reports a note that cannot be read
+			all = all.decide(r, Taken)
+		}
+	}
+	for _, r := range slices.Clone(all) {
 		if r.Kind == NoFiles {
 			continue
 		}
 		here := exists(d.live(r.Module))
-		noted, _ := storage.Remembered(d.path, r.Module) // the store reports a note that cannot be read
+		noted, _ := storage.Remembered(d.path, r.Module) // likewise
 		other := here && noted != "" && noted != r.StoreID
 		switch {
 		case r.State == Taken && !here && d.leftByBackup(noted):

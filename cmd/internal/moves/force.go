@@ -87,21 +87,16 @@ var errUnfit = errors.New("cannot be made a new store")
 
 // finishForce does what is left of a Force, and writes the records.
 func (b *Book) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
-	if !b.HasFile(move.Module) {
-		storeID, from, err := b.renew(ctx, all, move.Module)
-		if err != nil {
-			all = all.drop(move)
-			return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errUnfit, err), b.write(all))
-		}
-		note := func() error { return b.dir.done(storage.Remember(b.dir.path, move.Module, storeID)) }
-		if err := b.putInPlace(move.Module, from, note); err != nil {
-			return nil, err
-		}
+	storeID, from, err := b.renew(ctx, all, move.Module)
+	if err != nil {
+		all = all.drop(move)
+		return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errUnfit, err), b.write(all))
 	}
-	var err error
-	if move.StoreID, err = storage.Remembered(b.dir.path, move.Module); err != nil {
+	note := func() error { return b.dir.done(storage.Remember(b.dir.path, move.Module, storeID)) }
+	if err := b.putInPlace(move.Module, from, note); err != nil {
 		return nil, err
 	}
+	move.StoreID = storeID
 	all = all.decide(move, Taken)
 	return all, b.write(all)
 }

@@ -1,0 +1,116 @@
+package moves
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules/storage"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var (
+	quiet   = slog.New(slog.DiscardHandler)
+	program = []string{"order", "user"}
+	nodeA   = Node{Name: "a", Host: "host-a", Flags: program}
+	nodeB   = Node{Name: "b", Host: "host-b"}
+)
+
+// open opens and closes the store of order as a node of any release does, and returns its id and whether it replaces another.
+func open(t *testing.T, dir string, newStore bool) (id string, placed bool, err error) {
+	t.Helper()
+	d, err := storage.New(storage.Params{Module: "order", Dir: dir, Log: quiet, NewStore: newStore,
+		Migrations: fstest.MapFS{"00001_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE orders (id INTEGER PRIMARY KEY);\n")}}})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, d.Close(context.Background())) }()
+	if err := d.Open(t.Context()); err != nil {
+		return "", false, err
+	}
+	return d.StoreID(), d.Placed(), nil
+}
+
+func requireOpens(t *testing.T, dir, store string) {
+	t.Helper()
+	id, placed, err := open(t, dir, false)
+	require.NoError(t, err)
+	require.Equal(t, store, id)
+	require.False(t, placed, "a store that has moved has no more right than before")
+}
+
+// source returns the book of node a with a store of order, and the record of a move of that to b.
+func source(t *testing.T) (*Book, Record) {
+	t.Helper()
+	dir := t.TempDir()
+	id, _, err := open(t, dir, false)
+	require.NoError(t, err)
+	return Open(dir, nodeA, "test"), Record{ID: "m1", Module: "order", From: "a", To: "b", StoreID: id, Kind: Copy}
+}
+
+// receive copies the file of order from one data dir to another, and records it as whole.
+func receive(t *testing.T, to, from *Book, move Record) {
+	t.Helper()
+	pages, err := os.ReadFile(from.dir.live("order"))
+	require.NoError(t, err)
+	in, err := to.Receive("order")
+	require.NoError(t, err)
+	_, err = in.Write(pages)
+	require.NoError(t, err)
+	require.NoError(t, to.Whole(move))
+	require.NoError(t, in.Close())
+}
+
+// hand is a whole move.
+func hand(t *testing.T, from, to *Book, move Record) {
+	t.Helper()
+	if move.Kind == Copy {
+		receive(t, to, from, move)
+	} else {
+		require.NoError(t, to.Whole(move))
+	}
+	require.NoError(t, from.Give(move))
+	require.NoError(t, to.Take(move.ID))
+	require.NoError(t, from.Confirm(move.ID))
+	require.NoError(t, to.Tidy(move.Module))
+}
+
+// back is the move that undoes one.
+func back(move Record) Record {
+	move.ID, move.From, move.To = move.ID+"-back", move.To, move.From
+	return move
+}
+
+func start(t *testing.T, b *Book, newStores ...string) Placement {
+	t.Helper()
+	p, err := b.Start(t.Context(), StartParams{Known: program, NewStores: newStores, First: !exists(b.dir.folderOf(b.self.Name)), Log: quiet})
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(b.dir.folderOf(b.self.Name), 0o700))
+	return p
+}
+
+func records(t *testing.T, b *Book) Records {
+	t.Helper()
+	rs, err := b.Records()
+	require.NoError(t, err)
+	return rs
+}
+
+// crashes runs steps, and returns a data dir for each state that a crash could have left, the last one included.
+func crashes(t *testing.T, b *Book, steps func()) (left []*Book) {
+	t.Helper()
+	b.dir.changed = func() {
+		dir := filepath.Join(t.TempDir(), "data")
+		require.NoError(t, os.CopyFS(dir, os.DirFS(b.dir.path)))
+		left = append(left, Open(dir, b.self, "test"))
+	}
+	steps()
+	b.dir.changed()
+	b.dir.changed = nil
+	return left
+}
