@@ -230,6 +230,10 @@ func (a *arrival) take() {
 		if err == nil {
 			break
 		}
+		if answer, _ := a.ask(a.life); answer.Has { // by --force
+			a.drop(errReplaced, p.Book.Keep)
+			return
+		}
 		a.progress.wait(fmt.Sprintf("node %s cannot take %s: %s", p.Node.Name, r.Module, inWords(err)), "mend that on node "+p.Node.Name+"; the move then goes on")
 		if sleep(a.life, p.Limits.Poll); a.life.Err() != nil {
 			a.unprepare()

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -39,17 +37,18 @@ func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
 		return o, nil
 	}
 	o.Engine = engineFile
-	if info, err := os.Stat(filepath.Join(p.Node.DataDir, storage.FileOf(module))); err == nil {
-		o.Bytes = info.Size()
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return o, err
+	return o, nil
+}
+
+// describeFile adds the store of a placed module to an offer.
+func describeFile(ctx context.Context, p *Params, o *admin.MoveOffer) error {
+	err := storage.Peek(ctx, p.Node.DataDir, o.Module, func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&o.Bytes)
+	})
+	if err == nil {
+		o.StoreID, err = storeIDOf(p, o.Module)
 	}
-	// A young file is mostly in its journal.
-	if info, err := os.Stat(filepath.Join(p.Node.DataDir, storage.FileOf(module)+"-wal")); err == nil {
-		o.Bytes = max(o.Bytes, min(info.Size(), batchSize))
-	}
-	o.StoreID, err = storeIDOf(p, module)
-	return o, err
+	return err
 }
 
 // storeIDOf returns the id of a placed module's store, also of one that could not be opened.

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/storage"
+	"holon/transport/contract"
 )
 
 // Local is the Modules of a running node.
@@ -44,7 +45,15 @@ func (l *Local) Steady() error {
 	}
 }
 
-func (l *Local) CanMove(module string) error     { return l.Host.CanMove(module) }
+func (l *Local) CanMove(module string) error {
+	err := l.Host.CanMove(module)
+	if err != nil && module == string(contract.Gateway) {
+		return refuse("start a second one with holon run -m gateway --join ADDRESS, send clients there, and restart this node without gateway in -m",
+			"the gateway does not move, because clients know its address")
+	}
+	return err
+}
+
 func (l *Local) Store(module string) *storage.DB { return l.Host.Store(module) }
 
 func (l *Local) State(module string) (placed, running bool) {

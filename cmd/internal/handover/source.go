@@ -60,7 +60,7 @@ func (s *Source) Offer(ctx context.Context, o admin.MoveOrder) (admin.MoveOffer,
 	if err != nil {
 		return admin.MoveOffer{}, err
 	}
-	offer, err := s.describe(o.Module)
+	offer, err := s.describe(ctx, o.Module)
 	if release(); err != nil {
 		return offer, explain(s.p.Node.Name, err)
 	}
@@ -74,7 +74,7 @@ func (s *Source) Offer(ctx context.Context, o admin.MoveOrder) (admin.MoveOffer,
 }
 
 // describe returns the part of an offer that needs no measuring, or why the module cannot leave.
-func (s *Source) describe(module string) (admin.MoveOffer, error) {
+func (s *Source) describe(ctx context.Context, module string) (admin.MoveOffer, error) {
 	p := s.p
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.Steady()); err != nil {
 		return admin.MoveOffer{}, err
@@ -84,14 +84,17 @@ func (s *Source) describe(module string) (admin.MoveOffer, error) {
 		return admin.MoveOffer{}, refuse("holon members lists the nodes and their modules", "node %s does not run module %s", p.Node.Name, module)
 	}
 	offer, err := describeStore(p, module)
+	if err == nil && offer.Engine == engineFile {
+		err = describeFile(ctx, p, &offer)
+	}
 	offer.From, offer.Stopped = p.Node.Name, !running
 	return offer, err
 }
 
 // Begin begins a move that its target expects.
-func (s *Source) Begin(_ context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
+func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
 	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.p.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}
-	offer, err := s.describe(plan.Module)
+	offer, err := s.describe(ctx, plan.Module)
 	if err != nil {
 		return plan, explain(s.p.Node.Name, err)
 	}
