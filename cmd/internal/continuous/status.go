@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,12 +81,4 @@ func (w *Writer) checkTargetDisk(members []*member) error {
 		return fmt.Errorf("%s is on the disk of the data dir, which is nearly full: free space, or set backup.to to another disk", w.Target)
 	}
 	return nil
-}
-
-// lookAtDisk finds out whether the target is a folder on the disk of the data dir. Call it when the target has just responded: a
-// share that hangs would hold it.
-func (w *Writer) lookAtDisk() {
-	var target, data syscall.Stat_t
-	to := w.Target.String()
-	w.sameDisk.Store(filepath.IsAbs(to) && syscall.Stat(to, &target) == nil && syscall.Stat(w.DataDir, &data) == nil && target.Dev == data.Dev)
 }

@@ -115,7 +115,9 @@ func (s *stream) prepare(ctx context.Context) error {
 	if _, err := s.w.Target.List(ctx, string(s.g.ID)); err != nil {
 		return err
 	}
-	s.w.lookAtDisk()
+	if err := s.lookAtDisk(ctx); err != nil {
+		return err
+	}
 	deleted, err := s.w.history.deleteUnfinished(ctx)
 	if err != nil {
 		return err
@@ -141,10 +143,18 @@ func (s *stream) resume(ctx context.Context) error {
 		if err := s.compare(ctx, g); err != nil {
 			return err
 		}
-		s.w.lookAtDisk()
+		if err := s.lookAtDisk(ctx); err != nil {
+			return err
+		}
 		s.began.Store(g.Began.UnixMilli())
 		return s.w.notes.update(s.g.Modules(), func(_ string, note *archive.Note) { note.Closed = "" })
 	})
+}
+
+func (s *stream) lookAtDisk(ctx context.Context) error {
+	same, err := s.w.Target.SharesDisk(ctx, s.w.DataDir)
+	s.w.sameDisk.Store(same)
+	return err
 }
 
 // compare checks that the newest instant at the target is the last round.
