@@ -25,6 +25,8 @@ GOLANGCI := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.
 NFPM     := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 SQLC     := go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
 VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.9.0
+# Litestream's command, in the version of its library in go.mod.
+LITESTREAM = github.com/benbjohnson/litestream/cmd/litestream@$(shell go list -m -f '{{.Version}}' github.com/benbjohnson/litestream)
 # A number of inputs, not a time: go test may fail when a time runs out in the middle of one.
 FUZZTIME ?= 20000x
 COUNT    ?= 1
@@ -103,7 +105,8 @@ race: ## run the tests with the race detector, except those that are too slow wi
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
 prove: ## run the tests that have a longer form for as long as the promise that they hold; half an hour
-	HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
+	GOBIN="$(CURDIR)/bin/tools" go install $(LITESTREAM)
+	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
 	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
 	cd modules/gateway/interop && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
 
