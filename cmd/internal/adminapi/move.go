@@ -174,7 +174,9 @@ func (m mover) post(ctx context.Context, node, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
-	return m.ask(ctx, node, admin.DeskRequest{Method: http.MethodPost, Path: path, Body: body}, out)
+	return handover.UntilKnown(ctx, func() error {
+		return m.ask(ctx, node, admin.DeskRequest{Method: http.MethodPost, Path: path, Body: body}, out)
+	})
 }
 
 // ask makes a request to the admin port of a node, and returns its problem as an error.

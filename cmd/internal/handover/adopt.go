@@ -105,12 +105,11 @@ func (a *adoption) checkAlone(ctx context.Context) error {
 	if r.ID == "" {
 		return nil
 	}
-	other, stuck := r.To, a.departure != nil && !a.departure.pending()
+	stuck := a.departure != nil && !a.departure.pending()
 	if a.arrival != nil {
-		other = r.From
 		stuck, _, _ = a.arrival.receiver.state()
 	}
-	if _, err := timeCall(ctx, p, other); err == nil && a.arrival != nil || !stuck {
+	if !stuck || a.arrival != nil && a.arrival.answered(ctx) {
 		return refuse("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can go on", module, r.From, r.To)
 	}
 	return nil

@@ -213,6 +213,12 @@ func (a *arrival) ask(ctx context.Context) (admin.MoveAnswer, error) {
 	return admin.MoveAnswer{}, err
 }
 
+// answered reports whether a node can say what has become of the move.
+func (a *arrival) answered(ctx context.Context) bool {
+	answer, _ := a.ask(ctx) // without one it is the zero value
+	return answer != admin.MoveAnswer{}
+}
+
 // take makes this node the module's home. It keeps trying while that cannot be recorded.
 func (a *arrival) take() {
 	p, r := a.p, a.record

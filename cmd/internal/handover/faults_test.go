@@ -26,7 +26,7 @@ func eachStep(t *testing.T, test func(t *testing.T, w *world, step string)) {
 				continue
 			}
 			t.Run(fmt.Sprint(step, " files=", files), func(t *testing.T) {
-				if files && step != "a:giving" && step != "a:given" {
+				if step != "a:given" {
 					testenv.SkipIfShort(t)
 				}
 				inWorld(t, files, func(t *testing.T, w *world) { test(t, w, step) })
@@ -65,6 +65,7 @@ func TestACutAtAnyStepLeavesOneHome(t *testing.T) {
 }
 
 func TestBothNodesCrash(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		restartA, restartB := w.crash("a:giving"), w.crash("b:taking")
 		w.move("a", "b")
@@ -84,6 +85,7 @@ func TestBothNodesCrash(t *testing.T) {
 }
 
 func TestLostMessagesAreRepeated(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		w.write(700)
 		tries := map[string]int{}
@@ -101,6 +103,7 @@ func TestLostMessagesAreRepeated(t *testing.T) {
 }
 
 func TestATargetThatIsNeverToldAsks(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		w.setFate(func(m admin.MoveMessage) fate {
 			if m.Kind == admin.MessageGiven {
@@ -114,6 +117,7 @@ func TestATargetThatIsNeverToldAsks(t *testing.T) {
 }
 
 func TestLateMessagesChangeNothing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		replay := func(letters []letter) {
 			for _, l := range letters {
@@ -151,6 +155,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 }
 
 func TestCancelAndStop(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		step, home string

@@ -123,6 +123,7 @@ func TestOnlyTheSourceMaySend(t *testing.T) {
 }
 
 func TestAFullDiskChangesNothing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		b := w.node("b")
 		w.at("b:expect", func() { b.p.MinFree = math.MaxInt64 })
@@ -153,6 +154,7 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 }
 
 func TestTheHoldWaitsForCallsAndBackups(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		a := w.node("a")
 		a.busy = holdAttempts
@@ -184,6 +186,7 @@ func TestACopyThatFallsBehindEnds(t *testing.T) {
 }
 
 func TestAModuleThatDoesNotStartMovesBack(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		w.write(300)
 		w.node("b").startFails = errors.New("no luck")
@@ -223,6 +226,7 @@ func adopt(n *node, o admin.MoveOrder) (admin.MovePlan, error) {
 }
 
 func TestForceWhenTheOtherNodeIsGone(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for step, left := range map[string]string{"a:given": "b", "b:taking": "a"} {
 		t.Run(step, func(t *testing.T) {
@@ -248,6 +252,7 @@ func TestForceWhenTheOtherNodeIsGone(t *testing.T) {
 }
 
 func TestANodeThatReturnsAfterAForceGivesWay(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for step, left := range map[string]string{"a:given": "b", "b:taking": "a"} {
 		t.Run(step, func(t *testing.T) {

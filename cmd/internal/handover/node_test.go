@@ -25,6 +25,7 @@ import (
 type node struct {
 	w         *world
 	name, dir string
+	booted    time.Time
 	p         *Params
 	source    *Source
 	target    *Target
@@ -48,7 +49,7 @@ func (w *world) boot(name, dir string) *node {
 	if name == "a" {
 		self.Flags = []string{module}
 	}
-	n := &node{w: w, name: name, dir: dir, migrations: 1}
+	n := &node{w: w, name: name, dir: dir, booted: time.Now(), migrations: 1}
 	n.p = &Params{
 		Node: modules.Node{Name: name, DataDir: dir}, Modules: n, Book: moves.Open(dir, self, ""), Peers: w.peers(n), Limits: DefaultLimits,
 		Journal: NewJournal(slog.New(stepLog{slog.DiscardHandler, n})), Reserve: runs.NewControl(name, nil, nil).Reserve,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/moves"
@@ -177,25 +176,4 @@ func (s *Source) Answer(_ context.Context, q admin.MoveQuery) (admin.MoveAnswer,
 	}
 	storeID, err := storeIDOf(s.p, q.Module)
 	return admin.MoveAnswer{Has: true, StoreID: storeID}, explain(s.p.Node.Name, err)
-}
-
-// timeCall returns how long a call to another node takes, in milliseconds, or why there can be no move between the two.
-func timeCall(ctx context.Context, p *Params, node string) (float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.Limits.Call)
-	defer cancel()
-	began := time.Now()
-	_, err := p.Peers.Ask(ctx, node, admin.MoveQuery{})
-	switch {
-	case err == nil:
-		return milliseconds(time.Since(began)), nil
-	case status.CodeOf(err) == status.Unimplemented:
-		return 0, TooOld(node)
-	default:
-		return 0, refuse("holon members lists the nodes and how they are", "node %s cannot call node %s: %s", p.Node.Name, node, inWords(err))
-	}
-}
-
-// TooOld is the error for a node whose release has no moves.
-func TooOld(node string) error {
-	return refuse("upgrade node "+node+" first", "node %s runs an older release, which cannot move modules", node)
 }

@@ -22,7 +22,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const module = "order"
+const (
+	module = "order"
+	// gossipTakes is how long a node that has started is unknown to others.
+	gossipTakes = 300 * time.Millisecond
+)
 
 // world is some nodes with real stores and records, and a network between them that can lose any message. Its time is that of synctest.
 // The module gets a write before every message and at every step, and each start checks that it has all of them and no second home.
@@ -187,6 +191,9 @@ func (w *world) peers(from *node) admin.MovePeers {
 			n := w.reach(from, to)
 			if n == nil {
 				return admin.MoveAnswer{}, silence(ctx)
+			}
+			if time.Since(n.booted) < gossipTakes {
+				return admin.MoveAnswer{}, status.New(status.NotFound, "no_such_node", "unknown node")
 			}
 			answer, err := n.source.Answer(ctx, q)
 			return answer, reduced(err)
