@@ -169,7 +169,7 @@ func (a *arrival) inquire(ctx context.Context) {
 	case !whole:
 		why := errNotGiven
 		if err != nil {
-			why = fmt.Errorf("node %s has been silent for %s: %s", r.From, a.p.Limits.Forsaken, inWords(err))
+			why = fmt.Errorf("node %s has been silent for %s: %s", r.From, a.p.Limits.Forsaken, silence(err))
 		}
 		if (err == nil || silent >= a.p.Limits.Forsaken) && a.receiver.close(why) {
 			a.decide(why)
@@ -183,7 +183,7 @@ func (a *arrival) inquire(ctx context.Context) {
 	default:
 		why := "it knows neither the move nor the module"
 		if err != nil {
-			why = inWords(err)
+			why = silence(err)
 		}
 		a.progress.wait(fmt.Sprintf("node %s has not said whether it has given %s: %s", r.From, r.Module, why), forceHint(r.Module, r.To, r.From))
 	}

@@ -179,7 +179,7 @@ func (d *departure) confirm() {
 			d.finish(home, "")
 			return
 		case ctx.Err() == nil:
-			d.progress.wait(fmt.Sprintf("node %s has not confirmed that it has taken %s: %s", r.To, r.Module, inWords(err)), d.wayOn(err))
+			d.progress.wait(fmt.Sprintf("node %s has not confirmed that it has taken %s: %s", r.To, r.Module, silence(err)), d.wayOn(err))
 			sleep(d.life, d.p.Limits.Poll)
 		}
 	}

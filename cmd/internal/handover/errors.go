@@ -49,5 +49,17 @@ func inWords(err error) string {
 	return err.Error()
 }
 
+// silence says why a call to a node has failed, in a sentence that has named the node before.
+func silence(err error) string {
+	switch e := status.From(err); {
+	case e.Reason == "no_such_node":
+		return "it is not in the cluster"
+	case e.Code == status.DeadlineExceeded:
+		return "it does not answer"
+	default:
+		return inWords(err)
+	}
+}
+
 // hintOf returns what an error says to do next, "" for nothing.
 func hintOf(err error) string { return status.From(err).Details[status.DetailHint] }

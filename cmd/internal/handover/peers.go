@@ -40,7 +40,7 @@ func timeCall(ctx context.Context, p *Params, node string) (float64, error) {
 	case status.CodeOf(err) == status.Unimplemented:
 		return 0, TooOld(node)
 	default:
-		return 0, refuse("holon members lists the nodes and how they are", "node %s cannot call node %s: %s", p.Node.Name, node, inWords(err))
+		return 0, refuse("holon members lists the nodes and how they are", "node %s cannot call node %s: %s", p.Node.Name, node, silence(err))
 	}
 }
 

@@ -53,6 +53,9 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 		call, cancel := context.WithTimeout(ctx, s.limits.Call)
 		ack, err := s.peers.Send(call, s.to, s.next)
 		cancel()
+		if err == nil && !lostSince.IsZero() {
+			s.progress.reach(s.progress.get().Step)
+		}
 		switch {
 		case err == nil && ack.Starting:
 			lostSince = time.Time{}
@@ -67,9 +70,11 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 		case lostSince.IsZero():
 			lostSince = began
 		}
+		next := "start node " + s.to + ", or mend the network, and move again"
 		if time.Since(lostSince) >= s.limits.Unreachable {
-			return fmt.Errorf("node %s has not answered for %s: %s", s.to, s.limits.Unreachable, inWords(err))
+			return refuse(next, "node %s could not be reached for %s: %s", s.to, s.limits.Unreachable, silence(err))
 		}
+		s.progress.wait(fmt.Sprintf("node %s cannot be reached: %s", s.to, silence(err)), next)
 		sleep(ctx, s.limits.Poll/10)
 	}
 }

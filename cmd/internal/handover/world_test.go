@@ -155,8 +155,8 @@ func (w *world) reach(from *node, to string) *node {
 	return nil
 }
 
-// silence is what a caller gets of a call or a reply that is lost.
-func silence(ctx context.Context) error {
+// noReply is what a caller gets of a call or a reply that is lost.
+func noReply(ctx context.Context) error {
 	<-ctx.Done()
 	return status.From(ctx.Err())
 }
@@ -178,19 +178,19 @@ func (w *world) peers(from *node) admin.MovePeers {
 			}
 			n := w.reach(from, to)
 			if n == nil || f == lost || ctx.Err() != nil {
-				return admin.MoveAck{}, silence(ctx)
+				return admin.MoveAck{}, noReply(ctx)
 			}
 			w.write(1)
 			ack, err := n.target.Receive(ctx, peerOf(from.name), m)
 			if w.reach(from, to) != n || f == replyLost {
-				return admin.MoveAck{}, silence(ctx)
+				return admin.MoveAck{}, noReply(ctx)
 			}
 			return ack, reduced(err)
 		},
 		Ask: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveAnswer, error) {
 			n := w.reach(from, to)
 			if n == nil {
-				return admin.MoveAnswer{}, silence(ctx)
+				return admin.MoveAnswer{}, noReply(ctx)
 			}
 			if time.Since(n.booted) < gossipTakes {
 				return admin.MoveAnswer{}, status.New(status.NotFound, "no_such_node", "unknown node")
