@@ -14,7 +14,7 @@ func TestBackupSettingsAreChecked(t *testing.T) {
 	dir := t.TempDir()
 	for _, verb := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {
 		said := typed(t, exit.Config, dir, append(verb, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
-		require.Contains(t, said, "backup.to from --backup-to")
+		require.Contains(t, said, "backup.to from flag --backup-to")
 		require.Contains(t, said, "set backup.s3.access_key")
 		require.NotContains(t, said, "hunter2")
 	}

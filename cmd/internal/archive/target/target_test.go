@@ -167,9 +167,9 @@ func TestSourceThatFailsLeavesNoFile(t *testing.T) {
 	})
 }
 
-var firstCommit = time.Date(2026, 1, 2, 3, 4, 5, 678e6, time.UTC)
+var firstCommit = time.Date(1971, 1, 2, 3, 4, 5, 678e6, time.UTC)
 
-// writeVersions stores three transactions, a minute apart. After the nth, the database has the number n.
+// writeVersions stores three transactions, 50 years apart, so that the last is in the future. After the nth, the database has the number n.
 func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 	t.Helper()
 	const pageSize = 4096
@@ -178,7 +178,7 @@ func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 	require.NoError(t, err)
 	defer db.Close()
 	for i, level := range []int{litestream.SnapshotLevel, 0, 0} {
-		id, at := ltx.TXID(i+1), firstCommit.Add(time.Duration(i)*time.Minute)
+		id, at := ltx.TXID(i+1), firstCommit.AddDate(50*i, 0, 0)
 		_, err := db.Exec(fmt.Sprintf("PRAGMA synchronous = off; CREATE TABLE IF NOT EXISTS t (n); DELETE FROM t; INSERT INTO t VALUES (%d)", id))
 		require.NoError(t, err)
 		pages, err := os.ReadFile(path)
@@ -212,7 +212,7 @@ func TestReplicaClient(t *testing.T) {
 		}
 		require.Len(t, files(0, 2), 2)
 		require.Len(t, files(0, 3), 1)
-		require.Equal(t, firstCommit.Add(2*time.Minute), files(0, 3)[0].CreatedAt)
+		require.Equal(t, firstCommit.AddDate(100, 0, 0), files(0, 3)[0].CreatedAt)
 		require.NoError(t, client.DeleteLTXFiles(t.Context(), files(0, 3)))
 		require.Len(t, files(0, 0), 1)
 		_, err := client.OpenLTXFile(t.Context(), 0, 3, 3, 0, 0)
@@ -225,7 +225,10 @@ func TestLitestreamsCommandRestores(t *testing.T) {
 	eachKind(t, func(t *testing.T, to *target.Target) {
 		to = to.Sub("node", "order")
 		writeVersions(t, to.Client())
-		for want, flags := range map[int][]string{3: nil, 2: {"-timestamp", firstCommit.Add(90 * time.Second).Format(time.RFC3339)}} {
+		// Litestream refuses a time that is outside of those in the listing, which on S3 are the times of the uploads.
+		listed, err := litestream.FindLTXFiles(t.Context(), to.Client(), 0, false, func(*ltx.FileInfo) (bool, error) { return true, nil })
+		require.NoError(t, err)
+		for want, flags := range map[int][]string{3: nil, 2: {"-timestamp", listed[1].CreatedAt.Format(time.RFC3339Nano)}} {
 			path := filepath.Join(t.TempDir(), "restored.db")
 			targettest.Litestream(t, append(append([]string{"restore", "-o", path}, flags...), to.ReplicaURL())...)
 			db, err := sql.Open("sqlite", path)

@@ -1,0 +1,237 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/archive/target/targettest"
+	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestDiskLost destroys the data dir of a node under load, again and again, and restores it from the continuous backup.
+func TestDiskLost(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	bucket := targettest.S3(t)
+	t.Parallel()
+	losses := 2
+	if testenv.Proving() {
+		losses = 10
+	}
+	for name, env := range map[string][]string{"folder": {"HOLON_BACKUP_TO=" + t.TempDir()}, "s3": toBucket(bucket)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openBackedShop(t, env)
+			for range losses {
+				s.order()
+				s.awaitCatchUp()
+				<-time.After(rand.N(window(500*time.Millisecond, 3*time.Second))) // anywhere in a round
+				s.loseDisk()
+			}
+		})
+	}
+}
+
+// TestBackupTargetFails takes the target away under load. Orders go on, the node says so, and the backup catches up.
+func TestBackupTargetFails(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	bucket := targettest.S3(t)
+	t.Parallel()
+	t.Run("s3", func(t *testing.T) {
+		t.Parallel()
+		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
+		s.order()
+		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
+		if testenv.Proving() {
+			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after 30 s
+		}
+		s.survive(bucket.Hang, bucket.Back, "")
+		s.loseDisk()
+
+		bucket.Hang()
+		s.kill()
+		s.start() // it does not wait for the target
+		s.order()
+		s.awaitOrders(20)
+		bucket.Back()
+		s.awaitCatchUp()
+		s.loseDisk()
+	})
+	t.Run("folder", func(t *testing.T) {
+		t.Parallel()
+		disk := filler{t, smallDisk(t)}
+		to := disk.dir + "/holon"
+		require.NoError(t, os.Mkdir(to, 0o700))
+		s := openBackedShop(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
+		s.order()
+		s.survive(func() { disk.leave(0) }, disk.remove, "the disk is full")
+		s.survive(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
+		s.loseDisk()
+	})
+}
+
+// survive breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
+func (s *backedShop) survive(fail, mend func(), fault string) {
+	s.t.Helper()
+	fail()
+	s.awaitBackup("the outage is not reported", func(b *admin.ContinuousBackup) bool { return b.LagSeconds > 0.4 && (fault == "" || b.Fault != "") })
+	if fault != "" {
+		require.Contains(s.t, typed(s.t, exit.OK, s.dir, "describe"), fault)
+		require.Contains(s.t, s.node.output.String(), fault)
+	}
+	s.awaitOrders(20)
+	lag := s.node.backup().Lag()
+	mend()
+	s.awaitCatchUp()
+	s.t.Logf("orders went on with a lag of %s (%q), and the backup has caught up", lag, fault)
+}
+
+// backedShop is a node with a continuous backup, and its customers.
+type backedShop struct {
+	t      *testing.T
+	dir    string
+	env    []string
+	node   *process
+	people map[string]*person // by user id
+
+	clients sync.WaitGroup
+	mu      sync.Mutex
+	// answered has the time of each order's 201, but for orders that a restore has lost.
+	answered map[string]time.Time
+	// dying is set before the node is killed. Until then no request may fail.
+	dying bool
+}
+
+func openBackedShop(t *testing.T, env []string) *backedShop {
+	t.Helper()
+	s := &backedShop{t: t, dir: t.TempDir() + "/data", env: env, people: map[string]*person{}, answered: map[string]time.Time{}}
+	s.start()
+	for i := range 2 {
+		p := &person{t: t, url: s.node.URL}
+		s.people[p.register(fmt.Sprintf("user%d@example.com", i))] = p
+	}
+	return s
+}
+
+func (s *backedShop) start() {
+	s.t.Helper()
+	s.node, s.dying = startWithEnv(s.t, binary, s.dir, s.env), false
+	s.t.Cleanup(s.kill)
+	for _, p := range s.people {
+		p.url = s.node.URL
+	}
+}
+
+func (s *backedShop) kill() {
+	s.mu.Lock()
+	s.dying = true
+	s.mu.Unlock()
+	s.node.kill()
+	s.clients.Wait()
+}
+
+// order places up to 200 orders a second until the node dies, or 1600 in a proof.
+func (s *backedShop) order() {
+	for _, p := range s.people {
+		for range 4 {
+			s.clients.Go(func() {
+				tick := time.NewTicker(window(40*time.Millisecond, 5*time.Millisecond))
+				defer tick.Stop()
+				for n := 0; s.orderOnce(p, n); n++ {
+					<-tick.C
+				}
+			})
+		}
+	}
+}
+
+func (s *backedShop) orderOnce(p *person, n int) (more bool) {
+	a, err := p.try("POST", "/orders", bodyOf(n))
+	at := time.Now()
+	if err == nil && a.code != 201 {
+		err = errors.New(string(a.raw))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.answered[a.field(s.t, "id")] = at
+	} else if !s.dying {
+		s.t.Errorf("an order has failed: %v", err)
+	}
+	return err == nil
+}
+
+func (s *backedShop) awaitOrders(more int) {
+	s.t.Helper()
+	count := func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.answered)
+	}
+	want := count() + more
+	require.Eventually(s.t, func() bool { return count() >= want }, 30*time.Second, 10*time.Millisecond, "no orders are taken")
+}
+
+func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
+	s.t.Helper()
+	require.Eventually(s.t, func() bool { return right(s.node.backup()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node.output)
+}
+
+// awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
+func (s *backedShop) awaitCatchUp() {
+	s.t.Helper()
+	s.awaitOrders(10)
+	since := time.Now()
+	s.awaitBackup("the backup does not catch up", func(b *admin.ContinuousBackup) bool {
+		return len(b.Unsaved) == 0 && b.Fault == "" && b.Lag() < time.Since(since)-10*time.Millisecond
+	})
+}
+
+// loseDisk reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must have each
+// order that was answered before the lag began, and all modules at one instant.
+func (s *backedShop) loseDisk() {
+	t := s.t
+	t.Helper()
+	asked := time.Now()
+	shown := s.node.backup()
+	s.kill()
+	killed := time.Now()
+	require.Empty(t, shown.Unsaved)
+	require.NoError(t, os.RemoveAll(s.dir))
+
+	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
+	require.NotContains(t, said, "subscribers_ahead", "user has handled an event that order does not have")
+	s.start()
+	s.node.settled()
+	stored := map[string]storedOrder{}
+	for id, p := range s.people {
+		maps.Copy(stored, p.exact(id))
+	}
+
+	promised, oldest, lost := asked.Add(-shown.Lag()), killed, 0
+	for id, at := range s.answered {
+		if _, found := stored[id]; found {
+			continue
+		}
+		require.False(t, at.Before(promised), "order %s is lost, and was answered %s before a lag of %s was shown", id, asked.Sub(at), shown.Lag())
+		if lost++; at.Before(oldest) {
+			oldest = at
+		}
+		delete(s.answered, id)
+	}
+	t.Logf("lag shown %s, killed %s later; lost the %d orders of the last %s; %d are there, each counted once",
+		shown.Lag(), killed.Sub(asked).Round(time.Millisecond), lost, killed.Sub(oldest).Round(time.Millisecond), len(stored))
+}
