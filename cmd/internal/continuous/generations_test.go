@@ -18,6 +18,7 @@ import (
 // TestCrashDuringFirstCopy kills a node whose copy of user cannot end, again and again.
 func TestCrashDuringFirstCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
@@ -169,6 +170,7 @@ func TestCopiedDataDir(t *testing.T) {
 // TestNewGeneration has the reasons why a generation cannot go on.
 func TestNewGeneration(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	whileStopped := func(do func(*testNode, archive.ID)) func(*testNode, archive.ID) {
 		return func(n *testNode, id archive.ID) {

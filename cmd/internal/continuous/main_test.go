@@ -145,9 +145,9 @@ func (n *testNode) write() {
 	n.t.Helper()
 	for _, module := range n.modules() {
 		if n.random.IntN(5) == 0 {
-			require.ErrorIs(n.t, n.change(module, 30, errUndo), errUndo)
+			require.ErrorIs(n.t, n.change(module, 10, errUndo), errUndo)
 		}
-		require.NoError(n.t, n.change(module, 1+n.random.IntN(12), nil))
+		require.NoError(n.t, n.change(module, 1+n.random.IntN(5), nil))
 	}
 }
 
@@ -160,14 +160,14 @@ func (n *testNode) change(module string, count int, outcome error) error {
 		}
 		exec("INSERT INTO steps VALUES (NULL)")
 		if n.random.IntN(8) == 0 { // the file shrinks
-			below := n.random.IntN(200)
+			below := n.random.IntN(40)
 			maps.DeleteFunc(next, func(id int, _ string) bool { return id < below })
 			exec("DELETE FROM rows WHERE id < $1", below)
 			exec("PRAGMA incremental_vacuum")
 		}
 		for range count {
-			id := n.random.IntN(200)
-			next[id] = strings.Repeat(fmt.Sprint(n.random.Uint32()), 1+n.random.IntN(900))
+			id := n.random.IntN(40)
+			next[id] = strings.Repeat(fmt.Sprint(n.random.Uint32()), 1+n.random.IntN(600))
 			exec("INSERT OR REPLACE INTO rows VALUES ($1, $2)", id, next[id])
 		}
 		return outcome

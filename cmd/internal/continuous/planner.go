@@ -69,7 +69,7 @@ func (p planner) plan(ctx context.Context) {
 	if busy || ctx.Err() != nil {
 		return
 	}
-	why, needed := "none can go on", len(stores) > 0 && (current == nil || !current.covers(stores))
+	why, needed := "no earlier generation can go on", len(stores) > 0 && (current == nil || !current.covers(stores))
 	switch {
 	case needed && current != nil:
 		why = "a module has come"

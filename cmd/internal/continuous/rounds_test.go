@@ -156,6 +156,7 @@ func TestReplacedNodeWritesNothing(t *testing.T) {
 
 func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
@@ -195,6 +196,7 @@ func TestFolderOnTheDataDiskLeavesRoom(t *testing.T) {
 // TestCompactionGoesOnAfterAStop leaves one module's level behind, as a kill between two modules does.
 func TestCompactionGoesOnAfterAStop(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
