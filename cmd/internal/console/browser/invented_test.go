@@ -28,6 +28,7 @@ type (
 		Rows     []row     `json:"rows"`
 		Lines    []line    `json:"lines"`
 		Troubles []trouble `json:"troubles,omitempty"`
+		Moves    []string  `json:"moves,omitempty"`
 		Outlets  []object  `json:"outlets,omitempty"`
 		Inlets   []object  `json:"inlets,omitempty"`
 	}
