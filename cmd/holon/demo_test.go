@@ -28,10 +28,10 @@ type demonstration struct {
 }
 
 // newDemonstration starts a demo and waits until its customers come. connect gives it its streams.
-func newDemonstration(t *testing.T, connect func(*exec.Cmd, *lockedBuffer)) *demonstration {
+func newDemonstration(t *testing.T, connect func(*exec.Cmd, *lockedBuffer), flags ...string) *demonstration {
 	t.Helper()
 	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
-	d.cmd = exec.Command(binary, "demo")
+	d.cmd = exec.Command(binary, append([]string{"demo"}, flags...)...)
 	d.cmd.Env = append(cleanEnv(), "TMPDIR="+d.tmp, "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION=there")
 	connect(d.cmd, d.output)
 	require.NoError(t, d.cmd.Start())
@@ -46,7 +46,7 @@ func newDemonstration(t *testing.T, connect func(*exec.Cmd, *lockedBuffer)) *dem
 }
 
 // piped is a demo whose output is read by a program.
-func piped(t *testing.T) *demonstration {
+func piped(t *testing.T, flags ...string) *demonstration {
 	t.Helper()
 	var keys io.WriteCloser
 	d := newDemonstration(t, func(c *exec.Cmd, out *lockedBuffer) {
@@ -54,7 +54,7 @@ func piped(t *testing.T) *demonstration {
 		var err error
 		keys, err = c.StdinPipe()
 		require.NoError(t, err)
-	})
+	}, flags...)
 	d.keys = keys
 	return d
 }
@@ -95,11 +95,13 @@ func (d *demonstration) console() *person {
 // nodes returns the process ids of the nodes that run, by name.
 func (d *demonstration) nodes() map[string]int {
 	d.t.Helper()
-	recorded, err := admin.RecordedNodes(tested, d.dir())
-	require.NoError(d.t, err)
 	out := make(map[string]int)
-	for _, n := range recorded {
-		out[n.Name], d.pids[n.Pid] = n.Pid, true
+	for _, own := range []string{"", "a", "b", "c"} { // the nodes of --split have a data dir each
+		recorded, err := admin.RecordedNodes(tested, filepath.Join(d.dir(), own))
+		require.NoError(d.t, err)
+		for _, n := range recorded {
+			out[n.Name], d.pids[n.Pid] = n.Pid, true
+		}
 	}
 	return out
 }
@@ -160,4 +162,30 @@ func TestDemoThatIsKilled(t *testing.T) {
 	require.Len(t, d.nodes(), 3)
 	d.kill()
 	d.noNodes()
+}
+
+// TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.
+func TestDemoThatSplits(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d := piped(t, "--split")
+	require.Len(t, d.nodes(), 1)
+	d.press("s")
+	d.says("three processes serve now")
+	require.Len(t, d.nodes(), 3)
+	require.FileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+	d.press("k")
+	d.says("node b has ended (signal: killed)")
+	d.press("r")
+	d.says("node b is back")
+	d.nodes()
+	d.press("m")
+	d.says("one process serves everything")
+	require.NoFileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+
+	require.NoError(t, d.cmd.Process.Signal(os.Interrupt))
+	require.Equal(t, exit.OK, d.wait(), "%s", d.output)
+	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.output.String())
+	d.nothingLeft()
 }

@@ -1,12 +1,14 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,10 +53,15 @@ func newMove(e program.Environment) *cobra.Command {
 			if order.Module = args[0]; order.To == "" {
 				return exit.Misuse(c, "name the node that is to run "+order.Module+" with --to NODE; holon members lists the nodes")
 			}
+			if order.Module == string(contract.Gateway) {
+				return exit.Errorf("start another node with -m gateway, send the clients there, and stop the old gateway",
+					"the gateway cannot move, because clients know its address")
+			}
 			nodes, err := newRouter(c, e, &at)
 			if err != nil {
 				return err
 			}
+			awaitStart(nodes, order.To)
 			if order.DryRun {
 				return planMove(nodes, order, output)
 			}
@@ -117,6 +124,23 @@ func orderMove(nodes *router, order admin.MoveOrder) (plan admin.MovePlan, err e
 	return plan, err
 }
 
+// awaitStart waits a while for a node that is starting. A script may have started it just now, and the others hear later that it is ready.
+func awaitStart(nodes *router, name string) {
+	ctx, cancel := context.WithTimeout(nodes.c.Context(), moveStalls)
+	defer cancel()
+	for {
+		l, _ := nodes.members() // the order reports a node that does not answer
+		if n, _ := findMember(l, name); n.State != "starting" {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(movePoll):
+		}
+	}
+}
+
 // misspelt replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
 func misspelt(nodes *router, order admin.MoveOrder, refusal error) error {
 	l, err := nodes.members()
@@ -151,10 +175,10 @@ func didYouMean(word string, names []string) string {
 
 // runMove orders the move, and watches it to its end.
 func runMove(nodes *router, order admin.MoveOrder, output text.Format) error {
-	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel.
-	interrupts := make(chan os.Signal, 2)
-	signal.Notify(interrupts, os.Interrupt)
-	defer signal.Stop(interrupts)
+	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
+	interrupt, stop := signal.NotifyContext(nodes.c.Context(), os.Interrupt)
+	defer stop()
+	defer context.AfterFunc(interrupt, stop)()
 	plan, err := orderMove(nodes, order)
 	if err != nil {
 		return err
@@ -166,7 +190,7 @@ func runMove(nodes *router, order admin.MoveOrder, output text.Format) error {
 	}
 	report := moveReport{MovePlan: plan}
 	if plan.ID != "" {
-		err = w.watch(interrupts)
+		err = w.watch(interrupt.Done())
 		report.Move = &w.last
 	}
 	if output == "json" {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 
@@ -122,9 +121,9 @@ func TestWatchOfAMove(t *testing.T) {
 			require.NoError(t, err)
 			w := newMoveWatch(nodes, admin.MoveOrder{Module: "order", To: "b"}, admin.MovePlan{ID: "7", Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 1 << 20}, "table")
 			w.patience = 0
-			interrupts := make(chan os.Signal, 1)
+			interrupts := make(chan struct{})
 			if c.interrupt {
-				interrupts <- os.Interrupt
+				close(interrupts)
 			}
 			code := exit.OK
 			if err := w.watch(interrupts); err != nil {

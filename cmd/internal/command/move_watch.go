@@ -3,7 +3,7 @@ package command
 import (
 	"cmp"
 	"fmt"
-	"os"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +19,8 @@ const (
 	moveLineEvery = 50
 	// moveStalls is how long the command waits for a move that cannot go on. The nodes keep trying after that.
 	moveStalls = 10 * time.Second
+	// callsWaitMS is how long calls wait for a module before they fail.
+	callsWaitMS = 4000
 )
 
 // moveWatch follows one move to its end. The source knows most; the target is asked while the source does not answer.
@@ -31,8 +33,8 @@ type moveWatch struct {
 	patience time.Duration
 	// last is what a node has said last.
 	last admin.Move
-	// interrupted says that Ctrl-C was pressed, and answered that the source has heard of it.
-	interrupted, answered bool
+	// cancelling says that Ctrl-C was pressed, and the source has not heard of it yet.
+	cancelling bool
 }
 
 func newMoveWatch(nodes *router, order admin.MoveOrder, plan admin.MovePlan, output text.Format) *moveWatch {
@@ -47,23 +49,19 @@ func newMoveWatch(nodes *router, order admin.MoveOrder, plan admin.MovePlan, out
 }
 
 // watch returns nil when the module serves on the target.
-func (w *moveWatch) watch(interrupts <-chan os.Signal) error {
+func (w *moveWatch) watch(interrupt <-chan struct{}) error {
 	defer w.stage.clear()
 	tick := time.NewTicker(movePoll)
 	defer tick.Stop()
 	began, stalled := time.Now(), time.Time{}
 	for {
 		select {
-		case <-w.nodes.c.Context().Done():
-			return w.left()
-		case <-interrupts:
-			if w.interrupted {
-				return w.left()
-			}
-			w.interrupted = true
+		case <-interrupt:
+			w.stage.say("cancelling; a second Ctrl-C ends only this command")
+			interrupt, w.cancelling = nil, true
 		case <-tick.C:
 		}
-		if w.interrupted && !w.answered {
+		if w.cancelling {
 			w.cancel()
 		}
 		before := w.last
@@ -79,13 +77,8 @@ func (w *moveWatch) watch(interrupts <-chan os.Signal) error {
 		case time.Since(stalled) >= w.patience:
 			return exit.Errorf(obstacle.Next, "the move of %s has not finished: %s. %s", w.plan.Module, obstacle.Text, w.whoServes())
 		}
-		w.stage.status(fmt.Sprintf("  %s   %s", w.last.Progress(), time.Since(began).Round(time.Second)))
+		w.stage.status(fmt.Sprintf("  %s   %s", cmp.Or(when(!stalled.IsZero(), "waiting"), w.last.Progress()), time.Since(began).Round(time.Second)))
 	}
-}
-
-// left is the outcome for a person who does not wait.
-func (w *moveWatch) left() error {
-	return exit.Errorf("watch it again: "+moveCommand(w.nodes.c, w.order), "the move of %s has not finished; the nodes go on without this command", w.plan.Module)
 }
 
 // cancel asks the source to give the move up. If the source does not answer, the next round asks again.
@@ -94,8 +87,8 @@ func (w *moveWatch) cancel() {
 	if w.nodes.change(w.plan.From, admin.MoveCancelPath, admin.MoveCancel{ID: w.plan.ID}, &m) != nil {
 		return
 	}
-	if w.answered = true; m.Step != admin.MoveCancelled && m.Step != admin.MoveFailed {
-		w.stage.say(fmt.Sprintf("too late to cancel: node %s has handed %s over; waiting for node %s", w.plan.From, w.plan.Module, w.plan.To))
+	if w.cancelling = false; m.Step != admin.MoveCancelled && m.Step != admin.MoveFailed {
+		w.stage.say(fmt.Sprintf("too late to cancel: node %s has handed %s over; waiting for node %s to start it", w.plan.From, w.plan.Module, w.plan.To))
 	}
 }
 
@@ -202,7 +195,10 @@ func (w *moveWatch) conclude() error {
 	if m.TookMS > 0 {
 		line += ": " + when(m.Kind == admin.MoveCopy, text.Size(w.plan.Bytes)+" ") + "moved in " + millis(m.TookMS)
 	}
-	if m.PauseMS > 0 {
+	switch {
+	case m.PauseMS > callsWaitMS:
+		line += ", and was away for " + millis(m.PauseMS)
+	case m.PauseMS > 0:
 		line += ", and calls waited " + millis(m.PauseMS) + " at most"
 	}
 	w.stage.say(line)
@@ -213,4 +209,4 @@ func (w *moveWatch) conclude() error {
 	return nil
 }
 
-func millis(ms float64) string { return short(time.Duration(ms * float64(time.Millisecond))) }
+func millis(ms float64) string { return short(time.Duration(math.Ceil(ms)) * time.Millisecond) }

@@ -14,7 +14,7 @@ const (
 	// Whole is how long a demo that splits runs as one process, unless a key comes first.
 	Whole = 8 * time.Second
 	// between is the time between two moves, so that a person can see each.
-	between = 2 * time.Second
+	between = time.Second
 )
 
 // withData are the modules that move, in their order.
@@ -129,7 +129,8 @@ func (s *Splitter) home(ctx context.Context, module string) *member {
 // move runs holon move, and shows what it prints.
 func (s *Splitter) move(ctx context.Context, module string, to *member) error {
 	s.fleet.tell(fmt.Sprintf("\n$ holon move %s --to %s", module, to.name))
-	c := s.fleet.command(ctx, "move", module, "--to="+to.name, "--config=none", "--data-dir="+s.fleet.nodes[0].dir)
+	c := s.fleet.command(ctx, "move", module, "--to="+to.name)
+	c.Env = append(c.Env, "HOLON_CONFIG=none", "HOLON_DATA_DIR="+s.fleet.nodes[0].dir)
 	out, err := c.StdoutPipe()
 	if err != nil {
 		return err
