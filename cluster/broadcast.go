@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,9 @@ func (c *Cluster) learn(homes ...claimed) []claimed {
 	news := c.homes.learn(time.Now(), homes...)
 	if len(news) > 0 {
 		c.news.Send()
+	}
+	if slices.ContainsFunc(news, func(h claimed) bool { return !h.pending && !h.isClosed() }) {
+		c.newHome.Send()
 	}
 	return news
 }

@@ -27,6 +27,8 @@ type Cluster struct {
 	stale  stale
 	// news wakes what makes views out of the roster; changed wakes what acts upon views, homes and joins.
 	news, changed wake.Signal
+	// newHome has the next view made at once: calls may be waiting for it.
+	newHome wake.Signal
 	// again has the cluster joined anew at once.
 	again      wake.Signal
 	lines      *lines

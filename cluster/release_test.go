@@ -11,15 +11,21 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/transport/trust"
 )
 
 var orderModule = cluster.Module{Name: "order", Major: 1}
 
-// homeFleet starts nodes that know order, of which the first one serves it with a store.
+// homeFleet starts nodes that accept only signed homes. The first one serves order with a store.
 func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *disk {
 	t.Helper()
+	a := newAuthority(t)
 	for range size {
-		f.Add(knowsOrder)
+		f.Add(func(p *cluster.Params) {
+			door, err := trust.NewDoor(trust.Issued(a, trust.Subject{Node: p.Node, Modules: []string{"order"}}), false)
+			require.NoError(t, err)
+			p.Known, p.Trust = append(p.Known, "order"), door
+		})
 	}
 	f.AwaitAll(f.Nodes, fullView, "full view", sees(size))
 	var d disk
@@ -30,8 +36,6 @@ func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *disk {
 	<-time.After(fullView) // what was queued goes out
 	return &d
 }
-
-func knowsOrder(p *cluster.Params) { p.Known = append(p.Known, "order") }
 
 // serve is the target's part of a move.
 func serve(t *testing.T, n *clustertest.Node, d *disk) {
@@ -85,8 +89,9 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 			}
 			old = append(old, *d) // what the source keeps
 			serve(t, to, d)
-			f.AwaitAll(f.Nodes, 70*time.Millisecond, "the new home", servedBy(to))
-			require.Less(t, time.Since(began), 80*time.Millisecond)
+			others := slices.DeleteFunc(slices.Clone(f.Nodes), func(n *clustertest.Node) bool { return n == to })
+			f.AwaitAll(others, 20*time.Millisecond, "the new home", servedBy(to))
+			require.Less(t, time.Since(began), 20*time.Millisecond)
 
 			from.Unplace("order")
 			from.Spread(t.Context())
@@ -125,7 +130,7 @@ func TestReleasedHome(t *testing.T) {
 		"the target restarts before it has settled": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
 			give(t, a, b, d)
 			b.Crash()
-			within(t, 900*time.Millisecond, f.Add(bears(b.Name)), d.claim("s1"))
+			within(t, 900*time.Millisecond, f.Add(bears(b.Name)), d.claim("s1")) // less than a claim must stand
 		},
 		"the store could not be marked": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
 			a.Release(t.Context(), "order", b.Name)

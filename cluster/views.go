@@ -11,9 +11,9 @@ const coalesce = 50 * time.Millisecond
 // publishViews makes a view whenever the roster has changed, and when stale nodes are no longer to be offered.
 func (c *Cluster) publishViews(ctx context.Context) {
 	for {
-		news := c.news.Next()
+		news, newHome := c.news.Next(), c.newHome.Next()
 		expires := c.publish(time.Now())
-		if c.pause(ctx, news, expires) != nil || c.pause(ctx, nil, coalesce) != nil {
+		if c.pause(ctx, news, expires) != nil || c.pause(ctx, newHome, coalesce) != nil {
 			return
 		}
 	}
