@@ -100,6 +100,7 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 	if err := r.known(m); err != nil {
 		return err
 	}
+	warnOfMoved(c, s.Config.Data.Dir, r.modules(m))
 	now := time.Now()
 	stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
 	ahead := stayed.ahead(c.Context(), folder, m, s.Config.Data.Dir, now)
@@ -151,6 +152,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 			return err
 		}
 		ahead = stayed.ahead(c.Context(), folder, m, dir, now)
+		warnOfMoved(c, dir, r.modules(m))
 		return nil
 	}
 	p := backup.RestoreParams{

@@ -51,6 +51,17 @@ func refuseMoved(dir string, modules []string) error {
 	return err
 }
 
+// warnOfMoved warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
+func warnOfMoved(c *cobra.Command, dir string, restored []string) {
+	records, _ := moves.Read(dir) // the restore reports that
+	for _, module := range restored {
+		if r, away := records.Away(module); away {
+			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. A node that starts with the restored %s replaces the data there.\n"+
+				"  If %s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.Departure(), module, module)
+		}
+	}
+}
+
 // withoutMoved leaves the modules out of a copy to a server whose data has left the data dir, and says so.
 func withoutMoved(c *cobra.Command, p *copying, modules []string) ([]string, error) {
 	if !p.toServer() {

@@ -130,10 +130,11 @@ func (r *NewTokenReply) write(w io.Writer, program string) error {
 		note = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
+	waiting := "" // before the command, which scripts take from the end
 	if !slices.Contains(r.Modules, string(contract.Gateway)) {
-		note += "For modules that run elsewhere now, use -m none instead, and bring them there with " + program + " move.\n"
+		waiting = "With -m none it waits for " + program + " move. "
 	}
-	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. On its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
-		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), program, modules, join, r.Token, note)
+	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. %sOn its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
+		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, note)
 	return err
 }

@@ -172,6 +172,9 @@ func TestOverruled(t *testing.T) {
 		require.Empty(t, p.Placed)
 		require.Len(t, p.Refused, 1)
 		require.Equal(t, []string{"order"}, start(t, b, "order").Placed)
+		require.NoError(t, b.Refuse([]string{"order"}))
+		require.NoError(t, Restore(b.dir.path, "test", nil, []string{"order"}))
+		require.Equal(t, []string{"order"}, start(t, b).Placed)
 	})
 }
 

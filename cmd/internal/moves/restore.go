@@ -34,6 +34,9 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			}
 			all = append(all.without(same), r)
 		}
+		for i, r := range all {
+			all[i].Refused = r.Refused && !slices.Contains(restored, r.Module)
+		}
 		return all.without(func(r Record) bool {
 			_, taken := all.last(func(o Record) bool { return o.Module == r.Module && o.State == Taken })
 			return r.State == Given && slices.Contains(restored, r.Module) && !taken
