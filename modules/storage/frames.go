@@ -23,6 +23,11 @@ type frames struct {
 	// end is the offset behind the last commit that was read, and sum the checksum there.
 	end int64
 	sum frameSum
+	// begin and beginSum are the same before that commit.
+	begin    int64
+	beginSum frameSum
+	// doubtful says that a commit has failed.
+	doubtful bool
 
 	buffer  []byte
 	numbers []uint32
@@ -47,8 +52,18 @@ func (f *frames) read(commit func(numbers []uint32, pages uint32)) (startedOver 
 		return false, err
 	} else if startedOver || !same {
 		f.salt, f.end, f.sum = salt, journalHeader, sumAt(header[24:])
+		f.begin, f.beginSum = f.end, f.sum
 	}
 	return startedOver, f.readFrames(header[3]&1 == 1, commit)
+}
+
+// ended is called after each transaction of the writer, before read. A commit whose sync has failed looks whole in the journal, and a
+// shorter one may replace it and leave its last frame in place. So after a failure, read tells the last commit again.
+func (f *frames) ended(failed bool) {
+	if f.doubtful {
+		f.end, f.sum = f.begin, f.beginSum
+	}
+	f.doubtful = f.doubtful || failed
 }
 
 // endsAsBefore reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
@@ -80,6 +95,7 @@ func (f *frames) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 			at, f.numbers = at+int64(size), append(f.numbers, binary.BigEndian.Uint32(rest))
 			if pages := binary.BigEndian.Uint32(rest[4:]); pages != 0 {
 				commit(f.numbers, pages)
+				f.begin, f.beginSum = f.end, f.sum
 				f.end, f.sum, f.numbers = at, sum, f.numbers[:0]
 			}
 		}
@@ -107,6 +123,16 @@ func sumAt(b []byte) frameSum {
 
 func (s frameSum) add(b []byte, bigEndian bool) frameSum {
 	x, y := s[0], s[1]
+	for ; !bigEndian && len(b) >= 32; b = b[32:] { // each commit pays for this loop, which is three times as fast as the next
+		x += binary.LittleEndian.Uint32(b) + y
+		y += binary.LittleEndian.Uint32(b[4:]) + x
+		x += binary.LittleEndian.Uint32(b[8:]) + y
+		y += binary.LittleEndian.Uint32(b[12:]) + x
+		x += binary.LittleEndian.Uint32(b[16:]) + y
+		y += binary.LittleEndian.Uint32(b[20:]) + x
+		x += binary.LittleEndian.Uint32(b[24:]) + y
+		y += binary.LittleEndian.Uint32(b[28:]) + x
+	}
 	for ; len(b) >= 8; b = b[8:] {
 		first, second := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 		if bigEndian {

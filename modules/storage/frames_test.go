@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,17 +13,25 @@ const smallPage = 16
 
 // journalWith makes a journal with a commit for each page number.
 func journalWith(numbers ...uint32) []byte {
+	return journalOfCommits(slices.Collect(slices.Chunk(numbers, 1))...)
+}
+
+func journalOfCommits(commits ...[]uint32) []byte {
 	journal, sum := make([]byte, journalHeader), frameSum{}
 	journal[16] = 1 // the salt
-	for _, n := range numbers {
-		frame := make([]byte, frameHeader+smallPage)
-		binary.BigEndian.PutUint32(frame, n)
-		binary.BigEndian.PutUint32(frame[4:], 100)
-		copy(frame[8:], journal[16:24])
-		sum = sum.add(frame[:8], false).add(frame[frameHeader:], false)
-		binary.BigEndian.PutUint32(frame[16:], sum[0])
-		binary.BigEndian.PutUint32(frame[20:], sum[1])
-		journal = append(journal, frame...)
+	for _, numbers := range commits {
+		for i, n := range numbers {
+			frame := make([]byte, frameHeader+smallPage)
+			binary.BigEndian.PutUint32(frame, n)
+			if i == len(numbers)-1 {
+				binary.BigEndian.PutUint32(frame[4:], 100)
+			}
+			copy(frame[8:], journal[16:24])
+			sum = sum.add(frame[:8], false).add(frame[frameHeader:], false)
+			binary.BigEndian.PutUint32(frame[16:], sum[0])
+			binary.BigEndian.PutUint32(frame[20:], sum[1])
+			journal = append(journal, frame...)
+		}
 	}
 	return journal
 }
@@ -41,6 +50,19 @@ func TestFramesOfAFailedCommitAreWrittenOver(t *testing.T) {
 	require.Equal(t, []uint32{1, 2}, numbersOf(t, &f))
 	journal.Reset(journalWith(1, 3, 4))
 	require.Subset(t, numbersOf(t, &f), []uint32{3, 4})
+}
+
+func TestShorterCommitReplacesAFailedOne(t *testing.T) {
+	t.Parallel()
+	failed := journalOfCommits([]uint32{1}, []uint32{2, 3, 4})
+	journal := bytes.NewReader(failed)
+	f := newFrames(journal, smallPage)
+	f.ended(true)
+	require.Equal(t, []uint32{1, 2, 3, 4}, numbersOf(t, &f))
+	require.Empty(t, numbersOf(t, &f))
+	copy(failed, journalOfCommits([]uint32{1}, []uint32{2, 5}))
+	f.ended(false)
+	require.Equal(t, []uint32{2, 5}, numbersOf(t, &f))
 }
 
 func FuzzFrames(f *testing.F) {

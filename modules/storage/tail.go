@@ -51,6 +51,7 @@ func (t *tail) finish(end func() error) error {
 	t.lock()
 	defer t.unlock()
 	err := end()
+	t.frames.ended(err != nil)
 	t.read(t.probed && t.members == 1)
 	t.writing = false
 	return err
@@ -94,6 +95,7 @@ func (t *tail) add(f *Follower) (err error) {
 	all := newFrames(t.journal, f.pageSize)
 	_, err = all.read(func(numbers []uint32, pages uint32) { f.changed.add(numbers, pages, true) })
 	if len(t.followers) == 0 {
+		all.doubtful = t.frames.doubtful
 		t.frames = all
 	}
 	t.followers = append(t.followers, f)
