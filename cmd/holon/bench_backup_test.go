@@ -32,7 +32,8 @@ const (
 
 // BenchmarkBackup reports the CPU time that a node takes for an order and its events: with the continuous backup off, to a folder and to
 // S3, and for the binary that HOLON_BENCH_EARLIER names. The nodes take turns. x/off is the median of the ratios within a turn;
-// x/off-in-all is the ratio of all CPU time, which has the compactions that a median leaves out.
+// x/off-in-all is the ratio of all CPU time, which has the compactions that a median leaves out. The orders of many users
+// cost more than those of one, because each changes other pages of the indexes.
 func BenchmarkBackup(b *testing.B) {
 	server := targettest.OwnServer(b)
 	seed := b.TempDir()
@@ -42,39 +43,50 @@ func BenchmarkBackup(b *testing.B) {
 		first = earlier // an earlier release may not open what this one has written
 	}
 	tokens := seedUsers(b, first, seed)
-	for name, pace := range map[string]time.Duration{"200-a-second": time.Second / 200, "full-load": 0} {
-		b.Run(name, func(b *testing.B) {
-			sides := []*backupSide{
-				newBackupSide(b, "off", binary, seed),
-				newBackupSide(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
-				newBackupSide(b, "s3", binary, seed, toBucket(server.Bucket(b))...),
-			}
-			if earlier != "" {
-				sides = append(sides, newBackupSide(b, "earlier", earlier, seed))
-			}
-			for _, s := range sides {
-				s.warm(b, tokens)
-			}
-			measured := figures{}
-			for turn := range backupTurns {
-				cost := map[string]float64{}
-				for i := range sides {
-					s := sides[(turn+i)%len(sides)]
-					before, orders := s.cpu(b), s.load(b, tokens, pace, backupTurn)
-					cost[s.name] = float64((s.cpu(b) - before).Microseconds()) / float64(orders)
-					measured.add(s.name+"-cpu-µs/order", cost[s.name])
-					measured.add(s.name+"-orders/s", float64(orders)/backupTurn.Seconds())
+	for _, users := range []int{1, len(tokens)} {
+		for _, load := range []struct {
+			name string
+			pace time.Duration
+		}{{"200-a-second", time.Second / 200}, {"full", 0}} {
+			b.Run(fmt.Sprintf("users=%d/load=%s", users, load.name), func(b *testing.B) {
+				sides := []*backupSide{
+					newBackupSide(b, "off", binary, seed),
+					newBackupSide(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
+					newBackupSide(b, "s3", binary, seed, toBucket(server.Bucket(b))...),
 				}
-				for _, s := range sides[1:] {
-					measured.add(s.name+"/off", cost[s.name]/cost["off"])
+				if earlier != "" {
+					sides = append(sides, newBackupSide(b, "earlier", earlier, seed))
 				}
-			}
-			for _, s := range sides[1:] {
-				measured.add(s.name+"/off-in-all", s.costInAll(b)/sides[0].costInAll(b))
-			}
-			measured.report(b)
-		})
+				compareBackups(b, sides, tokens[:users], load.pace)
+			})
+		}
 	}
+}
+
+// compareBackups holds each side against the first.
+func compareBackups(b *testing.B, sides []*backupSide, tokens []string, pace time.Duration) {
+	for _, s := range sides {
+		s.warm(b, tokens)
+	}
+	measured := figures{}
+	for turn := range backupTurns {
+		cost := map[string]float64{}
+		for i := range sides {
+			s := sides[(turn+i)%len(sides)]
+			before := s.cpu(b)
+			orders := s.load(b, tokens, pace, backupTurn)
+			cost[s.name] = float64((s.cpu(b) - before).Microseconds()) / float64(orders)
+			measured.add(s.name+"-cpu-µs/order", cost[s.name])
+			measured.add(s.name+"-orders/s", float64(orders)/backupTurn.Seconds())
+		}
+		for _, s := range sides[1:] {
+			measured.add(s.name+"/off", cost[s.name]/cost["off"])
+		}
+	}
+	for _, s := range sides[1:] {
+		measured.add(s.name+"/off-in-all", s.costInAll(b)/sides[0].costInAll(b))
+	}
+	measured.report(b)
 }
 
 // backupSide is one of the nodes that are compared.

@@ -83,6 +83,17 @@ func TestBackupTargetFails(t *testing.T) {
 	})
 }
 
+func TestBackupServerCrashes(t *testing.T) {
+	testenv.LongProof(t)
+	t.Parallel()
+	server := targettest.OwnServer(t)
+	s := openBackedShop(t, toBucket(server.Bucket(t)))
+	s.order()
+	s.awaitCatchUp()
+	s.survive(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")
+	s.loseDisk()
+}
+
 // survive breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
 func (s *backedShop) survive(fail, mend func(), fault string) {
 	s.t.Helper()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/benbjohnson/litestream"
+	"github.com/benbjohnson/litestream/file"
 	"github.com/stretchr/testify/require"
 	"github.com/superfly/ltx"
 
@@ -183,8 +184,8 @@ func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 		require.NoError(t, err)
 		pages, err := os.ReadFile(path)
 		require.NoError(t, err)
-		var file bytes.Buffer
-		enc, err := ltx.NewEncoder(&file)
+		var encoded bytes.Buffer
+		enc, err := ltx.NewEncoder(&encoded)
 		require.NoError(t, err)
 		require.NoError(t, enc.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: pageSize,
 			Commit: uint32(len(pages) / pageSize), MinTXID: id, MaxTXID: id, Timestamp: at.UnixMilli()}))
@@ -192,8 +193,8 @@ func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 			require.NoError(t, enc.EncodePage(ltx.PageHeader{Pgno: uint32(n + 1)}, pages[n*pageSize:][:pageSize]))
 		}
 		require.NoError(t, enc.Close())
-		size := int64(file.Len())
-		info, err := client.WriteLTXFile(t.Context(), level, id, id, &file)
+		size := int64(encoded.Len())
+		info, err := client.WriteLTXFile(t.Context(), level, id, id, &encoded)
 		require.NoError(t, err)
 		require.Equal(t, &ltx.FileInfo{Level: level, MinTXID: id, MaxTXID: id, Size: size, CreatedAt: at}, info)
 	}
@@ -221,7 +222,7 @@ func TestReplicaClient(t *testing.T) {
 }
 
 func TestLitestreamsCommandRestores(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.LongProof(t) // the command takes minutes to build
 	eachKind(t, func(t *testing.T, to *target.Target) {
 		to = to.Sub("node", "order")
 		writeVersions(t, to.Client())
@@ -231,12 +232,26 @@ func TestLitestreamsCommandRestores(t *testing.T) {
 		for want, flags := range map[int][]string{3: nil, 2: {"-timestamp", listed[1].CreatedAt.Format(time.RFC3339Nano)}} {
 			path := filepath.Join(t.TempDir(), "restored.db")
 			targettest.Litestream(t, append(append([]string{"restore", "-o", path}, flags...), to.ReplicaURL())...)
-			db, err := sql.Open("sqlite", path)
-			require.NoError(t, err)
-			var got int
-			require.NoError(t, db.QueryRow("SELECT n FROM t").Scan(&got))
-			require.NoError(t, db.Close())
-			require.Equal(t, want, got)
+			require.Equal(t, want, versionOf(t, path))
 		}
 	})
+}
+
+func TestLitestreamsFolderClientRestores(t *testing.T) {
+	t.Parallel()
+	to := targettest.Folder(t)
+	writeVersions(t, to.Client())
+	options := litestream.NewRestoreOptions()
+	options.OutputPath, options.Timestamp = filepath.Join(t.TempDir(), "restored.db"), time.Now()
+	require.NoError(t, litestream.NewReplicaWithClient(nil, file.NewReplicaClient(to.String())).Restore(t.Context(), options))
+	require.Equal(t, 2, versionOf(t, options.OutputPath))
+}
+
+func versionOf(t *testing.T, path string) (n int) {
+	t.Helper()
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	defer db.Close()
+	require.NoError(t, db.QueryRow("SELECT n FROM t").Scan(&n))
+	return n
 }
