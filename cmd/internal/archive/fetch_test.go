@@ -1,7 +1,9 @@
 package archive_test
 
 import (
+	"bytes"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"holon/cmd/internal/archive/archivetest"
 	"holon/cmd/internal/archive/target/targettest"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/backup"
 )
 
 func TestAllModulesComeToOneInstant(t *testing.T) {
@@ -154,4 +157,20 @@ func TestFetchIsPrivateAndTellsItsProgress(t *testing.T) {
 	info, err := files[0].Info()
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode())
+}
+
+func TestFetchChecksForRoomFirst(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
+	var grown bytes.Buffer // to 16 TiB
+	e, err := ltx.NewEncoder(&grown)
+	require.NoError(t, err)
+	require.NoError(t, e.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: 4096, Commit: math.MaxUint32, MinTXID: 2, MaxTXID: 2}))
+	require.NoError(t, e.Close())
+	_, err = w.Replica("user").Client().WriteLTXFile(t.Context(), 0, 2, 2, &grown)
+	require.NoError(t, err)
+
+	_, err = choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })
+	require.ErrorAs(t, err, new(*backup.RoomError))
 }

@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/benbjohnson/litestream"
+	"github.com/benbjohnson/litestream/file"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/archive"
+	"holon/cmd/internal/archive/archivetest"
 	"holon/cmd/internal/archive/target/targettest"
 )
 
@@ -27,13 +30,17 @@ func TestFormat1(t *testing.T) {
 	require.Contains(t, string(c.Moves()), `"given"`)
 	require.Equal(t, both(2), rowsOf(t, choose(t, fixture, time.Time{}, "order", "user")))
 
+	dir := t.TempDir()
+	theirs := litestream.NewReplicaWithClient(nil, file.NewReplicaClient(c.Generation.Replica("user").String()))
+	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
+	require.Equal(t, 3, archivetest.Rows(t, dir, "user"), "Litestream's own client finds all levels")
+
 	note, err := archive.ReadNote(fixture, "user")
 	require.NoError(t, err)
 	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
 		Follows: c.Generation.Follows, Unfinished: note.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, note)
 	require.Len(t, archive.Follows(note, note), 3)
 
-	dir := t.TempDir()
 	require.NoError(t, archive.WriteNote(dir, "user", note))
 	again, err := archive.ReadNote(dir, "user")
 	require.NoError(t, err)

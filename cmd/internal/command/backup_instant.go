@@ -140,6 +140,6 @@ func writeClusterAdvice(w io.Writer, c *archive.Choice, dataDir string) {
 	default:
 		fmt.Fprintf(w, "\nNode %s was in cluster %s, but %s belongs to cluster %s.\n", c.Node(), c.Generation.Cluster, dataDir, id)
 	}
-	fmt.Fprintln(w, "If other nodes of that cluster still run, do not start this one yet. The first node needs the copy of the cluster's key in a new data dir,\n"+
-		"and any other node needs a new token or its bundle. The steps are in the manual, under Continuous backup.")
+	fmt.Fprintln(w, "If other nodes of that cluster still run, do not start this one yet: they would refuse it. The first node needs the copy of the\n"+
+		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
 }
