@@ -80,7 +80,7 @@ func listFolder(b *backupReader, output text.Format) error {
 	m, err := backup.Read(b.from)
 	switch {
 	case err != nil:
-		return exit.Errorf("check the address: it is backup.to, or a folder that holon backup has made", "%s has no continuous backup, and %v", b.from, err)
+		return b.refused(err, nil, nil)
 	case output == "json":
 		return text.PrintJSON(b.c, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
 	}

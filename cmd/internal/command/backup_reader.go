@@ -7,9 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -50,6 +52,8 @@ func (b *backupReader) close() {
 	}
 }
 
+var errInterrupted = exit.Errorf("", "the check of the backup was interrupted")
+
 // prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
 func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m backup.Manifest) error) (err error) {
 	if choice == nil {
@@ -59,13 +63,17 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		}
 		return use(b.from, m)
 	}
+	ctx, stop := signal.NotifyContext(b.c.Context(), os.Interrupt, syscall.SIGTERM) // so that the copy of the data is removed
+	defer stop()
 	dir, err := os.MkdirTemp("", "holon-verify-")
 	if err != nil {
 		return exit.Errorf("set TMPDIR to a folder with room for the data", "make a temporary folder: %v", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	m, err := choice.Fetch(b.c.Context(), dir, showProgress(b.c.ErrOrStderr()))
-	if isA[*backup.RoomError](err) {
+	m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
+	if ctx.Err() != nil {
+		return errInterrupted
+	} else if isA[*backup.RoomError](err) {
 		return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
 	} else if err != nil {
 		return b.refused(err, choice, nil)
@@ -144,6 +152,9 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 			Next: "name another node or generation with --from; holon backup ls lists them"}
 	case isA[*backup.BadError](e) && choice != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
+	case isA[*backup.BadError](e) && b.lacksManifest():
+		return &exit.Error{Code: exit.Corrupt, Text: b.from + " has no backup: there is no manifest.json in it, and no generation of a continuous backup",
+			Next: "check the address, and that its disk is mounted: --from is backup.to, or a folder that holon backup has made"}
 	case isA[*backup.BadError](e):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
 	case isA[*storage.UnfinishedRestoreError](e):
@@ -188,7 +199,7 @@ func (b *backupReader) isFolderBackup() bool {
 	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
 		return false
 	}
-	if _, err := os.Stat(filepath.Join(b.from, "manifest.json")); !errors.Is(err, fs.ErrNotExist) {
+	if !b.lacksManifest() {
 		return true
 	}
 	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.s.Config.Backup.To) {
@@ -201,6 +212,11 @@ func (b *backupReader) isFolderBackup() bool {
 		}
 	}
 	return true
+}
+
+func (b *backupReader) lacksManifest() bool {
+	_, err := os.Stat(filepath.Join(b.from, "manifest.json"))
+	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
 // progressFrom is the size of a download from which its progress is shown.

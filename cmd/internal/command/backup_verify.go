@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -42,8 +43,8 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 		Long: "verify restores a continuous backup into a folder in TMPDIR, checks every database in full, prints the instant, its age and\n" +
 			"the row counts, and removes the folder. It checks the folder of holon backup in place. Nodes may run meanwhile.\n\n" +
 			"Without --from it proves the backups of the nodes of this data dir, at backup.to. With --from it proves all that are there.\n\n" +
-			"It exits 0 if all are good, 65 if one is damaged, and 1 if one is older than --max-age, is missing or cannot be reached.\n" +
-			"A node writes to its backup only when its data changes, and once a day: choose --max-age longer than your quiet hours.",
+			"It exits 0 if all are good, 65 if files are damaged or missing, and 1 if a backup is older than --max-age or cannot be reached.\n" +
+			"A node writes to its backup only when its data changes: choose --max-age longer than your quiet hours.",
 		Example: "  holon backup verify --max-age 1h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
 	}, &v.reader, v.run)
 	v.reader.at.addTo(c)
@@ -76,7 +77,11 @@ func (v *verifying) run() error {
 	}
 	var outcomes []error
 	for _, h := range found {
-		outcomes = append(outcomes, v.one(h.Head().Address(), h))
+		err := v.one(h.Head().Address(), h)
+		if errors.Is(err, errInterrupted) {
+			return err
+		}
+		outcomes = append(outcomes, err)
 	}
 	return v.conclude(outcomes)
 }
