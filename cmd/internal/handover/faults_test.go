@@ -28,6 +28,7 @@ func eachStep(t *testing.T, test func(t *testing.T, w *world, step string)) {
 			t.Run(fmt.Sprint(step, " files=", files), func(t *testing.T) {
 				if step != "a:given" {
 					testenv.SkipIfShort(t)
+					testenv.SkipIfRace(t)
 				}
 				inWorld(t, files, func(t *testing.T, w *world) { test(t, w, step) })
 			})
