@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"io"
+	"log/slog"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -56,18 +57,24 @@ func TestEveryInstantRestores(t *testing.T) {
 	require.NotContains(t, n.files(id, "order", 0)[0], ltx.TXID(2).String())
 
 	g, seen := n.generation(id), map[ltx.TXID]bool{}
+	offered := func(module string, id ltx.TXID) bool { // the stop may have interrupted a deletion
+		_, err := litestream.CalcRestorePlan(t.Context(), g.Replica(module).Client(), id, time.Time{}, slog.New(slog.DiscardHandler))
+		return err == nil
+	}
 	for _, level := range []int{litestream.SnapshotLevel, 2, 1, 0} {
 		files, err := list(t.Context(), g.Replica("user").Client(), level, 0, math.MaxInt64)
 		require.NoError(t, err)
 		for _, f := range files {
 			require.Equal(t, level == litestream.SnapshotLevel, f.MinTXID == 1, "no level repeats the full copy")
-			if !seen[f.MaxTXID] {
+			require.True(t, level < 2 || offered("order", f.MaxTXID) && offered("user", f.MaxTXID), "the top levels stay")
+			if !seen[f.MaxTXID] && offered("order", f.MaxTXID) && offered("user", f.MaxTXID) {
 				seen[f.MaxTXID] = true
 				order, user := n.restore(g, "order", f.MaxTXID), n.restore(g, "user", f.MaxTXID)
 				require.Contains(t, []int{user, user + 1}, order, "order is written first")
 			}
 		}
 	}
+	require.GreaterOrEqual(t, len(seen), 9)
 }
 
 func TestIdleNodeWritesNothing(t *testing.T) {
