@@ -56,7 +56,7 @@ func TestBackupTargetFails(t *testing.T) {
 		s.order()
 		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
 		if testenv.Proving() {
-			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after 30 s
+			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after a minute
 		}
 		s.survive(bucket.Hang, bucket.Back, "")
 		s.loseDisk()

@@ -1,7 +1,7 @@
 // Package target reads and writes the files of a continuous backup, in a folder or on an S3 server.
 //
 // A file appears whole or not at all, and is never overwritten. Every method returns when its context ends, and fails by itself when the
-// target has made no progress for 30 seconds.
+// target has made no progress for 30 seconds, on S3 in each of three attempts.
 package target
 
 import (
