@@ -63,6 +63,8 @@ type Generation struct {
 	// Left has the modules that have moved away.
 	Left map[string]Left `json:"-"`
 
+	// ahead is zero unless the generation has that mark.
+	ahead ahead
 	// dir is the generation's folder.
 	dir *target.Target
 }

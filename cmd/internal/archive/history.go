@@ -115,7 +115,7 @@ func superseded(ctx context.Context, g *Generation, later []*Generation, only []
 	if len(later) == 0 {
 		return false
 	}
-	last := lastWritten(ctx, g)
+	last := g.ahead.correct(lastWritten(ctx, g))
 	later = slices.DeleteFunc(later, func(heir *Generation) bool {
 		restored := slices.ContainsFunc(g.Staying(), func(m string) bool { return heir.Stores[m] != "" && heir.Stores[m] != g.Stores[m] })
 		return restored && last.After(heir.Began) || !heir.Published.IsZero() && last.After(heir.Published.Add(overlap))
@@ -155,7 +155,7 @@ func (h *History) family() []*Generation {
 
 // Left returns the modules of one of the history's generations that are on another node now.
 func (h *History) Left(g *Generation) map[string]Left {
-	left, family := map[string]Left{}, h.family()
+	left, family, heirsOf := map[string]Left{}, h.family(), heirs(h.around)
 	for _, module := range g.Modules() {
 		last := family[slices.IndexFunc(family, func(f *Generation) bool { return f.Stores[module] != "" })]
 		if mark, ok := last.Left[module]; ok {
@@ -169,7 +169,11 @@ func (h *History) Left(g *Generation) map[string]Left {
 			took := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.Staying(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(family, other.is)
 			copied := !marked && last == family[0] && h.written.After(other.Began.Add(overlap)) // both have gone on with it
-			if took && !copied {
+			gave := slices.ContainsFunc(heirsOf[other.ID], func(heir *Generation) bool { // only a node's last generation gets the mark
+				_, gone := heir.Left[module]
+				return gone && heir.ID.Node() == other.ID.Node()
+			})
+			if took && !copied && !gave {
 				left[module] = Left{To: other.ID.Node(), At: other.Began}
 			}
 		}

@@ -113,6 +113,26 @@ func TestModuleThatHasMoved(t *testing.T) {
 	require.EqualError(t, err, "all modules have left node b: order is on node a")
 }
 
+// TestClockWasAhead has node b take order, run for a while with a clock that is days ahead, and give order back.
+func TestClockWasAhead(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, order, now := targettest.Folder(t), archivetest.NewStore(t, "order"), time.Now().Truncate(time.Second)
+	early := archivetest.Begin(t, root, "b", now.Add(72*time.Hour), nil, order)
+	right := archivetest.Begin(t, root, "b", now.Add(-time.Hour), ids(early), order)
+	all, err := archive.List(t.Context(), root)
+	require.NoError(t, err)
+	require.NoError(t, archive.MarkAhead(t.Context(), all, right.Generation))
+	require.Equal(t, ids(right), heads(histories(t, root.String())))
+
+	require.NoError(t, right.MarkLeft(t.Context(), "order", "a", now))
+	a := archivetest.Begin(t, root, "a", now, nil, order)
+	require.Empty(t, choose(t, a.Address(), time.Time{}).Left)
+
+	early.Rounds(2)
+	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
+}
+
 // TestCopyOfADataDir has two nodes go on with one store. Neither takes the other's place.
 func TestCopyOfADataDir(t *testing.T) {
 	testenv.SkipIfShort(t)

@@ -120,6 +120,10 @@ func read(ctx context.Context, dir *target.Target, files []string) (*Generation,
 		kind, rest, _ := strings.Cut(name, ".")
 		module, isJSON := strings.CutSuffix(rest, ".json")
 		switch {
+		case name == aheadFile:
+			if err := decode(name, func(text []byte) error { return formats.Decode("it", text, Format, &g.ahead) }); err != nil {
+				return nil, err
+			}
 		case isJSON && kind == "moves":
 			newestMoves = max(newestMoves, name)
 		case isJSON && kind == "left" && storage.IsModule(module):

@@ -189,8 +189,13 @@ func TestNewGeneration(t *testing.T) {
 		}),
 		"clock set back": whileStopped(func(n *testNode, _ archive.ID) {
 			note, _ := archive.ReadNote(n.dir, "order")
-			note.At = note.At.Add(time.Hour)
+			note.At = note.At.Add(72 * time.Hour)
 			require.NoError(n.t, archive.WriteNote(n.dir, "order", note))
+			n.tune = func(w *Writer) { w.limits.clockStep, w.limits.age = 100*time.Hour, 100*time.Hour } // a round gets that time
+			n.start("order")
+			n.write()
+			n.stop()
+			n.tune = func(w *Writer) { w.ClockJumped = func() bool { return true } }
 		}),
 		"full copy deleted": func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 9)[0])) },
 		"round deleted":     func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 0)[0])) },
@@ -215,6 +220,13 @@ func TestNewGeneration(t *testing.T) {
 			id := n.caughtUp()
 			n.requireWhole(id, "order")
 			require.Equal(t, []archive.ID{old}, n.generation(id).Follows)
+			root := n.target()
+			n.eventually("a restore takes the new one, and does not ask", func() bool {
+				catalog, err := archive.Open(t.Context(), root, nil)
+				require.NoError(t, err)
+				found, err := catalog.Histories(t.Context(), nil)
+				return err == nil && len(found) == 1 && found[0].Head().ID == id
+			})
 		})
 	}
 }

@@ -134,7 +134,7 @@ func (h *history) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _
 	return deleted, nil
 }
 
-// expire deletes the generations that no restore to a time after cutoff needs.
+// expire deletes the generations that no restore to a time after cutoff needs, and marks those whose clock was ahead.
 func (h *history) expire(ctx context.Context, cutoff time.Time) error {
 	noted := h.noted()
 	if len(noted) == 0 {
@@ -147,6 +147,9 @@ func (h *history) expire(ctx context.Context, cutoff time.Time) error {
 	for _, g := range found.Generations {
 		if !slices.Contains(noted, g.ID) {
 			continue
+		}
+		if err := archive.MarkAhead(ctx, found.Generations, g); err != nil {
+			return err
 		}
 		for _, id := range g.Follows { // a crash has interrupted its deletion
 			if dir := h.root.Sub(string(id)); slices.Contains(found.Unfinished, dir.String()) {

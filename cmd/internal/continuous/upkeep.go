@@ -66,8 +66,12 @@ func (u upkeep) expire(ctx context.Context, lookBack bool) {
 	var noted []archive.ID
 	for due := time.Now(); ; {
 		news, now := u.news.Next(), u.history.noted()
-		if slices.Sort(now); (!slices.Equal(noted, now) || time.Now().After(due)) && !u.ClockJumped() && !u.Replaced() {
-			err := u.history.expire(ctx, time.Now().Add(-u.Keep))
+		if slices.Sort(now); (!slices.Equal(noted, now) || time.Now().After(due)) && !u.Replaced() {
+			cutoff := time.Now().Add(-u.Keep)
+			if u.ClockJumped() {
+				cutoff = time.Time{}
+			}
+			err := u.history.expire(ctx, cutoff)
 			if ctx.Err() != nil {
 				return
 			}
