@@ -15,13 +15,16 @@ import (
 type Choice struct {
 	Generation *Generation
 	Instant    Instant
-	// Newest says that the history has no later instant.
+	// Newest says that the data has no later instant.
 	Newest bool
+	// Continued is the newest generation that follows the history and may have a better instant. The address has left it out.
+	Continued ID
 	// Modules are those to restore.
 	Modules []string
 	// Left has the generation's modules that are on another node now. They are in Modules only if they were asked for.
 	Left map[string]Left
-	// Later are the modules that came to the node after the instant.
+	// Later are the modules that came to the node, or came back, after the time that was asked for. One that came back is in Modules
+	// only if it was asked for, or the node had no other.
 	Later []string
 	// Skipped names the damaged files that Fetch could do without.
 	Skipped []string
@@ -70,13 +73,12 @@ func (h *History) Choose(ctx context.Context, limit time.Time) (c *Choice, err e
 }
 
 func (h *History) choose(ctx context.Context, limit time.Time) (best *Choice, err error) {
-	for i, g := range h.Generations {
+	for _, g := range h.Generations {
 		if !limit.IsZero() && g.Began.After(limit.Add(overlap)) {
 			continue
 		}
-		c, err := h.open(ctx, g)
+		c, err := h.open(ctx, g, limit)
 		if err == nil {
-			c.limit = limit
 			err = c.find(ctx)
 		}
 		switch {
@@ -88,7 +90,6 @@ func (h *History) choose(ctx context.Context, limit time.Time) (best *Choice, er
 		case err != nil:
 			return nil, err
 		case c.Instant.TXID != 0:
-			c.Newest = c.Newest && i == 0
 			if best = c; limit.IsZero() || c.Newest || limit.After(g.Published) {
 				return best, nil
 			}
@@ -110,14 +111,30 @@ func (h *History) OutOfRange(ctx context.Context, asked time.Time) error {
 }
 
 // open decides which modules of a generation are restored, and lists their files.
-func (h *History) open(ctx context.Context, g *Generation) (c *Choice, err error) {
-	c = &Choice{Generation: g, history: h, Left: h.Left(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.only)))}
+func (h *History) open(ctx context.Context, g *Generation, limit time.Time) (c *Choice, err error) {
+	c = &Choice{Generation: g, history: h, limit: limit, Left: h.Left(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.only)))}
 	if len(h.only) == 0 {
 		c.Modules = slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := c.Left[m]; return left })
 		c.Later = slices.DeleteFunc(h.family()[0].Staying(), func(m string) bool { return g.Stores[m] != "" })
 	}
 	if len(c.Modules) == 0 {
 		return nil, &LeftError{Generation: g, Left: c.Left}
+	}
+	// A module that was away has no files of that time. It would take the others back to when it left.
+	away := func(m string) bool {
+		mark, marked := g.Left[m]
+		_, left := c.Left[m]
+		return marked && !left && (limit.IsZero() || limit.After(mark.At))
+	}
+	present := slices.DeleteFunc(slices.Clone(c.Modules), away)
+	c.Later = append(c.Later, slices.DeleteFunc(slices.Clone(c.Modules), func(m string) bool { return !away(m) })...)
+	if len(h.only) == 0 && len(present) > 0 {
+		c.Modules = present
+	}
+	for _, heir := range h.heirs {
+		if heir.has(c.Modules) && (limit.IsZero() || limit.After(heir.Began)) {
+			c.Continued = heir.ID
+		}
 	}
 	c.index, err = g.index(ctx, c.Modules)
 	return c, err
@@ -133,9 +150,9 @@ func (c *Choice) find(ctx context.Context) error {
 		return c.unreadable(ctx, err)
 	}
 	ids := c.index.common()
-	c.Newest = len(ids) == 0 || c.Instant.TXID == ids[len(ids)-1]
-	if module == "" || !c.Newest || !c.limit.IsZero() && (c.limit.Equal(c.Instant.At) || c.limit.Before(c.Generation.Began)) {
-		c.Newest = c.Newest && module == ""
+	last := len(ids) == 0 || c.Instant.TXID == ids[len(ids)-1]
+	if module == "" || !last || !c.limit.IsZero() && (c.limit.Equal(c.Instant.At) || c.limit.Before(c.Generation.Began)) {
+		c.Newest = last && module == "" && c.Generation.is(c.history.Head()) && c.Continued == ""
 		return nil
 	}
 	return c.damaged(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, lacks))

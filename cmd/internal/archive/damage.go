@@ -34,7 +34,7 @@ func (c *Choice) damaged(ctx context.Context, reason string) error {
 		x, err := c.index, error(nil)
 		if !g.is(c.Generation) {
 			var earlier *Choice
-			if earlier, err = c.history.open(ctx, g); err == nil {
+			if earlier, err = c.history.open(ctx, g, c.limit); err == nil {
 				x = earlier.index
 			}
 		}

@@ -58,6 +58,8 @@ type History struct {
 	// Generations begin with the newest.
 	Generations []*Generation
 	around      []*Generation
+	// heirs have taken the place of the head. There are such if the address names an old generation, or a node's old name.
+	heirs []*Generation
 	// only are the modules that were asked for, or none.
 	only []string
 	// written is the time of the node's last round.
@@ -86,6 +88,9 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 			continue
 		}
 		h := &History{around: c.around, only: only, Generations: []*Generation{g}}
+		if superseded(ctx, g, slices.Clone(heirsOf[g.ID]), only) {
+			h.heirs = heirsOf[g.ID]
+		}
 		for _, earlier := range slices.Backward(Ancestors(c.around, g)) {
 			if earlier.has(only) {
 				h.Generations = append(h.Generations, earlier)

@@ -42,6 +42,10 @@ func TestWhichGenerationSupersedesWhich(t *testing.T) {
 	}
 	first := begin("shop", 0, stores)
 	second := begin("shop", time.Hour, stores, first)
+	old := choose(t, first.Address(), time.Time{})
+	require.False(t, old.Newest)
+	require.Equal(t, second.ID, old.Continued)
+	require.Empty(t, choose(t, first.Address(), monday.Add(time.Minute)).Continued, "no other generation has that time")
 	third := begin("shop.renamed", 2*time.Hour, stores, second)
 	require.Equal(t, ids(third), heads(histories(t, root.String())))
 	require.Equal(t, first.At(3), choose(t, root.String(), monday.Add(30*time.Minute)).Instant.At)
@@ -131,6 +135,28 @@ func TestClockWasAhead(t *testing.T) {
 
 	early.Rounds(2)
 	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
+}
+
+// TestTimeWhenAModuleWasAway: a module that has come back does not take the others back to the time when it left.
+func TestTimeWhenAModuleWasAway(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, order, user := targettest.Folder(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
+	a := archivetest.Begin(t, root, "a", monday, nil, user, order)
+	a.Rounds(1)
+	require.NoError(t, a.MarkLeft(t.Context(), "order", "b", a.At(2)))
+	a.RoundOf(1)
+	a.RoundOf(1)
+	a.End()
+	archivetest.Begin(t, root, "a", monday.Add(time.Hour), ids(a), user, order)
+
+	c := choose(t, root.String(), a.At(4))
+	require.Equal(t, map[string]int{"user": 3}, rowsOf(t, c))
+	require.Equal(t, []string{"order"}, c.Later)
+	c = choose(t, root.String(), a.At(4), "order")
+	require.Equal(t, a.At(2), c.Instant.At)
+	require.Equal(t, []string{"order"}, c.Later)
+	require.Equal(t, []string{"order", "user"}, choose(t, root.String(), a.At(2)).Modules)
 }
 
 // TestCopyOfADataDir has two nodes go on with one store. Neither takes the other's place.

@@ -107,7 +107,7 @@ func (b *backupReader) refuseAt() error {
 
 func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
 	choice, err := h.Choose(b.c.Context(), b.at.Time)
-	if err == nil && choice.Newest && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
+	if err == nil && (choice.Newest || choice.Continued != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
 		err = h.OutOfRange(b.c.Context(), b.at.Time)
 	}
 	return choice, b.refused(err, nil, nil)

@@ -58,7 +58,8 @@ type chosen struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
 	archive.Instant
-	Newest bool `json:"newest"`
+	Newest    bool       `json:"newest"`
+	Continued archive.ID `json:"continued_in,omitempty"`
 	// Left has the node of each module that has moved away, and Later are the modules that came after the instant.
 	Left    map[string]string `json:"left,omitempty"`
 	Later   []string          `json:"later,omitempty"`
@@ -70,7 +71,7 @@ func chosenOf(c *archive.Choice) *chosen {
 		return nil
 	}
 	return &chosen{
-		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.Newest,
+		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.Newest, Continued: c.Continued,
 		Left: destinations(c.Left), Later: c.Later, Skipped: c.Skipped,
 	}
 }
@@ -104,6 +105,8 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 		return
 	}
 	switch at := text.Stamp(c.Instant.At); {
+	case c.Continued != "":
+		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.Continued)
 	case asked.IsZero():
 		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
 	case c.Newest:
@@ -119,7 +122,11 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 		}
 	}
 	for _, module := range c.Later {
-		fmt.Fprintf(w, "not in it: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
+		if slices.Contains(c.Modules, module) {
+			fmt.Fprintf(w, "%s moved to node %s after this instant, and came back later. That node's backup has the time between\n", module, c.Generation.Left[module].To)
+		} else {
+			fmt.Fprintf(w, "not in it: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
+		}
 	}
 	for _, file := range c.Skipped {
 		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
