@@ -52,10 +52,29 @@ func (b *backupReader) close() {
 	}
 }
 
-var errInterrupted = exit.Errorf("", "the check of the backup was interrupted")
+var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its copy of the data")
+
+// tidily runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
+// pipe does not end the process.
+func tidily(ctx context.Context, work func(context.Context) error) error {
+	ctx, stop := untilSignal(ctx)
+	defer stop()
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	pipes := make(chan os.Signal, 1)
+	signal.Notify(pipes, syscall.SIGPIPE)
+	defer signal.Stop(pipes)
+	err := work(ctx)
+	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.FinishedError](err) {
+		return errInterrupted
+	}
+	return err
+}
 
 // prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
-func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m backup.Manifest) error) (err error) {
+func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m backup.Manifest) error) error {
 	if choice == nil {
 		m, err := backup.Verify(b.c.Context(), b.from)
 		if err != nil {
@@ -63,22 +82,20 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		}
 		return use(b.from, m)
 	}
-	ctx, stop := signal.NotifyContext(b.c.Context(), os.Interrupt, syscall.SIGTERM) // so that the copy of the data is removed
-	defer stop()
-	dir, err := os.MkdirTemp("", "holon-verify-")
-	if err != nil {
-		return exit.Errorf("set TMPDIR to a folder with room for the data", "make a temporary folder: %v", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
-	if ctx.Err() != nil {
-		return errInterrupted
-	} else if isA[*backup.RoomError](err) {
-		return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
-	} else if err != nil {
-		return b.refused(err, choice, nil)
-	}
-	return use(dir, m)
+	return tidily(b.c.Context(), func(ctx context.Context) (err error) {
+		dir, err := os.MkdirTemp("", "holon-verify-")
+		if err != nil {
+			return exit.Errorf("set TMPDIR to a folder with room for the data", "make a temporary folder: %v", err)
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
+		if isA[*backup.RoomError](err) || errors.Is(err, syscall.ENOSPC) {
+			return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
+		} else if err != nil {
+			return b.refused(err, choice, nil)
+		}
+		return use(dir, m)
+	})
 }
 
 // feed sets where a restore gets its files, and has review see them before they are used.

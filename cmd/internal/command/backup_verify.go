@@ -118,7 +118,11 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 			return &exit.Error{Code: exit.Corrupt, Next: "check the disk of the backup",
 				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, text.Counted(len(choice.Skipped), "damaged file", "damaged files"))}
 		case v.maxAge > 0 && age > v.maxAge:
-			return exit.Errorf("holon describe shows the node's backup", "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)
+			next := "holon describe shows the node's backup"
+			if choice != nil {
+				next += ". If nothing would be lost, the node is only idle and writes nothing: raise --max-age"
+			}
+			return exit.Errorf(next, "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)
 		}
 		return nil
 	})

@@ -165,7 +165,11 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	if err != nil {
 		return err
 	}
-	done, err := backup.Restore(c.Context(), p)
+	var done backup.Restored
+	err = tidily(c.Context(), func(ctx context.Context) (err error) {
+		done, err = backup.Restore(ctx, p)
+		return err
+	})
 	if err != nil {
 		return reader.refused(err, choice, r.only)
 	}

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -200,6 +202,28 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	note, err := archive.ReadNote(r.dir, "user")
 	require.NoError(t, err)
 	require.Equal(t, []archive.ID{w.ID}, note.Follows)
+}
+
+// TestCtrlCLeavesNoCopy is not parallel: the signal reaches the whole process.
+func TestCtrlCLeavesNoCopy(t *testing.T) {
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		if signal.Ignored(s) {
+			continue
+		}
+		dir := t.TempDir()
+		err := tidily(t.Context(), func(ctx context.Context) error {
+			_, err := backup.Restore(ctx, backup.RestoreParams{From: "far", DataDir: dir, Only: []string{"user"},
+				Fetch: func(ctx context.Context, stage string) (backup.Manifest, error) {
+					require.NoError(t, os.WriteFile(filepath.Join(stage, "user.db.tmp"), nil, 0o600))
+					require.NoError(t, errors.Join(syscall.Kill(os.Getpid(), syscall.SIGPIPE), syscall.Kill(os.Getpid(), s)))
+					<-ctx.Done()
+					return backup.Manifest{}, ctx.Err()
+				}})
+			return err
+		})
+		require.ErrorIs(t, err, errInterrupted)
+		require.NoDirExists(t, storage.Restoring(dir))
+	}
 }
 
 func TestVerifyExitCodes(t *testing.T) {
