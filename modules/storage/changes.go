@@ -32,7 +32,8 @@ func (c Changes) Each(fn func(number uint32, page []byte) error) error { return 
 const (
 	// lockOffset is where the page begins that SQLite uses only for locks.
 	lockOffset = 1 << 30
-	// otherCommit is how long the commits of one file wait for a commit of another to end. Then they go on, and the instant is tried again.
+	// otherCommit is how long the commits of one file wait at first for a commit of another to end. Then they go on, and the instant is tried
+	// again with twice the wait: on a slow disk, busy files would never be between commits together.
 	otherCommit = 20 * time.Millisecond
 )
 
@@ -100,10 +101,10 @@ func (r *reading) begin(ctx context.Context) error {
 
 // stopCommits takes the turn of every tail. A transaction that is under way holds up nobody, but a slow commit would.
 func (r *reading) stopCommits(ctx context.Context) error {
-	for held := 0; held < len(r.open); {
+	for held, patience := 0, otherCommit; held < len(r.open); {
 		wait, cancel := ctx, func() {}
 		if held > 0 {
-			wait, cancel = context.WithTimeout(ctx, otherCommit)
+			wait, cancel = context.WithTimeout(ctx, patience)
 		}
 		err := r.open[held].file.tail.lockWithin(wait)
 		cancel()
@@ -118,6 +119,7 @@ func (r *reading) stopCommits(ctx context.Context) error {
 			return ctx.Err()
 		}
 		r.open[0], r.open[held], held = r.open[held], r.open[0], 0 // the slow one first
+		patience *= 2
 	}
 	return nil
 }

@@ -109,9 +109,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if f.pageSize == 0 {
 		// The pages of the file itself are the known ones. Those beyond it are in the journal.
 		f.pageSize = pageSize
-		f.changed.add(nil, uint32(sizeOf(f.file.path)/int64(pageSize)), false)
-		f.changed.take(f.changed.pages, 0)
-		f.changed.finish(true)
+		f.changed.begin(uint32(sizeOf(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
 		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
 	}

@@ -98,7 +98,7 @@ func (s *pageSet) take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	if limit <= 0 || s.count <= limit || s.first(s.next) == 0 {
 		s.next = 0
 	}
-	s.taken, s.takenSince = s.taken[:0], s.since
+	s.taken, s.takenSince = nil, s.since
 	for n := s.first(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.first(n) {
 		s.clear(n)
 		s.taken, s.next = append(s.taken, n), n+1
@@ -119,7 +119,7 @@ func (s *pageSet) finish(read bool) {
 			s.set(n)
 		}
 	}
-	s.taken, s.takenSince = s.taken[:0], time.Time{}
+	s.taken, s.takenSince = nil, time.Time{}
 }
 
 func (s *pageSet) pending() (count int, since time.Time) {

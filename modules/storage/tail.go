@@ -108,7 +108,7 @@ func (t *tail) remove(f *Follower) {
 	t.followers = slices.DeleteFunc(t.followers, func(other *Follower) bool { return other == f })
 	if len(t.followers) == 0 && t.journal != nil {
 		_ = t.journal.Close() // it was only read
-		t.journal, t.frames = nil, frames{}
+		t.journal, t.frames = nil, frames{doubtful: t.frames.doubtful}
 	}
 }
 
