@@ -112,16 +112,10 @@ func (h *Host) Stop() {
 	}
 }
 
-// StopTimeout is the longest that Shutdown can take, also after other modules have moved here.
+// StopTimeout is the longest that Shutdown can take with the modules that the node has now.
 func (h *Host) StopTimeout() time.Duration {
-	all := slices.Clone(h.instances())
-	for _, p := range h.layout.absent.offers {
-		if all.find(p.owner) == nil && h.CanMove(p.owner) == nil {
-			all = append(all, &instance{name: p.owner, part: p})
-		}
-	}
 	sum := handlersPatience
-	for _, i := range all {
+	for _, i := range h.instances() {
 		sum += handlersPatience + i.stopTimeout() + h.node.hub.CloseTimeout(i.name)
 	}
 	return sum

@@ -125,9 +125,10 @@ func TestModuleThatHasComeStopsInOrder(t *testing.T) {
 		return m
 	}
 	h := lone(t, modules.Placement{Placed: []string{"a"}, All: []modules.Module{noting("a", "z"), noting("z")}})
-	require.Greater(t, h.StopTimeout(), 2*time.Minute, "the node asks once, at its start")
+	require.Less(t, h.StopTimeout(), 2*time.Minute)
 	require.NoError(t, h.Prepare(t.Context(), "z"))
 	require.NoError(t, h.StartModules(t.Context(), "z"))
+	require.Greater(t, h.StopTimeout(), 2*time.Minute)
 	require.NoError(t, h.Shutdown(t.Context()))
 	require.Equal(t, []string{"a", "z"}, stopped)
 }

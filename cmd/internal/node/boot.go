@@ -21,6 +21,8 @@ type step struct {
 	start  func(context.Context) error
 	stop   func(context.Context) error
 	budget time.Duration
+	// budgetNow replaces budget where that depends on the modules, which may come and go.
+	budgetNow func() time.Duration
 	// waiting says for the countdown what the stop waits for, as attributes of a log line. It may be nil.
 	waiting func() []any
 }
@@ -74,7 +76,7 @@ type boot struct {
 	// faults cancel the start.
 	faults <-chan error
 	// stopTimeout limits the whole stop.
-	stopTimeout time.Duration
+	stopTimeout func() time.Duration
 	log         *slog.Logger
 
 	running []step
@@ -109,7 +111,7 @@ func (b *boot) start(ctx context.Context, steps []step) (stopped bool, err error
 
 // stop stops the node in order, or not at all when another signal says so.
 func (b *boot) stop(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.stopTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.stopTimeout())
 	defer cancel()
 	stopped := make(chan error, 1)
 	go func() { stopped <- within(ctx, func() error { return b.stopAll(ctx) }) }()
@@ -154,6 +156,9 @@ func (b *boot) stopAll(ctx context.Context) error {
 // undo stops one step within its budget, and counts the seconds down while it lasts: whoever watches a process stop wants
 // to know what for, and how long yet.
 func (b *boot) undo(ctx context.Context, s step) error {
+	if s.budgetNow != nil {
+		s.budget = s.budgetNow()
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.budget)
 	defer cancel()
 	started := time.Now()

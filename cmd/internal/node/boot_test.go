@@ -41,7 +41,7 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
-			b := &boot{state: &readiness.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: time.Minute, log: slog.New(slog.DiscardHandler)}
+			b := &boot{state: &readiness.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: aMinute, log: slog.New(slog.DiscardHandler)}
 			var undone []string
 			recorded := func(name string, start func(context.Context) error) step {
 				return step{name: name, start: start, budget: time.Minute, stop: func(ctx context.Context) error {
@@ -68,11 +68,13 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 	}
 }
 
+func aMinute() time.Duration { return time.Minute }
+
 func TestCountdownEndsWithTheWholeStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		b := &boot{state: &readiness.State{Host: idleHost{}}, stopTimeout: time.Minute, log: slog.New(slog.NewTextHandler(&log, nil))}
+		b := &boot{state: &readiness.State{Host: idleHost{}}, stopTimeout: aMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
 		b.running = []step{{name: "modules", budget: time.Hour, stop: func(context.Context) error {
 			<-time.After(1500 * time.Millisecond)
 			return nil

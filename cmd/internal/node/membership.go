@@ -37,7 +37,9 @@ type membership struct {
 	calls *rpc.Dispatcher
 	// fail stops the node.
 	fail func(error)
-	log  *slog.Logger
+	// checkFiles warns if the modules that have moved here may run out of open files.
+	checkFiles func()
+	log        *slog.Logger
 
 	// watching are the goroutines that follow the cluster.
 	watching sync.WaitGroup
@@ -210,6 +212,7 @@ func (m *membership) watchView() {
 		m.tellChanges(last, v)
 		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnOfFiles(v, module) })
 		last = v
+		m.checkFiles()
 		if _, here := v.Self.Module("user"); here && !hashing {
 			hashing = true
 			warnOfMemory(m.log, memlimit.FromCgroup, settings.HashesOf(m.settings))

@@ -31,11 +31,13 @@ const (
 	StopTimeout  = 60 * time.Second
 )
 
-// stopTimeout counts all modules of the program, because any may move here.
-func stopTimeout(s *settings.Settings) time.Duration {
-	sum := StopTimeout + s.Config.LBGrace
-	for _, m := range s.Program.Modules {
-		sum += m.StopTimeout
+// stopTimeout counts the modules that the node has now.
+func (n *node) stopTimeout() time.Duration {
+	sum, placed := StopTimeout+n.settings.Config.LBGrace, n.graph.Host.Placed()
+	for _, m := range n.settings.Program.Modules {
+		if slices.Contains(placed, m.Name) {
+			sum += m.StopTimeout
+		}
 	}
 	return sum
 }
@@ -111,15 +113,15 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "cluster", start: n.member.join, stop: n.member.stopCalls, budget: time.Second},
 		{name: "homes", start: n.claims.Settle, stop: n.claims.Unsettle, budget: time.Second},
 		{name: "continuous backup", start: n.continuous.Start, stop: nothing, budget: time.Second},
-		{name: "modules", start: host.Start, stop: host.Shutdown, budget: host.StopTimeout()},
+		{name: "modules", start: host.Start, stop: host.Shutdown, budgetNow: host.StopTimeout},
 		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
-		{name: "restarts", start: n.api.Restart.Start, stop: n.api.Restart.Stop, budget: n.boot.stopTimeout},
+		{name: "restarts", start: n.api.Restart.Start, stop: n.api.Restart.Stop, budgetNow: n.stopTimeout},
 		{name: "readiness", start: n.state.AnnounceReady, stop: n.state.AnnounceStopping, budget: grace + 2*time.Second},
 		// Last, because a module that comes is announced by a node that is ready.
-		{name: "moves to this node", start: n.moves.Target.Start, stop: stopping(n.moves.Target.Stop), budget: n.boot.stopTimeout},
-		{name: "moves from this node", start: n.moves.Source.Start, stop: stopping(n.moves.Source.Stop), budget: n.boot.stopTimeout},
+		{name: "moves to this node", start: n.moves.Target.Start, stop: stopping(n.moves.Target.Stop), budgetNow: n.stopTimeout},
+		{name: "moves from this node", start: n.moves.Source.Start, stop: stopping(n.moves.Source.Stop), budgetNow: n.stopTimeout},
 	})
 	n.refused = n.claims.Refused()
 	return stopped, adviseStart(n.explainReplaced(ctx, err), n.settings, host.Stores())
@@ -152,7 +154,6 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 
 // untilOver returns when the node is to stop, with what made it.
 func (n *node) untilOver(ctx context.Context) (fault error) {
-	within := n.boot.stopTimeout
 	for {
 		select {
 		case <-ctx.Done():
@@ -160,13 +161,13 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 		case <-n.hangUps:
 			n.api.Gateway.HangUp()
 		case sig := <-n.signals:
-			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", within.String())
+			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", n.stopTimeout().String())
 			return nil
 		case <-n.asked:
-			n.log.Info("stopping on an operator's command; a signal stops at once", "within", within.String())
+			n.log.Info("stopping on an operator's command; a signal stops at once", "within", n.stopTimeout().String())
 			return nil
 		case r := <-n.graph.Host.StopRequests():
-			n.log.Info("stopping because a module asks for it; a signal stops at once", "module", r.Module, "within", within.String())
+			n.log.Info("stopping because a module asks for it; a signal stops at once", "module", r.Module, "within", n.stopTimeout().String())
 			if r.ExitCode != exit.OK {
 				return &exit.Error{Code: r.ExitCode, Text: fmt.Sprintf("module %s stopped the node with exit code %d", r.Module, r.ExitCode)}
 			}

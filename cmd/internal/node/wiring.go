@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.uber.org/fx"
 
@@ -17,6 +18,7 @@ import (
 	"holon/cmd/internal/readiness"
 	"holon/cmd/internal/runs"
 	"holon/cmd/internal/telemetry"
+	"holon/modules"
 	"holon/modules/storage"
 	"holon/transport/contract"
 )
@@ -40,8 +42,7 @@ func (n *node) wire(ctx context.Context) error {
 		return err
 	}
 	opener := &ports.Opener{Settings: s, Sockets: n.given, Ports: n.identity.Ports, Fail: n.broken, Log: n.log}
-	stores := len(g.Host.Stores()) + len(s.Program.Modules) - len(s.Placed) // each of the others may move here with a database
-	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, w.gatewayConns+storage.Files*stores); err != nil {
+	if n.public, err = opener.Public(g.API, g.Limits, g.TLS, n.moduleFiles()); err != nil {
 		return err
 	}
 	toHTTPS, err := newRedirect(s, g.Routes, g.TLS, n.public.Addr)
@@ -55,11 +56,14 @@ func (n *node) wire(ctx context.Context) error {
 	n.runs = runs.NewControl(n.identity.Name, g.Host, n.state)
 	g.Board.LeavingBy(n.state.SendsAway)
 	g.Board.AwaitedBy(n.state.Awaited)
-	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: stopTimeout(s), log: n.log}
+	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: n.stopTimeout, log: n.log}
 	renewer := &credentials.Renewer{
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
 	}
-	n.member = &membership{network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log}
+	n.member = &membership{
+		network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log,
+		checkFiles: func() { n.public.CheckFiles(n.moduleFiles()) },
+	}
 	if n.continuous, err = n.newContinuous(); err != nil {
 		return err
 	}
@@ -85,6 +89,15 @@ func (n *node) wire(ctx context.Context) error {
 	n.api = n.adminAPI(fellows, probes)
 	n.admin, n.health = opener.Admin(n.api.Handler(), n.folder.Announce), opener.Health(probes.Handler())
 	return n.api.OfferNode(g.Calls)
+}
+
+// moduleFiles is how many open files the modules need that the node has now.
+func (n *node) moduleFiles() int {
+	placed, files := n.graph.Host.Placed(), storage.Files*len(n.graph.Host.Stores())
+	if slices.ContainsFunc(n.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
+		files += n.graph.Network.gatewayConns
+	}
+	return files
 }
 
 // adminAPI gives each handler of the admin API what it needs.
