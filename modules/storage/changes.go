@@ -42,7 +42,7 @@ const (
 //
 // Journals grow and stores cannot close while read runs, so it must not wait for the network.
 //
-// Errors: ErrChangesLost, Unavailable when a store closes during a large read, ErrCorrupt, read's and ctx's.
+// Errors: ErrChangesLost, Unavailable when a store closes or starts again during a large read, ErrCorrupt, read's and ctx's.
 func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := reading{followers: followers, limit: limit}
@@ -173,10 +173,10 @@ func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, page
 	return c
 }
 
-// yield ends a read of so many bytes if it is a large one and a store waits to close.
+// yield ends a read of so many bytes if it is a large one and a store waits for it.
 func (r *reading) yield(bytes int) error {
-	for _, f := range r.open {
-		if bytes > keptAtClose/4 && f.closing.Load() {
+	for _, f := range r.followers {
+		if bytes > keptAtClose/4 && f.awaited.Load() {
 			return f.file.db.notOpen()
 		}
 	}

@@ -34,8 +34,8 @@ type Follower struct {
 	module   string
 	pageSize int
 	changed  pageSet
-	// closing is set when the store waits for a read to end.
-	closing atomic.Bool
+	// awaited is set while the store waits for a read to end, to close or to start again.
+	awaited atomic.Bool
 
 	// reading is held during a read, and guards the fields below.
 	reading sync.Mutex
@@ -63,6 +63,7 @@ func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 // Continue goes on with the module's next run, after the store of f has closed. What had changed still counts as changed, and so does
 // every page unless the file is as it was closed. After an error f can only be closed.
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
+	f.awaited.Store(true)
 	f.reading.Lock()
 	closed, over := f.closed, errors.Is(f.lost, errFollowerClosed)
 	f.reading.Unlock()
@@ -84,7 +85,7 @@ func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
 	f.reading.Lock()
 	defer f.reading.Unlock()
 	f.file, f.closed, f.last, f.lost = file, "", nil, nil
-	f.closing.Store(false)
+	f.awaited.Store(false)
 	if err := f.start(ctx, closed); err != nil {
 		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(file.explain(err), f.disconnect()))
 	}
@@ -217,6 +218,7 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 
 // keepLast reads the pages that are left when the store closes. The caller holds reading.
 func (f *Follower) keepLast(ctx context.Context) {
+	f.awaited.Store(false)
 	if f.conn == nil {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -230,4 +231,36 @@ func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "a large read gives way: %v", err)
 	require.NoError(t, <-closed)
 	require.ErrorIs(t, storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, 0, nil), storage.ErrChangesLost)
+}
+
+// TestLargeReadGivesWayToARestart has user start again while the many changes of order are read.
+func TestLargeReadGivesWayToARestart(t *testing.T) {
+	t.Parallel()
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	p := params(t.TempDir())
+	order := openStore(t, p)
+	require.NoError(t, order.insert(t.Context(), "large", strings.Repeat("x", 17<<20)))
+	p.Module = "user"
+	user := openStore(t, p)
+	followers := []*storage.Follower{follow(t, order, "").Follower, follow(t, user, "").Follower}
+	require.NoError(t, user.Close(t.Context()))
+	user = openStore(t, p)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	continued := make(chan error, 1)
+	err := storage.ReadChanges(ctx, followers, 0, func(c []storage.Changes) error {
+		each := func() error { return c[0].Each(func(uint32, []byte) error { return nil }) }
+		require.NoError(t, each(), "a store that is closed waits for nothing")
+		go func() { continued <- followers[1].Continue(t.Context(), user.DB) }()
+		for {
+			if err := each(); err != nil {
+				return err
+			}
+		}
+	})
+	require.NoError(t, <-continued)
+	require.NoError(t, ctx.Err())
+	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
 }

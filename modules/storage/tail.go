@@ -120,7 +120,7 @@ func (t *tail) end(ctx context.Context, checkpoint func(context.Context)) {
 	followers := slices.Clone(t.followers)
 	t.unlock()
 	for _, f := range followers {
-		f.closing.Store(true)
+		f.awaited.Store(true)
 	}
 	for _, f := range followers {
 		f.reading.Lock()

@@ -182,7 +182,7 @@ func (s *stream) round(ctx context.Context, t task) error {
 		sleep(ctx, rest)
 		began := time.Now()
 		err := s.read(ctx, members, last)
-		if err != nil && status.From(err).Code == status.Unavailable { // a store was closing, and has its last pages ready now
+		if err != nil && status.From(err).Code == status.Unavailable { // it has given way to a store that closes or starts
 			err = s.read(ctx, members, last)
 		}
 		if rest = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) { // a large read that fails must not take all the CPU
@@ -230,7 +230,7 @@ func (s *stream) finish(ctx context.Context) error {
 // abandon ends the stream, and has its lag count from that time on at least.
 func (s *stream) abandon(since time.Time) {
 	s.mu.Lock()
-	s.abandoned = since
+	s.abandoned = earlier(s.abandoned, since)
 	s.mu.Unlock()
 	s.cancel(errOutdated)
 }
