@@ -75,7 +75,7 @@ func continuousTroubles(c *admin.ContinuousBackup) (out []string) {
 	}
 	if c.Rival != "" {
 		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this one has begun a generation of its own: "+
-			"give a copy of a data dir another --name or backup.to", c.Rival, c.To))
+			"give a copy of a data dir another backup.to, or none", c.Rival, c.To))
 	}
 	return out
 }
