@@ -3,7 +3,6 @@ package moves
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"holon/modules/storage"
 )
@@ -63,12 +62,12 @@ func (b *Book) prepareGiving(move Record) error {
 		err = fmt.Errorf("give module %s away: the data dir has store %s, and not %s", move.Module, noted, move.StoreID)
 	}
 	if err == nil {
-		err = d.mkdir(filepath.Dir(d.moved(move.Module)))
+		err = d.anchor(d.live(move.Module))
 	}
 	if err != nil {
 		return err
 	}
-	return d.removeStore(d.moved(move.Module))
+	return d.clearMoved(move.Module, move.StoreID)
 }
 
 func undecided(err error) error {
@@ -76,17 +75,4 @@ func undecided(err error) error {
 		return fmt.Errorf("%w: %w", ErrUndecided, err)
 	}
 	return err
-}
-
-// Tidy removes the copy in MovedDir of a module that has come back. Removing a large file takes time, so Take leaves it.
-func (b *Book) Tidy(module string) error {
-	return b.locked(func(stored Records) error { return b.dir.tidy(b.dir.resolve(stored), module) })
-}
-
-func (d dataDir) tidy(all Records, module string) error {
-	_, back := all.last(func(r Record) bool { return r.Module == module && r.State == Taken && r.Kind == Copy })
-	if !back || !exists(d.live(module)) {
-		return nil
-	}
-	return d.removeStore(d.moved(module))
 }

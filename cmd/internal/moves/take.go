@@ -160,28 +160,27 @@ func (b *Book) putInPlace(module, from string, note func() error) error {
 // Drop forgets a move that was Whole and removes its copy, because the source serves that store itself. An earlier record of the module
 // counts as before. It does nothing for any other move.
 func (b *Book) Drop(id string) error {
-	return b.abandon(id, func(module string) error { return b.dir.removeStore(b.dir.incoming(module)) })
+	return b.abandon(id, func(move Record) error { return b.dir.removeStore(b.dir.incoming(move.Module)) })
 }
 
 // Keep is Drop for a copy that may be the last of its store, because another store has replaced that one. The copy goes to MovedDir.
 func (b *Book) Keep(id string) error {
-	return b.abandon(id, func(module string) error {
-		moved := b.dir.moved(module)
-		if err := errors.Join(b.dir.mkdir(filepath.Dir(moved)), b.dir.removeStore(moved)); err != nil {
+	return b.abandon(id, func(move Record) error {
+		if err := b.dir.clearMoved(move.Module, move.StoreID); err != nil {
 			return err
 		}
-		return b.dir.rename(b.dir.incoming(module), moved)
+		return b.dir.rename(b.dir.incoming(move.Module), b.dir.moved(move.Module))
 	})
 }
 
-func (b *Book) abandon(id string, dispose func(module string) error) error {
+func (b *Book) abandon(id string, dispose func(Record) error) error {
 	return b.update(func(all Records) (Records, error) {
 		move, ok := all.Of(b.self.Name).Find(id)
 		if !ok || move.State != Whole {
 			return all, nil
 		}
 		if move.Kind == Copy {
-			if err := dispose(move.Module); err != nil {
+			if err := dispose(move); err != nil {
 				return nil, err
 			}
 		}
