@@ -76,15 +76,21 @@ func (m mover) run(ctx context.Context) (plan admin.MovePlan, err error) {
 		return plan, status.New(status.Invalid, "", "a move needs a module, and a node to move to that differs from the one to move from")
 	}
 	target, known := m.view.Node(o.To)
-	if plain := known && len(holders) == 1 && holders[0] != o.To; !plain && !o.Force {
-		if plan, err = m.unfinished(ctx); plan.Running || err != nil {
-			return plan, err
-		}
+	var waits bool
+	switch plain := known && len(holders) == 1 && holders[0] != o.To; {
+	case plain:
+	case o.Force:
+		waits, err = m.checkNewest(m.survey(ctx))
+	default:
+		plan, err = m.unfinished(m.survey(ctx))
+	}
+	if plan.Running || err != nil {
+		return plan, err
 	}
 	switch there, has := target.Module(o.Module); {
 	case !known:
 		return plan, m.unknown(o.To)
-	case o.Force || len(holders) == 0:
+	case len(holders) == 0 || o.Force && (!has || waits):
 		return plan, m.post(ctx, o.To, admin.MoveAdoptPath, o, &plan)
 	case has && !slices.Contains(holders, o.From) && there.State == cluster.Starting:
 		return plan, refuseMove("holon health says why; holon restart "+o.Module+" "+o.To+" starts it", "node %s has module %s already, but it does not run", o.To, o.Module)
@@ -130,20 +136,23 @@ func (m mover) begin(ctx context.Context, from string) (plan admin.MovePlan, err
 	if e.Offer.Running != nil {
 		return *e.Offer.Running, nil
 	}
+	// Neither node need be an operator, so what they answer must not decide which module goes where.
+	e.Offer.Module, e.Offer.From = m.order.Module, from
 	if !m.order.DryRun {
 		e.ID = rand.Text()
 	}
 	if err := m.post(ctx, m.order.To, admin.MoveExpectPath, e, &plan); err != nil || m.order.DryRun {
 		return plan, err
 	}
+	plan.ID, plan.Module, plan.From, plan.To = e.ID, m.order.Module, from, m.order.To
 	return plan, m.post(ctx, from, admin.MoveBeginPath, plan, &plan)
 }
 
 // surveyTimeout is how long nodes have to list their moves.
 const surveyTimeout = 2 * time.Second
 
-// unfinished looks for a move of the module that has not ended. It returns the plan of the one that was ordered, and an error for another.
-func (m mover) unfinished(ctx context.Context) (plan admin.MovePlan, err error) {
+// survey returns the moves of the module that have begun and not ended, as each node has them.
+func (m mover) survey(ctx context.Context) []admin.Move {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	lists := make([][]admin.Move, len(m.view.Nodes))
@@ -154,9 +163,36 @@ func (m mover) unfinished(ctx context.Context) (plan admin.MovePlan, err error) 
 		}) // a silent node has none
 	}
 	all.Wait()
-	for _, open := range slices.Concat(lists...) {
+	return slices.DeleteFunc(slices.Concat(lists...), func(open admin.Move) bool {
+		return open.Module != m.order.Module || open.Step.Ended() || open.Step == admin.MoveExpected
+	})
+}
+
+// checkNewest refuses a force where the latest move has left all data on another node. It reports whether the target is part of that move.
+func (m mover) checkNewest(all []admin.Move) (waits bool, err error) {
+	o := m.order
+	slices.SortFunc(all, func(a, b admin.Move) int { return b.Began.Compare(a.Began) })
+	for _, open := range all {
+		switch {
+		case open.Step == admin.MoveCopying || open.Step == admin.MoveHolding:
+		case open.From == o.To || open.To == o.To:
+			return true, nil
+		case open.Kind != admin.MoveNoFiles:
+			node := open.To
+			if open.Step == admin.MoveGiven {
+				node = open.From
+			}
+			return false, refuseMove(fmt.Sprintf("holon move %s --to %s --force; to use an older copy, stop node %s first", o.Module, node, node),
+				"node %s has a newer copy of %s, from a move that has not ended", node, o.Module)
+		}
+	}
+	return false, nil
+}
+
+// unfinished returns the plan of the move that was ordered if that is under way, and an error if another is.
+func (m mover) unfinished(all []admin.Move) (plan admin.MovePlan, err error) {
+	for _, open := range all {
 		switch o := m.order; {
-		case open.Module != o.Module || open.Step.Ended() || open.Step == admin.MoveExpected:
 		case open.To == o.To && (o.From == "" || o.From == open.From):
 			return admin.MovePlan{ID: open.ID, Module: open.Module, From: open.From, To: open.To, Kind: open.Kind, Bytes: open.Copied + open.Left, Running: true}, nil
 		case open.Kind == admin.MoveNoFiles: // other instances may move meanwhile
