@@ -107,7 +107,8 @@ func (a *adoption) checkAlone(ctx context.Context) error {
 	}
 	stuck := a.departure != nil && !a.departure.pending()
 	if a.arrival != nil {
-		stuck, _, _ = a.arrival.receiver.state()
+		whole, _, _ := a.arrival.receiver.state()
+		stuck = whole && a.arrival.undecided.Err() == nil // one that was given goes on without its source
 	}
 	if !stuck || a.arrival != nil && a.arrival.answered(ctx) {
 		return refuse("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can go on", module, r.From, r.To)
@@ -146,7 +147,18 @@ func (a *adoption) plan(ctx context.Context, plan *admin.MovePlan, waiting moves
 	plan.Bytes = spare.Bytes
 	plan.Warnings = []string{fmt.Sprintf("%s starts from %s (%s, written at %s) as a new store. What another node has written to %s since then is lost, "+
 		"and that node cannot serve its data again.", module, spare.Path, text.Size(spare.Bytes), spare.At.Format(time.RFC3339), module)}
+	if next := a.wentOnFrom(spare, home); next != "" {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s has moved on since, so node %s may have a newer copy.", module, next))
+	}
 	return moves.Copy, err
+}
+
+// wentOnFrom returns the node that got the module when this one kept the spare, if the module has had another home since.
+func (a *adoption) wentOnFrom(spare moves.Spare, home string) string {
+	if spare.Move.State != moves.Given || home == "" || home == spare.Move.To || home == a.p.Node.Name {
+		return ""
+	}
+	return spare.Move.To
 }
 
 func (a *adoption) needsForce(home string) error {
@@ -155,8 +167,12 @@ func (a *adoption) needsForce(home string) error {
 	if home != "" && home != self {
 		next = "start node " + home + ", which has had it last"
 	}
-	if _, err := a.p.Book.Spare(module); err == nil || a.p.Book.HasFile(module) {
+	spare, err := a.p.Book.Spare(module)
+	if err == nil || a.p.Book.HasFile(module) {
 		next += "; only if that is gone for good: holon move " + module + " --to " + self + " --force"
+	}
+	if other := a.wentOnFrom(spare, home); other != "" {
+		next += " (but node " + other + " may have a newer copy)"
 	}
 	return refuse(next, "no node runs module %s, and its data is in a file", module)
 }

@@ -94,7 +94,7 @@ func (b *Book) finishForce(ctx context.Context, all Records, move Record) (Recor
 	}
 	note := func() error { return b.dir.done(storage.Remember(b.dir.path, move.Module, storeID)) }
 	if err := b.putInPlace(move.Module, from, note); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; the node's next start tries again to start %s from the copy", err, move.Module)
 	}
 	move.StoreID = storeID
 	all = all.decide(move, Taken)

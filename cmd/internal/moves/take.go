@@ -24,11 +24,15 @@ func (b *Book) CanReceive(module string) error {
 	if err != nil {
 		return err
 	}
-	if r, waits := all.whole(module); waits {
-		return &exit.Error{Code: exit.Taken, Text: fmt.Sprintf("node %s has a whole copy of %s from an earlier move, and waits for node %s to say whether it counts",
-			r.Node.Name, module, r.From), Next: fmt.Sprintf("start node %s; if it is gone for good: holon move %s --to %s --force", r.From, module, r.Node.Name)}
+	r, waits := all.whole(module)
+	if !waits {
+		return b.checkVacant(module)
 	}
-	return b.checkVacant(module)
+	// It is that of a node which is not running, or has another name by now.
+	return &exit.Error{
+		Code: exit.Taken, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", b.self.Name, module, r.Node.Name),
+		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, b.dir.incoming(module)),
+	}
 }
 
 // whole returns the record of the whole copy of a module in IncomingDir.
