@@ -138,6 +138,10 @@ func (a *Authority) Issue(s Subject, now time.Time, lasts time.Duration) (*Bundl
 	if err != nil {
 		return nil, err
 	}
+	return a.issue(s, key, now, lasts)
+}
+
+func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lasts time.Duration) (*Bundle, error) {
 	given, err := a.certify(s, key.Public(), now, lasts, signsName)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,8 @@ type Bundle struct {
 	pair tls.Certificate
 	// shown are the certificates of pair, one after the other, as far as they are passed on.
 	shown string
+	// brief takes the place of shown in a gateway's word, if it is not empty. See Subject.brief.
+	brief string
 	seals []*seal
 	text  blocks
 	// derived says that it was made from cluster secrets.

@@ -155,6 +155,13 @@ func deriveBundle(secrets []string, who Subject, key crypto.Signer) (*Bundle, er
 	}
 	slices.Reverse(shown) // newBundle has taken the last one for the node's
 	b.derived, b.pair.Certificate, b.shown = true, shown, string(slices.Concat(shown...))
+	if short, needed := who.brief(); needed {
+		second, err := deriveBundle(secrets, short, key)
+		if err != nil {
+			return nil, err
+		}
+		b.brief = second.shown
+	}
 	return b, nil
 }
 

@@ -50,6 +50,13 @@ func (i *issued) Bundle() (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
+	if short, needed := i.subject.brief(); needed {
+		second, err := a.issue(short, b.text.key, now, Lifetime)
+		if err != nil {
+			return nil, err
+		}
+		b.brief = second.shown
+	}
 	i.by, i.kept = a, b
 	return b, nil
 }

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/binary"
@@ -29,6 +30,8 @@ const (
 	// maxPassedOn is how many of a gateway's certificates go with its word. It shows one more after each rotation, and the header of a
 	// call has little room. A node needs only those of authorities that it does not know yet.
 	maxPassedOn = 8
+	// maxNamed is how many modules a certificate that goes with a word may name, where the node can sign a shorter one.
+	maxNamed = 32
 )
 
 // How somebody was proved for whom a node without a gateway asks.
@@ -73,9 +76,15 @@ func (d *Door) Vouch(who contract.Principal, deadline time.Time) contract.Word {
 	if err != nil {
 		return contract.Word{}
 	}
-	given := contract.Word{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: b.shown}
+	given := contract.Word{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.brief, b.shown)}
 	d.given.put(key, given, now)
 	return given
+}
+
+// brief returns the subject of a second certificate for the node's key, and whether one is needed. A gateway's certificate goes with each
+// call that is passed on, and one that the node signs itself names all modules of the program.
+func (s Subject) brief() (Subject, bool) {
+	return Subject{Node: s.Node, Modules: []string{gateway}}, len(s.Modules) > maxNamed && slices.Contains(s.Modules, gateway)
 }
 
 // Admit decides whether the process may ask for somebody, and returns who that is with the word to pass on. Where the process is no gateway,
