@@ -16,10 +16,11 @@ type marks struct {
 	given map[string]string
 }
 
-// tenure returns the mark for a new claim.
-func (m *marks) tenure(boot string) string {
+// tenure returns the mark for a new claim. That may bring another store, which lacks the mark of an earlier attempt to give the module away.
+func (m *marks) tenure(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	delete(m.given, module)
 	if m.made == 0 {
 		return boot
 	}

@@ -136,6 +136,16 @@ func TestReleasedHome(t *testing.T) {
 			a.Release(t.Context(), "order", b.Name)
 			within(t, 10*time.Millisecond, b, d.claim("s1"))
 		},
+		"a store that was replaced after an attempt": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			var restored disk
+			claim := restored.claim("s2")
+			claim.NewStore = true
+			within(t, 2*time.Second, a, claim)
+			<-time.After(fullView)
+			a.Release(t.Context(), "order", b.Name)
+			within(t, 10*time.Millisecond, b, restored.claim("s2"))
+		},
 		"the target never settles and gives it back": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
 			give(t, a, b, d)
 			give := *d

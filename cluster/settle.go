@@ -49,7 +49,7 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		return held, nil
 	}
 	own := c.roster.own()
-	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: c.marks.tenure(own.boot), Node: own.node, Boot: own.boot, Addr: own.addr}
+	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: c.marks.tenure(claim.Module, own.boot), Node: own.node, Boot: own.boot, Addr: own.addr}
 	if err := mine.check(); err != nil {
 		return Home{}, err
 	}
