@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// declare tells what this node decides on a home of its own, with a proof that it may have the module.
+// declare tells what this node decides on a home of its own, with a proof that it may have the module. Under a cluster secret nobody
+// checks one.
 func (c *Cluster) declare(h claimed) {
 	h.Proof, h.Chain = "", ""
-	if c.p.Trust != nil && !c.homes.knows(h) {
+	if c.p.Trust != nil && !c.p.Trust.HasSecret() && !c.homes.knows(h) {
 		proof, err := c.p.Trust.Sign(h.statement())
 		if err != nil {
 			c.lines.warn("sign home", "could not sign a home: nodes on other machines will ignore it", "module", h.Module, "err", err.Error())

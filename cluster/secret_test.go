@@ -42,3 +42,13 @@ func TestRetiredKeyIsForMembers(t *testing.T) {
 	require.NoError(t, err)
 	clustertest.Await(t, 10*time.Second, "a refusal", func() bool { return n.Metrics().Refused("unproved") == 1 })
 }
+
+// TestHomeUnderASecretHasNoProof: nobody would check it, and it has the node's certificate, which names all modules of the program.
+func TestHomeUnderASecretHasNoProof(t *testing.T) {
+	t.Parallel()
+	door, _ := secretDoor(t, "n", trust.NewSecret())
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", door })
+	_, err := n.Cluster.Settle(t.Context(), order("s1"))
+	require.NoError(t, err)
+	require.Empty(t, n.Cluster.Homes()[0].Proof)
+}
