@@ -121,10 +121,10 @@ func (d *departure) give() error {
 	}
 	d.progress.audit("given")
 	d.progress.reach(admin.MoveGiven)
-	close(d.decided)
 	if r.Kind != moves.NoFiles {
 		d.p.Modules.Release(ctx, r.Module, r.To)
 	}
+	close(d.decided) // only now: a source that is suspended with its home would wake as the target's rival, and one of them would exit
 	d.p.Modules.Remove(ctx, r.Module)
 	d.progress.log("released")
 	return nil
