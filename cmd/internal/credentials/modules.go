@@ -37,8 +37,9 @@ func (c Credentials) Allows(module string) error {
 	if b.Operator {
 		command += " --operator"
 	}
+	// Without its certificate, a container that was made anew would take another name, and leave out the modules that have moved to it.
 	return lacksModule(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
-		"    then stop node %s, remove %s on its machine, and start it with that token", command, b.Node, c.own))
+		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.own))
 }
 
 func lacksModule(b *trust.Bundle, module, next string) error {

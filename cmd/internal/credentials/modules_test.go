@@ -71,7 +71,7 @@ func TestAllows(t *testing.T) {
 	byToken := load(t, running(dir), "b")
 	require.NoError(t, byToken.Allows("order"))
 	require.Contains(t, next(byToken, "user"), "holon token create -m order,user")
-	require.Contains(t, next(byToken, "user"), own)
+	require.Contains(t, next(byToken, "user"), own+" on its machine, and start it with its old -m, --name b,")
 
 	s := running(t.TempDir())
 	s.Config.Bundle = own
