@@ -146,7 +146,7 @@ func (p *person) exact(user string) map[string]storedOrder {
 	out := make(map[string]storedOrder)
 	count, totals := 0, make(map[string]int64)
 	for _, o := range p.allOrders() {
-		require.NotContains(p.t, out, o.ID)
+		require.Zero(p.t, out[o.ID], "listed twice") // NotContains would walk the whole map
 		out[o.ID] = o
 		if o.Status != "cancelled" {
 			count++

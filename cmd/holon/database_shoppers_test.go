@@ -153,7 +153,10 @@ func (s *shoppers) prepare(p person, withKey bool) func() string {
 func (s *shoppers) send(p person, code int, method, path, body string, headers ...string) answer {
 	p.url = s.urls[rand.IntN(len(s.urls))]
 	r := clientResponse{method: method, path: path, began: time.Now()}
-	r.answer, _ = p.try(method, path, body, headers...) // the code 0 tells
+	var err error
+	if r.answer, err = p.try(method, path, body, headers...); err != nil {
+		r.raw = []byte(err.Error())
+	}
 	r.ended = time.Now()
 	if r.code != code && r.code != 0 && r.code < 500 {
 		s.t.Errorf("%s", r)

@@ -57,6 +57,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(leakless{m}, map[string]func(){"holon": runAs(tested), "holon-of-many": runAs(crowded),
 		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()), "holon-live": runAs(withLive()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-as-listed": runAs(program.Program{Name: "holon", Modules: all(), Brokers: brokers()}), "holon-of-secrets": runAs(programOfSecrets()),
+		"holon-stepping":  runStepping,
 		"blog":            func() { os.Exit(blog().Main()) },
 		"shop-with-hooks": runAs(withHooks()), "shop-with-export": runAs(withExport()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -16,6 +17,8 @@ type person struct {
 	t     testing.TB
 	url   string
 	token string
+	// client is http.DefaultClient if it is nil.
+	client *http.Client
 }
 
 // answer is what came back.
@@ -49,7 +52,7 @@ func (p *person) try(method, path, body string, headers ...string) (answer, erro
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := cmp.Or(p.client, http.DefaultClient).Do(r)
 	if err != nil {
 		return answer{}, err
 	}

@@ -38,7 +38,10 @@ var subscriber = contract.Subscriber{Name: "reminder.notes", Topics: []contract.
 var migrations = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (note text NOT NULL);\n")}}
 
 // Module sets a timer for each POST /reminders/. GET lists the texts that were written down, a duplicate twice.
-func Module() modules.Module {
+func Module() modules.Module { return WithCron("@every 876000h") }
+
+// WithCron is Module with other times for Sweep.
+func WithCron(cron string) modules.Module {
 	m := modules.FromHTTP(modules.HTTP{
 		Name: "reminder", About: "timers and a schedule", Version: "1.0.0", Prefix: "/reminders/", Access: web.Public, Handler: newHandler,
 	})
@@ -50,7 +53,7 @@ func Module() modules.Module {
 			return []events.Subscription{events.Subscribe(subscriber, events.On(IsDue, n.due))}
 		}),
 		modules.Schedules(func(n notes) []schedule.Schedule {
-			return []schedule.Schedule{{Name: Sweep, Cron: "@every 876000h", Run: n.sweep}}
+			return []schedule.Schedule{{Name: Sweep, Cron: cron, Run: n.sweep}}
 		}),
 		fx.Provide(func(db *storage.DB) notes {
 			return notes{storage.Bind(db, func(_ context.Context, tx storage.DBTX) (storage.DBTX, error) { return tx, nil })}

@@ -1,0 +1,81 @@
+//go:build linux
+
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestMoveWithAMachineGoneForGood kills one side in the hand-over, and types what the command, describe and the log say to do.
+func TestMoveWithAMachineGoneForGood(t *testing.T) {
+	testenv.LongProof(t)
+	type loss struct {
+		fault moveFault
+		step  string
+	}
+	rows := []loss{{killTarget, "taken"}, {killTarget, "given"}, {killSource, "sent"}, {killSource, "given"}}
+	twoAtATime(t, rows, func(t *testing.T, row loss) {
+		o := newOrdeal(t)
+		out, code := o.said(o.all[0], "move", "order", "--to", "b", "--force")
+		require.NotZero(t, code, "--force while a node serves the module: %s", out)
+
+		gone, left := o.a, o.b
+		if row.fault == killTarget {
+			gone, left = o.b, o.a
+		}
+		o.shop.open()
+		o.shop.awaitAnswers(moveRate() / 4)
+		typed := o.strike(row.fault, row.step, o.a, o.b)
+		force := "move order --to " + left.name + " --force"
+		require.Equal(t, 1, typed.wait(), "%s", typed.output)
+		require.Contains(t, typed.output.String(), force)
+		require.Contains(t, left.output.String(), force)
+		o.requireWayOn(gone, left)
+
+		require.Contains(t, o.must(strings.Fields(force)...), "is lost")
+		require.Equal(t, []string{left.name}, o.running("order"))
+		o.shop.awaitAnswers(200)
+		o.shop.requireKept(o.all[0].process, left.process)
+		t.Log(o.shop.summary())
+
+		o.shop.open()
+		o.locals.open()
+		o.comeBack(gone)
+		require.Same(t, left, o.agreed("order"))
+		o.locals.awaitAnswers(10)
+		o.locals.leave()
+		o.shop.requireKept(o.processes()...)
+		o.shop.requireNone("failures", hasFailed)
+		o.locals.requireKept()
+	})
+}
+
+// comeBack starts a node that was taken for gone. It has a whole copy of order too: it runs without that, or exits and says how to.
+func (o *ordeal) comeBack(n *site) {
+	o.t.Helper()
+	o.launch(n)
+	exited := false
+	require.Eventually(o.t, func() bool {
+		select {
+		case <-n.done:
+			exited = true
+		default:
+		}
+		return exited || n.told("node ready") > 0
+	}, 30*time.Second, 20*time.Millisecond)
+	if exited {
+		require.Equal(o.t, exit.Taken, n.wait())
+		require.Contains(o.t, n.output.String(), "the same with -m gateway")
+		n.flags[slices.Index(n.flags, "-m")+1] = "gateway"
+		o.launch(n)
+	}
+	n.await()
+}
