@@ -27,6 +27,7 @@ func TestFormat1(t *testing.T) {
 	require.Equal(t, "b", c.Left["order"].To)
 	require.Equal(t, "c0ffee", c.Generation.Cluster)
 	require.Len(t, c.Generation.Follows, 1)
+	require.Equal(t, monday.Add(-72*time.Hour), c.Generation.Correct(c.Instant.At))
 	require.Contains(t, string(c.Moves()), `"given"`)
 	require.Equal(t, both(2), rowsOf(t, choose(t, fixture, time.Time{}, "order", "user")))
 
