@@ -174,7 +174,7 @@ func (h *History) Left(g *Generation) map[string]Left {
 			took := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.Staying(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(family, other.is)
 			copied := !marked && last == family[0] && h.written.After(other.Began.Add(overlap)) // both have gone on with it
-			gave := slices.ContainsFunc(heirsOf[other.ID], func(heir *Generation) bool { // only a node's last generation gets the mark
+			gave := slices.ContainsFunc(heirsOf[other.ID], func(heir *Generation) bool {        // only a node's last generation gets the mark
 				_, gone := heir.Left[module]
 				return gone && heir.ID.Node() == other.ID.Node()
 			})
