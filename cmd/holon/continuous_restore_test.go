@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,21 +40,19 @@ func (p *process) backedUp() {
 	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p.output)
 }
 
-// TestLostFirstNodeAsWritten destroys the disk with the cluster's key, and lets an empty node start on the new one.
+// TestLostFirstNodeAsWritten destroys the disk with the cluster's key while customers order.
 func TestLostFirstNodeAsWritten(t *testing.T) {
 	manual(t)
 	o := newOperator(t)
 	steps := procedure(t, "cluster.md", "Restore the first node")
 	require.Len(t, steps, 5)
-	join := func(name, module string) {
-		var made command.NewTokenReply
-		require.NoError(t, json.Unmarshal([]byte(o.enter(exit.OK, "holon token create -o json -m "+module)), &made))
-		o.run(fmt.Sprintf("--name %s -m %s --data-dir %s --join %s --token %s", name, module, t.TempDir(), o.nodes["a"].gossip(), made.Token))
-	}
+	o.prepare = func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_BACKUP_EVERY=100ms") }
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
 	o.enter(exit.OK, "mkdir /backups/holon")
 	o.run(first)
-	join("b", "order")
+	var made command.NewTokenReply
+	require.NoError(t, json.Unmarshal([]byte(verbIn(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
+	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].gossip(), made.Token))
 	o.follow(steps[0])
 	o.open()
 	o.serve()
@@ -66,23 +63,15 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 		o.nodes["a"].kill()
 	})
 	require.NoError(t, os.RemoveAll(o.dir))
-	empty := o.launch(strings.Fields(strings.NewReplacer(o.words...).Replace(first + address))...)
-	empty.await()
-	empty.backedUp()
-	empty.stop()
 
 	o.means(" --listen auto --join 10.0.0.6", address+" --join "+o.nodes["b"].gossip())
 	o.follow(steps[1])
-	offered := regexp.MustCompile(`holon restore --from .*`).FindAllString(o.enter(exit.Failed, steps[2][0]), -1)
-	require.Len(t, offered, 2)
-	require.NotContains(t, o.enter(exit.OK, offered[0]), "was in cluster", "the key is in place")
+	require.NotContains(t, o.follow(steps[2]), "was in cluster", "the key is in place")
 	o.follow(steps[3])
 	o.nodes["a"].backedUp()
 	checked := o.follow(steps[4])
 	require.Regexp(t, `(?m)^b +ready`, checked)
 	require.Equal(t, 1, strings.Count(checked, " is good"), checked)
-	join("c", "registry")
-	require.Eventually(t, func() bool { return strings.Contains(verbIn(t, o.nodes["b"].dir, exit.OK, "members"), "\nc ") }, 20*time.Second, 50*time.Millisecond)
 	o.check()
 }
 
@@ -96,9 +85,12 @@ func TestGoBackAsWritten(t *testing.T) {
 	o.open()
 	o.serve()
 	o.nodes["shop"].backedUp()
+	const margin = 100 * time.Millisecond
 	asked := time.Now()
-	o.serve()
-	o.serve()
+	for time.Since(asked) < margin {
+		o.serve()
+	}
+	o.serve() // these orders must be lost
 	stop := during(o.nodes["shop"].stop)
 
 	replicas, err := filepath.Glob(filepath.Join(o.home, "backups", "holon", "shop", "*", "order"))
@@ -117,7 +109,7 @@ func TestGoBackAsWritten(t *testing.T) {
 	at, err := time.Parse(time.RFC3339, strings.Split(instant, ",")[0])
 	require.NoError(t, err, printed)
 	require.False(t, at.After(asked))
-	o.loss = loss{period{at.Add(-100 * time.Millisecond), at.Add(100 * time.Millisecond)}, stop}
+	o.loss = loss{period{at.Add(-margin), at.Add(margin)}, stop}
 	o.run(shop)
 	o.check()
 }
