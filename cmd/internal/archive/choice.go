@@ -169,5 +169,8 @@ func (c *Choice) Follows() (ids []ID) {
 // Moves returns the node's newest move records. They say where modules are now, whatever the instant.
 func (c *Choice) Moves() json.RawMessage { return c.history.family()[0].Moves }
 
+// Unfinished is the address of a later copy of the node that has no generation.json, or empty.
+func (c *Choice) Unfinished() string { return c.history.unfinished }
+
 // Node is the node whose history it is. The generation may be older than the node's present name.
 func (c *Choice) Node() string { return c.history.Head().ID.Node() }

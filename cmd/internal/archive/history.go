@@ -60,6 +60,8 @@ type History struct {
 	around      []*Generation
 	// heirs have taken the place of the head. There are such if the address names an old generation, or a node's old name.
 	heirs []*Generation
+	// unfinished is the address of a copy that the node has begun after the head, or empty.
+	unfinished string
 	// only are the modules that were asked for, or none.
 	only []string
 	// written is the time of the node's last round.
@@ -90,6 +92,11 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 		h := &History{around: c.around, only: only, Generations: []*Generation{g}}
 		if superseded(ctx, g, slices.Clone(heirsOf[g.ID]), only) {
 			h.heirs = heirsOf[g.ID]
+		}
+		for _, address := range c.Unfinished {
+			if path.Base(path.Dir(address)) == g.ID.Node() && path.Base(address) > g.ID.Name() {
+				h.unfinished = address
+			}
 		}
 		for _, earlier := range slices.Backward(Ancestors(c.around, g)) {
 			if earlier.has(only) {

@@ -114,6 +114,9 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	default:
 		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, text.Stamp(asked))
 	}
+	if c.Newest && c.Unfinished() != "" {
+		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.Unfinished())
+	}
 	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
 		if to := c.Left[module].To; slices.Contains(c.Modules, module) {
 			fmt.Fprintf(w, "%s has moved to node %s. This data lacks what it wrote there, and replaces that when a node starts with it\n", module, to)

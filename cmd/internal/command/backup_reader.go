@@ -176,7 +176,7 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
 	case isA[*storage.UnfinishedRestoreError](e):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
-	case isA[*backup.RoomError](e):
+	case isA[*backup.RoomError](e), errors.Is(e, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
 	case isA[*archive.RangeError](e):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant", "%v", err)

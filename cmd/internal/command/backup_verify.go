@@ -45,7 +45,7 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 			"Without --from it proves the backups of the nodes of this data dir, at backup.to. With --from it proves all that are there.\n\n" +
 			"It exits 0 if all are good, 65 if files are damaged or missing, and 1 if a backup is older than --max-age or cannot be reached.\n" +
 			"A node writes to its backup only when its data changes: choose --max-age longer than your quiet hours.",
-		Example: "  holon backup verify --max-age 1h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
+		Example: "  holon backup verify --max-age 24h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
 	}, &v.reader, v.run)
 	v.reader.at.addTo(c)
 	c.Flags().Func("max-age", "fail if the instant is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {

@@ -242,7 +242,9 @@ func TestVerifyExitCodes(t *testing.T) {
 	require.Contains(t, r.enter(exit.Failed, verify+" --max-age 30m"), "--max-age is 30m")
 	require.Contains(t, r.enter(exit.OK, "backup ls --from "+root.String()), "litestream restore -o user.db "+w.Replica("user").ReplicaURL())
 
-	r.enter(exit.OK, "restore --from "+root.String())
+	unfinished := filepath.Join(root.String(), string(archive.NewID("shop", time.Now())))
+	require.NoError(t, os.MkdirAll(filepath.Join(unfinished, "user"), 0o700))
+	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "has lost its generation.json: "+unfinished)
 	folder := filepath.Join(t.TempDir(), "monday")
 	r.enter(exit.OK, "backup --stopped --to "+folder)
 	require.Contains(t, r.enter(exit.OK, "backup verify --max-age 30m --from "+folder), "is good: a stopped node")
