@@ -147,7 +147,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	for _, module := range modules {
 		r, err := one(c.Context(), module)
 		if err == nil && !p.toServer() && r.StoreID != "" {
-			err = moves.Returned(p.dir, s.Program.Version, []string{module})
+			err = moves.Restore(p.dir, s.Program.Version, nil, []string{module})
 		}
 		if err != nil {
 			return errors.Join(copyRefused(p, err, s, module), p.print(c, done))

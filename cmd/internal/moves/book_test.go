@@ -153,7 +153,14 @@ func TestOverruled(t *testing.T) {
 		a, _, _ := moved(t)
 		require.NoError(t, os.Rename(a.dir.moved("order"), a.dir.live("order")))
 		require.Equal(t, []string{"user"}, start(t, a).Placed)
-		require.NoError(t, Returned(a.dir.path, "test", program))
+		require.NoError(t, Restore(a.dir.path, "test", nil, program))
+		require.Equal(t, program, start(t, a).Placed)
+	})
+	t.Run("by db copy, after a move on a server", func(t *testing.T) {
+		t.Parallel()
+		a, move := source(t)
+		require.NoError(t, a.Give(Record{ID: move.ID, Module: "order", From: "a", To: "b", Kind: NoFiles}))
+		require.NoError(t, Restore(a.dir.path, "test", nil, []string{"order"}))
 		require.Equal(t, program, start(t, a).Placed)
 	})
 	t.Run("by backup --move", func(t *testing.T) {

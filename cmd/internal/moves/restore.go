@@ -43,16 +43,3 @@ func Restore(dir, release string, saved Records, restored []string) error {
 		}), nil
 	})
 }
-
-// Returned tells a data dir that a command has put the files of modules back which had moved away, as the same stores.
-func Returned(dir, release string, modules []string) error {
-	b := Open(dir, Node{}, release)
-	if !exists(filepath.Join(dir, File)) {
-		return nil
-	}
-	return b.update(func(all Records) (Records, error) {
-		return all.without(func(r Record) bool {
-			return r.State == Given && r.Kind == Copy && slices.Contains(modules, r.Module) && b.HasFile(r.Module)
-		}), nil
-	})
-}
