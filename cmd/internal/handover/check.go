@@ -187,9 +187,10 @@ func differing(a, b map[string]string) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds.
+// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs
+// were counted with strace, and restartMS is the processor time that module order takes.
 const (
-	sourceSyncs, targetSyncs, pauseCalls = 10, 14, 4
+	sourceSyncs, targetSyncs, pauseCalls = 10, 16, 4
 	restartMS                            = 40
 )
 
@@ -205,7 +206,7 @@ func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates b
 	}
 	syncMS, err := timeSync(dataDir)
 	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
-	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls add their time",
+	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
 		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
 	if migrates {
 		out.PauseBasis += ", and so do the migrations"
