@@ -114,6 +114,7 @@ func TestAlertsFireAndRest(t *testing.T) {
 		"HolonBackupLags":                 {series{`holon_backup_lag_seconds`: "0x80 70+60x9"}, series{`holon_backup_lag_seconds`: "0.5x87 +Inf +Inf +Inf"}},
 		"HolonBackupLags, without a copy": {series{`holon_backup_lag_seconds`: "0x80" + strings.Repeat(" +Inf", 10)}, series{`holon_backup_lag_seconds`: "0x90"}},
 		"HolonBackupFails":                {series{`holon_backup_errors_total`: "0x60 2+2x29"}, series{`holon_backup_errors_total`: "0x80 9x9"}},
+		"HolonMoveWaits":                  {series{`holon_move_waiting`: "_x80 1x10"}, series{`holon_move_waiting`: "1x80 0x6 1x3"}},
 		"HolonNodeDown":                   {series{`up{job="holon"}`: "1x80 0x10"}, series{`up{job="holon"}`: "1x87 0x3", `up{job="other"}`: "0x90"}},
 		"HolonEventsParked": {
 			series{`holon_event_parked{instance="a"}`: "_x80 1x10", `holon_event_parked{instance="b"}`: "_x80 1x10"},

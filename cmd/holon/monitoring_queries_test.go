@@ -92,6 +92,7 @@ func TestShippedQueries(t *testing.T) {
 	m.await(`count(holon_capacity_limit{resource="database_connections"} == 4)`, "5")
 	m.await(`count(ALERTS{alertname="HolonEventsParked"})`, "1")
 
+	runBinary(t, program, "move", "registry", "--to", "user-1", "--data-dir", m.dir) // for the metrics of moves
 	drained := m.nodes[len(m.nodes)-1]
 	probe := &person{t: t, url: "http://" + drained.Admin}
 	probe.ask(200, "GET", "/readyz", "")

@@ -105,6 +105,15 @@ groups:
           summary: The continuous backup of {{ $labels.instance }} keeps failing to write, read or delete in its target.
           description: Type "holon describe" there for the error. Check the target's free space and the rights of the access key.
 
+      - alert: HolonMoveWaits
+        # Only nodes that have taken part in a move have the metric. A move also waits for a backup, so raise "for" if that takes longer.
+        expr: holon_move_waiting > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The move of {{ $labels.module }} cannot go on at {{ $labels.instance }}. It may be that no node serves the module.
+          description: Type "holon describe" there for what the move waits for, and how to go on.
+
       - alert: HolonNodeDown
         expr: up{job="holon"} == 0
         for: 5m
