@@ -45,15 +45,27 @@ func (l *layout) readAbsent(node wiring.Use) fx.Option {
 			a.fixed[p.owner] = p.why
 		}
 	}
-	var wanted []wiring.Key
+	return wiring.Take(a.wanted(node, wiring.Read(l.place.kernel(l))), a.values)
+}
+
+// wanted returns the node's values that the offers take. Those are the kernel's, and those that the node takes itself: no other constructor
+// may run, and perhaps fail, for a module that is not here.
+func (a *absent) wanted(node, kernel wiring.Use) (keys []wiring.Key) {
 	for _, p := range a.offers {
-		if a.fixed[p.owner] == "" {
-			wanted = append(wanted, p.use.Open()...)
+		for _, k := range p.use.Open() {
+			switch {
+			case a.fixed[p.owner] != "":
+			case k == wiring.KeyOf[Node](), k == wiring.KeyOf[trace.TracerProvider](), slices.Contains(kernel.Public, k):
+				keys = append(keys, k)
+			case !slices.Contains(node.Public, k):
+			case slices.Contains(node.Takes, k):
+				keys = append(keys, k)
+			default:
+				a.fixed[p.owner] = fmt.Sprintf("it takes %s, which this node makes only for the modules that it starts with", k)
+			}
 		}
 	}
-	return wiring.Take(slices.DeleteFunc(wanted, func(k wiring.Key) bool {
-		return !slices.Contains(node.Public, k) && k != wiring.KeyOf[trace.TracerProvider]()
-	}), a.values)
+	return keys
 }
 
 // readOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.

@@ -60,7 +60,7 @@ func TestOnlyAPlacedModuleShows(t *testing.T) {
 	a.Contract.Topics = []contract.AnyTopic{ringTopic("a.came")}
 	a.Inbound = a.Contract.Topics
 	h := lone(t, modules.Placement{All: []modules.Module{a}, Inlets: []broker.Inlet{{Name: "bank", Module: "a", Hook: secretHook{&missing}, Topic: "a.came"}}},
-		fx.Populate(&board), fx.Provide(func() *nodeValue { return &nodeValue{"of the node"} }))
+		fx.Populate(&board, new(*nodeValue)), fx.Provide(func() *nodeValue { return &nodeValue{"of the node"} }))
 	shows := func(n int) {
 		t.Helper()
 		require.Equal(t, []int{n, n, n, n, n}, []int{len(h.Placed()), len(h.Stores()), len(board.All()), len(h.Inlets()), len(h.Events().Disks())})
@@ -96,16 +96,18 @@ func TestOnlyAPlacedModuleShows(t *testing.T) {
 func TestModulesThatCannotComeLeaveTheStartAlone(t *testing.T) {
 	t.Parallel()
 	type shared struct{}
+	type unused struct{}
 	needy := toy("needy", nil)
 	needy.Needs = []string{"nobody"}
 	h := lone(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": nil}, All: []modules.Module{
 		toy("gateway", nil), needy, toy("unset", nil), toy("panics", nil, fx.Invoke(func() { panic("no luck") })),
 		toy("giver", nil, fx.Provide(func() *shared { panic("nobody here takes it") })), toy("taker", nil, fx.Invoke(func(*shared) {})),
-		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})),
-	}})
+		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})), toy("costly", nil, fx.Invoke(func(*unused) {})),
+	}}, fx.Provide(func() (*unused, error) { return nil, errors.New("not on this machine") }))
 	for module, why := range map[string]string{
 		"gateway": "part of the node itself", "needy": `has "nobody" in its Needs`, "unset": "its options are faulty",
 		"giver": "module taker takes its", "taker": "from module giver", "nosy": "it takes *modules.Host",
+		"costly": "only for the modules that it starts with",
 	} {
 		require.Contains(t, modulestest.Refused(t, h.Prepare(t.Context(), module), status.Conflict, "module_not_movable").Message, why)
 	}

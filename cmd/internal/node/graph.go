@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
+	"holon/cluster"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"
@@ -20,6 +21,7 @@ import (
 	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
+	"holon/transport/trust"
 	"holon/transport/web"
 )
 
@@ -36,6 +38,9 @@ type graph struct {
 	Guards   *balance.Guards
 	Handlers *adapter.Adapter
 	Operator *operator
+	// Cluster and Door are for modules that move here, which get only values that the node has taken.
+	Cluster *cluster.Cluster
+	Door    *trust.Door
 	// API and Limits exist where the gateway runs.
 	API    *web.API   `optional:"true"`
 	Limits web.Limits `optional:"true"`
