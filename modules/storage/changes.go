@@ -18,8 +18,6 @@ type Changes struct {
 	PageSize int
 	Pages    uint32
 	Count    int
-	// All says that every page of the file is among them.
-	All bool
 	// Closed is empty unless the store is closed and no pages follow these. Follow takes it to go on from here.
 	Closed string
 
@@ -152,7 +150,7 @@ func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, page
 		limit = int(max(r.limit/int64(f.pageSize), 1))
 	}
 	numbers, since, left := f.changed.take(pages, limit)
-	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages, All: len(numbers) == int(pages)}
+	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages}
 	if i, found := slices.BinarySearch(numbers, uint32(lockOffset/f.pageSize+1)); found {
 		numbers = slices.Concat(numbers[:i], numbers[i+1:])
 	}

@@ -119,7 +119,7 @@ func TestFollowerSaysWhatWaits(t *testing.T) {
 	s := openStore(t, params(t.TempDir()))
 	m := follow(t, s, "")
 	m.catchUp(t, 0)
-	require.True(t, m.last.All)
+	require.EqualValues(t, m.last.Pages, m.last.Count)
 	waiting, since := m.Pending()
 	require.Zero(t, waiting)
 	require.Zero(t, since)
@@ -159,7 +159,7 @@ func TestFollowerGoesOnAfterAClose(t *testing.T) {
 	require.NoError(t, unseen.Close(t.Context()))
 	anew := follow(t, openStore(t, p), after.last.Closed)
 	anew.catchUp(t, 0)
-	require.True(t, anew.last.All)
+	require.EqualValues(t, anew.last.Pages, anew.last.Count)
 }
 
 func TestFollowerSeesWhatAnotherProgramWrites(t *testing.T) {
