@@ -35,12 +35,8 @@ func newSteadyShop(t *testing.T, email string, perSecond int, gateways ...*site)
 	for _, g := range gateways {
 		urls = append(urls, g.URL)
 	}
-	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
-		err = gateways[slices.Index(urls, "http://"+addr)].net.within(func() (err error) {
-			conn, err = new(net.Dialer).DialContext(ctx, network, addr)
-			return err
-		})
-		return conn, err
+	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
+		return gateways[slices.Index(urls, "http://"+addr)].net.dial(addr)
 	}
 	// A pause leaves spare connections that have carried no request. The client closes them before the gateway does, or a request could meet that.
 	pool := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1000, IdleConnTimeout: time.Second}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
@@ -80,6 +81,27 @@ func (n *netns) ip(commands ...string) error {
 	})
 }
 
+// dial connects to a port on the namespace's loopback. net.Dial within would wait on a locked thread, and a burst of those stalls the test.
+func (n *netns) dial(addr string) (net.Conn, error) {
+	to, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	var fd int
+	if err := n.within(func() (err error) {
+		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	socket := os.NewFile(uintptr(fd), addr)
+	defer socket.Close()
+	if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())}); err != nil {
+		return nil, err
+	}
+	return net.FileConn(socket)
+}
+
 // forward returns a loopback address that the test can use for a server that listens at the same address in the namespace.
 func (n *netns) forward(t *testing.T) string {
 	t.Helper()
@@ -96,8 +118,8 @@ func (n *netns) forward(t *testing.T) string {
 	}
 	running.Go(func() {
 		for in, err := ln.Accept(); err == nil; in, err = ln.Accept() {
-			var out net.Conn
-			if n.within(func() (err error) { out, err = net.Dial("tcp", addr); return err }) != nil {
+			out, err := n.dial(addr)
+			if err != nil {
 				_ = in.Close() // the node is down
 				continue
 			}
