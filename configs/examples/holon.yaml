@@ -1,7 +1,7 @@
 # Every setting of a node, with its default, commented out: this file changes nothing. It is generated.
 # A setting is taken from the first of these that names it: flag, HOLON_* variable, file, default.
 
-# modules this node runs, as a comma or YAML list; all means every one
+# modules this node runs, as a comma or YAML list; all means every one, and none waits for holon move
 # --modules, HOLON_MODULES
 #modules: all
 
@@ -127,6 +127,34 @@ data:
   # free space on the disk below which business writes are refused, so that what is confirmed can still be finished; 0 means off
   # --data-min-free, HOLON_DATA_MIN_FREE
   #min_free: 128MiB
+
+backup:
+  # where the continuous backup of the data files goes: a folder that exists, or s3://bucket/prefix; the same on all nodes; empty means off
+  # --backup-to, HOLON_BACKUP_TO
+  #to: ""
+  # how often changes are sent to backup.to; 100ms to 1h
+  # --backup-every, HOLON_BACKUP_EVERY
+  #every: 500ms
+  # how far back in time a restore from backup.to can go; 1h to 8760h
+  # --backup-keep, HOLON_BACKUP_KEEP
+  #keep: 72h
+
+  s3:
+    # URL of the S3 server, such as https://s3.example.com; empty means AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, else AWS itself
+    # --backup-s3-endpoint, HOLON_BACKUP_S3_ENDPOINT
+    #endpoint: ""
+    # region of the bucket; empty means AWS_REGION or AWS_DEFAULT_REGION, else us-east-1 if there is an endpoint
+    # --backup-s3-region, HOLON_BACKUP_S3_REGION
+    #region: ""
+    # access key ID for S3; empty means AWS_ACCESS_KEY_ID
+    # --backup-s3-access-key, HOLON_BACKUP_S3_ACCESS_KEY, HOLON_BACKUP_S3_ACCESS_KEY_FILE
+    #access_key: ""
+    # secret access key for S3; empty means AWS_SECRET_ACCESS_KEY, with AWS_SESSION_TOKEN if that is set
+    # --backup-s3-secret-key, HOLON_BACKUP_S3_SECRET_KEY, HOLON_BACKUP_S3_SECRET_KEY_FILE
+    #secret_key: ""
+    # allow the backup to go without TLS to an S3 server that is not loopback
+    # --backup-s3-insecure, HOLON_BACKUP_S3_INSECURE
+    #insecure: false
 
 delivery:
   # pauses before a failed event is tried again, each ±20 %; after the last it is parked; an empty value parks it at once
