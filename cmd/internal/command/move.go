@@ -45,7 +45,7 @@ func newMove(e program.Environment) *cobra.Command {
 			"  holon move order --to a --force    only if the machine that had order is gone for good",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("name one module to move: %s", strings.Join(movable(e.Program), ", "))
+				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movable(e.Program), ", "))
 			}
 			return nil
 		},
@@ -160,7 +160,9 @@ func misspelt(nodes *router, order admin.MoveOrder, refusal error) error {
 			continue
 		}
 		next := "holon members"
-		if asked, _ := findMember(l, l.Asked); name == order.To {
+		if asked, _ := findMember(l, l.Asked); strings.Contains(name, ":") {
+			next = "give the node's name, not its address; holon members shows both"
+		} else if name == order.To {
 			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", text.Quoted(name), asked.Gossip)
 		}
 		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), didYouMean(name, running))

@@ -59,7 +59,7 @@ func writePlan(w io.Writer, r moveReport, command string) error {
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(w, "  !! %s\n", text.Printable(warning))
 	}
-	t = text.NewTable("FROM → TO", "KIND", "NOW", "AFTER THE MOVE")
+	t = text.NewTable("FROM → TO", "KIND", "RATE", "AFTER THE MOVE")
 	for _, x := range r.Crossings {
 		after := "crosses the network"
 		switch {

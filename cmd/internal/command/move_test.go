@@ -50,7 +50,7 @@ func TestPlanOfAMove(t *testing.T) {
   pause  about 40ms (two round trips)
   !! A setting differs.
 
-FROM → TO               KIND    NOW    AFTER THE MOVE
+FROM → TO               KIND    RATE   AFTER THE MOVE
 gateway → order         calls   20/s   crosses the network
 order → user            calls   -      no longer crosses the network
 order ⇢ user.orders     events  9.5/s  no longer crosses the network
