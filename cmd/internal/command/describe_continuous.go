@@ -35,7 +35,7 @@ func continuousInWords(s *admin.NodeStatus) []string {
 		lines[1] = "it begins when the node has started"
 	case len(c.Modules) == 0:
 		lines[1] = "this node keeps no data in files"
-	case c.Copying:
+	case c.Copying && c.Fault == "":
 		lines[1] += "; a full copy is under way"
 	}
 	if len(onServer) > 0 {

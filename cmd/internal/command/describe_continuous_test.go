@@ -23,7 +23,7 @@ func TestDescribeSaysWhatWouldBeLost(t *testing.T) {
 		{admin.ContinuousBackup{LagSeconds: 0.312}, "the changes of the last 312ms", ""},
 		{admin.ContinuousBackup{LagSeconds: 50, EverySeconds: 60}, "the last 50s", ""},
 		{admin.ContinuousBackup{LagSeconds: 61.2, Copying: true}, "the last 1m2s; a full copy is under way", "is behind"},
-		{admin.ContinuousBackup{Unsaved: []string{"order"}, Fault: "no bucket"}, "ALL DATA of order", "no bucket; would be lost now: ALL DATA"},
+		{admin.ContinuousBackup{Unsaved: []string{"order"}, Copying: true, Fault: "no bucket"}, "no copy there yet)\n", "no bucket; would be lost now: ALL DATA of order"},
 		{admin.ContinuousBackup{Rival: "a/1"}, "nothing", "another node with this name has written to a/1"},
 	} {
 		c.backup.Modules = []string{"order"}

@@ -102,11 +102,11 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	if s.Disk != nil {
 		t.Row("  disk", text.Size(s.Disk.Free)+" free")
 	}
-	backup := "never by this node"
 	if s.Backup != nil {
-		backup = fmt.Sprintf("%s ago, in %s", text.Ago(s.Backup.TakenAt, now), s.Backup.Dir)
+		t.Row("  backup", fmt.Sprintf("%s ago, in %s", text.Ago(s.Backup.TakenAt, now), s.Backup.Dir))
+	} else if s.Continuous == nil {
+		t.Row("  backup", "never by this node")
 	}
-	t.Row("  backup", backup)
 	for i, line := range continuousInWords(s) {
 		t.Row([]string{"  continuous backup", ""}[min(i, 1)], line)
 	}
