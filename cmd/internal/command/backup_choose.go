@@ -18,6 +18,8 @@ type shelf struct {
 	address string
 	// own are the generations that have the data of this data dir. They are known only without --from.
 	own []archive.ID
+	// others are the nodes whose backups were left out, because no --from names them.
+	others []string
 }
 
 // catalog lists the continuous backup.
@@ -64,6 +66,11 @@ func (b *backupReader) histories(only []string) (*shelf, []*archive.History, err
 	}
 	whose := ""
 	if slices.Sort(nodes); len(nodes) > 0 {
+		for _, g := range s.Generations {
+			if node := g.ID.Node(); !slices.Contains(nodes, node) && !slices.Contains(s.others, node) {
+				s.others = append(s.others, node)
+			}
+		}
 		s.KeepNodes(nodes...)
 		whose = " of node " + strings.Join(slices.Compact(nodes), " or ")
 	}

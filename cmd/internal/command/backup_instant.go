@@ -146,10 +146,11 @@ func writeClusterAdvice(w io.Writer, c *archive.Choice, dataDir string) {
 	case err != nil || id == c.Generation.Cluster:
 		return
 	case id == "":
-		fmt.Fprintf(w, "\nNode %s was in cluster %s, and %s belongs to none.\n", c.Node(), c.Generation.Cluster, dataDir)
+		fmt.Fprintf(w, "\nNode %s was in cluster %s, and data dir %s belongs to none.\n", c.Node(), c.Generation.Cluster, dataDir)
 	default:
-		fmt.Fprintf(w, "\nNode %s was in cluster %s, but %s belongs to cluster %s.\n", c.Node(), c.Generation.Cluster, dataDir, id)
+		fmt.Fprintf(w, "\nNode %s was in cluster %s, but data dir %s belongs to cluster %s.\n", c.Node(), c.Generation.Cluster, dataDir, id)
 	}
-	fmt.Fprintln(w, "If other nodes of that cluster still run, do not start this one yet: they would refuse it. The first node needs the copy of the\n"+
+	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
+		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
 		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,6 +83,10 @@ func (v *verifying) run() error {
 			return err
 		}
 		outcomes = append(outcomes, err)
+	}
+	if len(s.others) > 0 && v.output != "json" {
+		fmt.Fprintf(b.c.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
+			strings.Join(s.others, ", "), text.Quoted(s.address))
 	}
 	return v.conclude(outcomes)
 }

@@ -118,6 +118,7 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 	writeLoss(w, m, choice != nil, ahead)
 	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
 	stayed.writeCatchUp(w, m, r.modules(m), now)
+	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
 	return nil
 }
 
@@ -202,9 +203,9 @@ func isA[E error](err error) bool {
 func writeRestored(w io.Writer, done backup.Restored, from string, choice *archive.Choice, asked time.Time, dir string) error {
 	at := done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
-		fmt.Fprintf(w, "finished the interrupted restore of %s: %s now has the data of %s\n", from, dir, at)
+		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)
 	} else {
-		fmt.Fprintf(w, "%s now has the data of %s, from %s\n", dir, at, from)
+		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
 	}
 	writeChoice(w, choice, asked)
 	if done.Replaced != "" {

@@ -138,7 +138,9 @@ func TestRestoreDoesNotGuess(t *testing.T) {
 	named.enter(exit.OK, "restore")
 	require.Equal(t, 3, named.rows("user"))
 	named.env = named.env[:1]
-	require.Equal(t, 1, strings.Count(named.enter(exit.OK, "backup verify"), " is good"), "only that of the data dir")
+	proof := named.enter(exit.OK, "backup verify")
+	require.Equal(t, 1, strings.Count(proof, " is good"), "only that of the data dir")
+	require.Contains(t, proof, "not proved: the backups of other nodes (shop)\n  → to prove all, add --from "+root.String())
 	require.Contains(t, newRestorer(t, named.env[0], "HOLON_NAME=c").enter(exit.Failed, "restore"), "has no backup of node c")
 }
 
