@@ -48,7 +48,7 @@ func TestHomeUnderASecretHasNoProof(t *testing.T) {
 	t.Parallel()
 	door, _ := secretDoor(t, "n", trust.NewSecret())
 	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", door })
-	_, err := n.Cluster.Settle(t.Context(), order("s1"))
+	_, err := n.Settle(t.Context(), order("s1"))
 	require.NoError(t, err)
 	require.Empty(t, n.Cluster.Homes()[0].Proof)
 }

@@ -103,7 +103,7 @@ func (s *settling) run(ctx context.Context) (Home, error) {
 		s.draw(known, has)
 		var wait time.Duration
 		switch {
-		case has && s.inherits(known) && !(claims && s.rival(claim) && claim.older(known) < 0):
+		case has && s.inherits(known) && (!claims || !s.rival(claim) || claim.older(known) >= 0):
 			return s.mine, nil
 		case has && s.rival(known):
 			s.since, s.asked = time.Time{}, false

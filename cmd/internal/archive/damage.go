@@ -116,7 +116,7 @@ func check(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close()
+	defer func() { _ = r.Close() }() // it is only read
 	watched := &failureNoter{r: r}
 	d := ltx.NewDecoder(bufio.NewReader(watched))
 	if damage = d.Verify(); damage == nil && (d.Header().MinTXID != f.MinTXID || d.Header().MaxTXID != f.MaxTXID) {
@@ -132,7 +132,7 @@ type failureNoter struct {
 
 func (n *failureNoter) Read(p []byte) (int, error) {
 	count, err := n.r.Read(p)
-	if err != nil && err != io.EOF { //nolint:errorlint // io.Reader returns it unwrapped
+	if err != nil && err != io.EOF { // io.Reader returns it unwrapped
 		n.failed = err
 	}
 	return count, err

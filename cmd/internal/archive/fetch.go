@@ -188,7 +188,7 @@ func examine(ctx context.Context, dir, module string) (backup.Store, error) {
 	if err != nil {
 		return backup.Store{}, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }() // it is only read
 	sum := sha256.New()
 	s.Bytes, err = io.Copy(sum, f)
 	s.SHA256 = hex.EncodeToString(sum.Sum(nil))

@@ -61,7 +61,7 @@ func (r *ltxReader) Read(p []byte) (int, error) {
 	if r.read != nil {
 		r.read(n)
 	}
-	if err == io.EOF && len(r.tail) == footerSize && !isFooter(r.tail, r.size) { //nolint:errorlint // io.Reader returns it unwrapped
+	if err == io.EOF && len(r.tail) == footerSize && !isFooter(r.tail, r.size) { // io.Reader returns it unwrapped
 		r.rest, err = bytes.NewReader(bytes.Repeat([]byte{1}, ltx.ChecksumSize)), nil
 	}
 	return n, err

@@ -88,7 +88,7 @@ func (n *notes) all() map[string]archive.Note {
 func (n *notes) begin(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
 	err := n.update(modules, func(_ string, note *archive.Note) {
 		kept := without(without(note.Unfinished, deleted...), id)
-		note.Unfinished, note.Closed = append(kept[max(0, len(kept)-maxUnfinished):], id), ""
+		note.Unfinished, note.Closed = slices.Concat(kept[max(0, len(kept)-maxUnfinished):], []archive.ID{id}), ""
 	})
 	return without(archive.Follows(slices.Collect(maps.Values(n.all()))...), id), err
 }

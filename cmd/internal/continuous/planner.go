@@ -168,7 +168,7 @@ func (p planner) ended(s *stream, err error, took time.Duration) {
 	p.mu.Lock()
 	copying := p.next == s
 	failed := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutdated) &&
-		!(copying && errors.Is(err, storage.ErrChangesLost)) // a module is restarted or moved
+		(!copying || !errors.Is(err, storage.ErrChangesLost)) // a module is restarted or moved
 	if copying && failed {
 		p.notBefore = time.Now().Add(min(max(10*took, p.limits.look), maxRest))
 	}

@@ -24,7 +24,7 @@ type source interface {
 func (p *RestoreParams) source() (source, error) {
 	if p.Fetch != nil {
 		if len(p.Only) == 0 {
-			return nil, errors.New("Only must list the modules that Fetch provides")
+			return nil, errors.New("a restore with Fetch needs Only, to know the modules")
 		}
 		return fetched{p}, nil
 	}

@@ -110,7 +110,7 @@ func TestLostResponse(t *testing.T) {
 		lose.Store(true)
 		require.NoError(t, create(t, to, fmt.Sprint(size), content))
 		require.False(t, lose.Load())
-		require.True(t, content == read(t, to, fmt.Sprint(size), 0, 0))
+		require.Zero(t, strings.Compare(content, read(t, to, fmt.Sprint(size), 0, 0)))
 	}
 }
 

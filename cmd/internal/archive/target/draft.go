@@ -59,7 +59,7 @@ func fill(r io.Reader, p []byte) (n int, err error) {
 		more, err = r.Read(p[n:])
 		n += more
 	}
-	if err == io.EOF { //nolint:errorlint // a wrapped EOF is a failure of the source
+	if err == io.EOF { // a wrapped EOF is a failure of the source
 		err = nil
 	}
 	return n, err
@@ -166,7 +166,7 @@ func (d *draft) name(path string) error {
 	} else if err != nil {
 		return err
 	}
-	defer os.Remove(lock)
+	defer func() { _ = os.Remove(lock) }() // one that stays is removed when it is old
 	if _, err := os.Lstat(path); err == nil {
 		return fs.ErrExist
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -194,7 +194,7 @@ func syncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
+	defer func() { _ = dir.Close() }() // Sync has told
 	if err := dir.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
 		return err
 	}

@@ -125,7 +125,7 @@ func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.
 		return err
 	})
 	if err != nil {
-		r.Close()
+		_ = r.Close() // it was only opened
 		return nil, explainDisk(err)
 	}
 	if size <= 0 {
@@ -216,6 +216,7 @@ func explainDisk(err error) error {
 		return fmt.Errorf("%w: give user %d access to the folder", errno, os.Geteuid())
 	case syscall.EROFS:
 		return fmt.Errorf("%w: mount it for writing; under systemd, add the folder to ReadWritePaths", errno)
+	default:
+		return err
 	}
-	return err
 }

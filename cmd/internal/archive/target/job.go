@@ -67,7 +67,7 @@ func (j *job) end(cleanup func()) {
 	ended := make(chan struct{})
 	go func() {
 		if j.hanging != nil {
-			<-j.hanging
+			<-j.hanging //nolint:errcheck // the job has failed already
 		}
 		cleanup()
 		close(ended)

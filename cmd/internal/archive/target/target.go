@@ -116,7 +116,7 @@ func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close()
+	defer func() { _ = r.Close() }() // it is only read
 	content, err := io.ReadAll(io.LimitReader(r, maxSmallFile+1))
 	if len(content) > maxSmallFile {
 		return nil, t.failed("read", name, errors.New("the file is larger than 4 MiB, so holon has not written it"))

@@ -46,7 +46,7 @@ func eachKind(t *testing.T, test func(*testing.T, *target.Target)) {
 			return to
 		},
 	}
-	if !testing.Short() {
+	if !testing.Short() { //nolint:forbidigo // the subtest for S3 calls SkipIfShort
 		targettest.S3(t) // keeps the server until all tests run
 	}
 	t.Parallel()
@@ -120,17 +120,13 @@ func TestFiles(t *testing.T) {
 
 func TestNothingIsOverwritten(t *testing.T) {
 	eachKind(t, func(t *testing.T, to *target.Target) {
-		sizes := []int{10}
-		if !testing.Short() {
-			sizes = append(sizes, smallestPart, smallestPart+10)
-		}
-		for _, size := range sizes {
+		for _, size := range []int{10, smallestPart, smallestPart + 10} {
 			name, content := fmt.Sprint(size), noise(size)
 			require.NoError(t, create(t, to, name, content))
 			require.NoError(t, create(t, to, name, content), "the same bytes again")
 			require.ErrorIs(t, create(t, to, name, content[:size-1]), target.ErrExists)
 			require.ErrorIs(t, create(t, to, name, content[:size-1]+string([]byte{^content[size-1]})), target.ErrExists)
-			require.True(t, content == read(t, to, name, 0, 0))
+			require.Zero(t, strings.Compare(content, read(t, to, name, 0, 0)))
 		}
 	})
 }

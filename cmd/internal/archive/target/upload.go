@@ -170,7 +170,7 @@ func (u *upload) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer stored.Close()
+	defer func() { _ = stored.Close() }() // it is only read
 	for _, want := range u.sums {
 		sum := md5.New() //nolint:gosec // see the import
 		if _, err := io.Copy(sum, io.LimitReader(stored, u.partSize)); err != nil {

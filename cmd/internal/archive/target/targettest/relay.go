@@ -25,13 +25,13 @@ type Relay struct {
 
 func newRelay(t testing.TB, server string) *Relay {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	r := &Relay{listener: listener, server: server, end: func() {}}
 	r.Back()
 	r.running.Go(r.accept)
 	t.Cleanup(func() {
-		listener.Close()
+		require.NoError(t, listener.Close())
 		r.Away()
 		r.running.Wait()
 	})
@@ -65,18 +65,18 @@ func (r *Relay) accept() {
 		handle, period := r.handle, r.period
 		r.mu.Unlock()
 		r.running.Go(func() {
-			defer client.Close()
+			defer func() { _ = client.Close() }()
 			handle(period, client)
 		})
 	}
 }
 
 func (r *Relay) forward(period context.Context, client net.Conn) {
-	server, err := net.Dial("tcp", r.server)
+	server, err := new(net.Dialer).DialContext(period, "tcp", r.server)
 	if err != nil {
 		return
 	}
-	defer server.Close()
+	defer func() { _ = server.Close() }()
 	open, closed := context.WithCancel(period)
 	defer closed()
 	for _, pair := range [][2]net.Conn{{client, server}, {server, client}} {

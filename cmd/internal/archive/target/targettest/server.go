@@ -63,11 +63,11 @@ func (s *Server) choosePorts() error {
 	for _, part := range []string{"master", "volume", "filer", "s3"} {
 		var ports [2]int
 		for i := range ports {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
+			l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 			if err != nil {
 				return err
 			}
-			defer l.Close()
+			defer func() { _ = l.Close() }()
 			ports[i] = l.Addr().(*net.TCPAddr).Port
 		}
 		s.addr = fmt.Sprintf("127.0.0.1:%d", ports[0]) // s3 is the last
@@ -88,8 +88,8 @@ func (s *Server) start() error {
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	command := exec.Command(s.program, append([]string{"-logtostderr", "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+	defer func() { _ = log.Close() }()
+	command := exec.CommandContext(context.Background(), s.program, append([]string{"-logtostderr", "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
 		"-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.minFreeSpace=0",
 		"-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.iam=false", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"}, s.ports...)...)
 	command.Dir, command.Stderr, command.SysProcAttr = s.dir, log, endWithThread()
