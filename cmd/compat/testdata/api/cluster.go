@@ -42,17 +42,22 @@ func (*Cluster) JoinError() error
 func (*Cluster) Joined() bool
 func (*Cluster) Leave(ctx context.Context) error
 func (*Cluster) Lost() []*TakenError
+func (*Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error
 func (*Cluster) Meet(ctx context.Context) error
 func (*Cluster) Missing() []string
+func (*Cluster) Place(m Module) error
+func (*Cluster) Release(ctx context.Context, module string, to string)
 func (*Cluster) Seeded() bool
 func (*Cluster) SetAddr(addr string) error
 func (*Cluster) SetBind(addr string) error
 func (*Cluster) SetModule(name string, s State) error
 func (*Cluster) SetState(s State)
 func (*Cluster) Settle(ctx context.Context, claim Claim) (Home, error)
+func (*Cluster) Spread(ctx context.Context)
 func (*Cluster) Start(ctx context.Context) (err error)
 func (*Cluster) Stop()
 func (*Cluster) Tried() bool
+func (*Cluster) Unplace(name string)
 func (*Cluster) Unproved() []string
 func (*Cluster) View() *View
 func (*Cluster) Watch() (<-chan *View, func())

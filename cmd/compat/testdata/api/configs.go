@@ -15,6 +15,21 @@ type Admin struct {
 
 const All = "all"
 
+type Backup struct {
+	To    string
+	Every time.Duration
+	Keep  time.Duration
+	S3    BackupS3
+}
+
+type BackupS3 struct {
+	Endpoint  string
+	Region    string
+	AccessKey string
+	SecretKey string
+	Insecure  bool
+}
+
 func Between[T cmp.Ordered](key string, v T, lo T, hi T) error
 
 type Bytes int64
@@ -50,6 +65,7 @@ type Config struct {
 	DatabasePrefix      string
 	DatabaseTimeout     time.Duration
 	Data                Data
+	Backup              Backup
 	Delivery            Delivery
 	Log                 Log
 }
@@ -165,6 +181,8 @@ type Node struct {
 	Addr          string
 	AdvertisePort int
 }
+
+const None = "none"
 
 func OneOf(key string, v string, allowed ...string) error
 

@@ -71,15 +71,20 @@ type Host struct {
 	_ [0]func() // no ==
 }
 
+func (*Host) CanMove(module string) error
 func (*Host) CanRestart(module string) error
 func (*Host) Check(ctx context.Context) map[string]error
 func (*Host) ClaimStores(ctx context.Context) error
 func (*Host) CloseStores(ctx context.Context) error
 func (*Host) Events() *events.Office
+func (*Host) Hold(ctx context.Context, module string) (since time.Time, err error)
 func (*Host) Inlets() (states []InletState)
 func (*Host) OpenStores(ctx context.Context) error
 func (*Host) Opening() (module string, progress string)
 func (*Host) PauseRelays()
+func (*Host) Placed() []string
+func (*Host) Prepare(ctx context.Context, module string) error
+func (*Host) Remove(module string)
 func (*Host) ResumeRelays()
 func (*Host) RunSchedule(name string) bool
 func (*Host) Schedules(ctx context.Context) ([]schedule.State, error)
@@ -95,6 +100,7 @@ func (*Host) StopRelays()
 func (*Host) StopRequests() <-chan StopRequest
 func (*Host) StopRouters()
 func (*Host) StopTimeout() time.Duration
+func (*Host) Store(module string) *storage.DB
 func (*Host) Stores() []*storage.DB
 func (*Host) Withdraw(module string)
 

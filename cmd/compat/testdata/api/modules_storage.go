@@ -22,6 +22,18 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 
 func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q]
 
+type Changes struct {
+	At       time.Time
+	Since    time.Time
+	PageSize int
+	Pages    uint32
+	Count    int
+	Closed   string
+	_        [0]func() // no ==
+}
+
+func (Changes) Each(fn func(number uint32, page []byte) error) error
+
 func Compact(ctx context.Context, dataDir string, module string) (c Compacted, err error)
 
 type Compacted struct {
@@ -71,6 +83,7 @@ func (*DB) Claim(ctx context.Context) error
 func (*DB) Close(ctx context.Context) error
 func (*DB) Confirm(with func(context.Context) error)
 func (*DB) Dir() string
+func (*DB) Follow(ctx context.Context, closed string) (*Follower, error)
 func (*DB) Free() (int64, error)
 func (*DB) LimitCache(bytes int64)
 func (*DB) Module() string
@@ -85,6 +98,7 @@ func (*DB) Shared() bool
 func (*DB) Stats() Stats
 func (*DB) StoreID() string
 func (*DB) Tenure() Tenure
+func (*DB) Versions() (map[string]int64, error)
 func (*DB) Vet(ctx context.Context) error
 
 type DBTX interface {
@@ -95,6 +109,8 @@ type DBTX interface {
 }
 
 func Edit(ctx context.Context, path string, module string, fn func(context.Context, DBTX) error) (err error)
+
+var ErrChangesLost error
 
 var ErrCorrupt error
 
@@ -107,6 +123,14 @@ func FileOf(module string) string
 const Files = 22
 
 func Fill(ctx context.Context, dataDir string, module string, storeID string, fn func(context.Context, DBTX) error) (err error)
+
+type Follower struct {
+	_ [0]func() // no ==
+}
+
+func (*Follower) Close() error
+func (*Follower) Continue(ctx context.Context, d *DB) error
+func (*Follower) Pending() (bytes int64, since time.Time)
 
 type ForeignError struct {
 	Path   string
@@ -298,6 +322,8 @@ func (*Queries[Q]) MayRepeat() *Queries[Q]
 func (*Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error
 func (*Queries[Q]) Within(ctx context.Context) (Q, error)
 func (*Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error
+
+func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error)
 
 func Remember(dataDir string, module string, storeID string) error
 

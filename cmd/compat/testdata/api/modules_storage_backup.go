@@ -1,6 +1,7 @@
 package backup
 
 import "context"
+import "encoding/json"
 import "log/slog"
 import "holon/modules/storage"
 import "time"
@@ -72,6 +73,9 @@ type RestoreParams struct {
 	Node    string
 	Release string
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
+	Fetch   func(ctx context.Context, dir string) (Manifest, error)
+	Placed  func(r Restored, memo json.RawMessage) error
+	Memo    json.RawMessage
 	Log     *slog.Logger
 }
 

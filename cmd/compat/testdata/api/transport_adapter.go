@@ -16,6 +16,7 @@ type Adapter struct {
 func (*Adapter) Empty() bool
 func (*Adapter) EndStreams()
 func (*Adapter) Faults() map[string]error
+func (*Adapter) Hold(ctx context.Context, module string) error
 func (*Adapter) Register(module string, h http.Handler, health string) error
 func (*Adapter) Serve(module string)
 func (*Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module string) bool

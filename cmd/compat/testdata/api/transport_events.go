@@ -369,6 +369,7 @@ func (*Outbox) Backlog(ctx context.Context) ([]Backlog, error)
 func (*Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error)
 func (*Outbox) Disk() DiskState
 func (*Outbox) Drop(ctx context.Context, f Filter) (int, error)
+func (*Outbox) Hold(ctx context.Context) error
 func (*Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error
 func (*Outbox) Leads() bool
 func (*Outbox) Lines() []LineState
@@ -377,6 +378,7 @@ func (*Outbox) Presents(p Present)
 func (*Outbox) Reads(inlet string) bool
 func (*Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error
 func (*Outbox) Replay(ctx context.Context, subscriber string, replay string, f Filter) (int, error)
+func (*Outbox) Resume()
 func (*Outbox) Retry(ctx context.Context, f Filter) (int, error)
 func (*Outbox) SetDraining(on bool)
 func (*Outbox) Start(ctx context.Context) error

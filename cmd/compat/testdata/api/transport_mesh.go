@@ -31,6 +31,7 @@ func (*Node) InFlight() int
 func (*Node) Listen(ln net.Listener, died func(error))
 func (*Node) Probe(ctx context.Context, addr string, node string, boot string) bool
 func (*Node) Remote() *rpc.Remote
+func (*Node) Renew()
 func (*Node) Review()
 
 type Params struct {

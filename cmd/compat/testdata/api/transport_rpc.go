@@ -10,6 +10,7 @@ import "github.com/go-kit/kit/sd"
 import "log/slog"
 import "time"
 import "go.opentelemetry.io/otel/trace"
+import "holon/transport/trust"
 import "holon/transport/wire"
 
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error)
@@ -33,6 +34,7 @@ func (*Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buf
 func (*Dispatcher) For(caller contract.Caller) Link
 func (*Dispatcher) Forward(send func(ctx context.Context, method string, request []byte) (reply []byte, err error))
 func (*Dispatcher) HandleRaw(name string, h wire.Handler) error
+func (*Dispatcher) Hold(ctx context.Context, module string) error
 func (*Dispatcher) Loads() []Load
 func (*Dispatcher) Offered(contracts []contract.Contract) []wire.Module
 func (*Dispatcher) Register(c contract.Contract, handlers ...Handler) error
@@ -62,6 +64,7 @@ type Link struct {
 }
 
 func (Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error)
+func (Link) Withdrawn() <-chan struct{}
 
 type Load struct {
 	Module string
@@ -83,6 +86,8 @@ type Params struct {
 	Allows  map[string][]contract.Caller
 	Metrics prometheus.Registerer
 }
+
+func PeerOf(ctx context.Context) *trust.Peer
 
 type Remote struct {
 	_ [0]func() // no ==

@@ -132,6 +132,7 @@ func (*Server) Close() error
 func (*Server) Connections() []Peer
 func (*Server) Drain(ctx context.Context) error
 func (*Server) InFlight() int
+func (*Server) Renew()
 func (*Server) Review(fine func(net.Conn) bool)
 func (*Server) Start(ln net.Listener, died func(error))
 

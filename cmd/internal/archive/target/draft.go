@@ -194,7 +194,7 @@ func syncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // Sync has told
+	defer func() { _ = dir.Close() }()                                                                // Sync has told
 	if err := dir.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
 		return err
 	}
