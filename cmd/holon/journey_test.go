@@ -101,7 +101,7 @@ func TestSecondSignal(t *testing.T) {
 	require.NoError(t, one.cmd.Process.Signal(syscall.SIGINT)) // passed on twice, as wrappers do: still one wish
 	<-time.After(2 * node.OnceWithin)
 	require.NoError(t, one.cmd.Process.Signal(syscall.SIGINT))
-	require.Equal(t, exit.Failed, one.wait())
+	require.Equal(t, exit.Failed, one.wait(), one.output)
 	require.Contains(t, one.output.String(), "stopped at once by a second signal")
 }
 
