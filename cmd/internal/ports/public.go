@@ -18,6 +18,8 @@ type Public struct {
 	limits    web.Limits
 	secure    bool
 	listeners []net.Listener
+	// forRedirects is how many file descriptors the redirect port takes.
+	forRedirects int
 	// warned says that CheckFiles has warned.
 	warned bool
 }
@@ -29,7 +31,10 @@ func (o *Opener) Public(api *web.API, limits web.Limits, secure *tls.Config, res
 	if api == nil {
 		return p, nil
 	}
-	if limits.MaxConns, err = p.room(o.Log, limits.MaxConns, reserved); err != nil {
+	if o.redirects() {
+		p.forRedirects = redirectConns
+	}
+	if limits.MaxConns, err = roomForConns(o.Log, limits.MaxConns, reserved+p.forRedirects); err != nil {
 		return nil, err
 	}
 	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
@@ -39,19 +44,12 @@ func (o *Opener) Public(api *web.API, limits web.Limits, secure *tls.Config, res
 	return p, nil
 }
 
-func (p *Public) room(log *slog.Logger, asked, reserved int) (int, error) {
-	if p.opener.redirects() {
-		reserved += redirectConns
-	}
-	return roomForConns(log, asked, reserved)
-}
-
 // CheckFiles warns, once, if the port's connections no longer leave reserved file descriptors for other uses.
 func (p *Public) CheckFiles(reserved int) {
 	if p.server == nil || p.warned {
 		return
 	}
-	if room, _ := p.room(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved); room < p.limits.MaxConns { // 0 after an error
+	if room, _ := roomForConns(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.forRedirects); room < p.limits.MaxConns { // 0 after an error
 		p.warned = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",
 			"connections", p.limits.MaxConns, "hint", "restart this node, best with a higher ulimit -n, or LimitNOFILE= in a systemd unit")
