@@ -124,14 +124,19 @@ func orderMove(nodes *router, order admin.MoveOrder) (plan admin.MovePlan, err e
 	return plan, err
 }
 
-// awaitStart waits a while for a node that is starting. A script may have started it just now, and the others hear later that it is ready.
+// joinWithin is how long a target may be missing from the cluster before its name counts as wrong.
+const joinWithin = 3 * time.Second
+
+// awaitStart waits a while for a node that is starting or has not joined yet. A script may have started it just now, and a node joins
+// in the background.
 func awaitStart(nodes *router, name string) {
 	ctx, cancel := context.WithTimeout(nodes.c.Context(), moveStalls)
 	defer cancel()
-	for {
-		l, _ := nodes.members() // the order reports a node that does not answer
-		if n, _ := findMember(l, name); n.State != "starting" {
-			return
+	for began := time.Now(); ; {
+		l, err := nodes.members()
+		n, _ := findMember(l, name)
+		if joining := err == nil && n.Node == "" && time.Since(began) < joinWithin; !joining && n.State != "starting" {
+			return // the order reports a node that is unknown or does not answer
 		}
 		select {
 		case <-ctx.Done():
