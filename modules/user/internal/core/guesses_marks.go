@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,8 +71,8 @@ func (m *marks) change(ctx context.Context, names []string, fn func(Marks) (Mark
 			m.mu.Unlock()
 			var set Marks
 			set, refused = fn(at)
-			for name, until := range set {
-				if err := rows.PutGuessMark(ctx, name, until); err != nil {
+			for _, name := range slices.Sorted(maps.Keys(set)) { // replicas that lock rows in different orders deadlock
+				if err := rows.PutGuessMark(ctx, name, set[name]); err != nil {
 					return err
 				}
 			}

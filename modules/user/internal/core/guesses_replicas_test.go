@@ -74,6 +74,50 @@ func TestGuessingOverReplicas(t *testing.T) {
 	modulestest.Refused(t, login(2, "guess", "203.0.113.1"), status.Exhausted, "too_many_attempts")
 }
 
+// noting is a store that notes the marks of each write, in the order in which they are put.
+type noting struct {
+	core.Store
+	writes [][]string
+}
+
+type notingRows struct {
+	core.Rows
+	names *[]string
+}
+
+func (s *noting) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+	return s.Store.Update(ctx, func(ctx context.Context, rows core.Rows) error {
+		var names []string
+		err := fn(ctx, notingRows{rows, &names})
+		if len(names) > 0 {
+			s.writes = append(s.writes, names)
+		}
+		return err
+	})
+}
+
+func (r notingRows) PutGuessMark(ctx context.Context, name string, until time.Time) error {
+	*r.names = append(*r.names, name)
+	return r.Rows.PutGuessMark(ctx, name, until)
+}
+
+// TestGuessesLockRowsInOneOrder keeps replicas from deadlocking. A replica whose count takes too long counts for itself alone.
+func TestGuessesLockRowsInOneOrder(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := &noting{Store: openStore(t)}
+	u := start(t, s, newClock(), core.Settings{Guesses: 8, Replicas: true})
+	for range 8 {
+		_, err := u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess", Client: "198.51.100.1"})
+		modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
+	}
+	require.Len(t, s.writes, 8)
+	for _, names := range s.writes {
+		require.Len(t, names, 3)
+		require.IsIncreasing(t, names)
+	}
+}
+
 // unwritable is a store on a full disk.
 type unwritable struct{ core.Store }
 
