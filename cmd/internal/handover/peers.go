@@ -8,17 +8,17 @@ import (
 	"holon/transport/status"
 )
 
-// justStarted is how long a node that has just started may be unknown to others, or not take part in moves yet.
+// justStarted is how long a node that has just started may be unknown to others, count as unreachable, or not take part in moves yet.
 const justStarted = 3 * time.Second
 
-// UntilKnown repeats a call while its node is unknown or is starting, for some seconds. Such a call has not begun.
+// UntilKnown repeats a call while its node is unknown, unreachable or starting, for some seconds. Such a call has not begun.
 func UntilKnown(ctx context.Context, call func() error) error {
 	for over := time.Now().Add(justStarted); ; sleep(ctx, 20*time.Millisecond) {
 		err := call()
 		if err == nil || ctx.Err() != nil || time.Now().After(over) {
 			return err
 		}
-		if reason := status.From(err).Reason; reason != "no_such_node" && reason != "node_not_ready" {
+		if reason := status.From(err).Reason; reason != "no_such_node" && reason != "node_unreachable" && reason != "node_not_ready" {
 			return err
 		}
 	}
