@@ -85,6 +85,7 @@ func fill(name string, n int) string {
 }
 
 func TestFollowerMissesNoPage(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := newStore(t, params(t.TempDir()))
 	s.LimitCache(1 << 20) // so that what is undone has reached the journal
