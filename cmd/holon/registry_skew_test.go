@@ -16,19 +16,20 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRegistryClockSkew has three registry nodes whose clocks are an hour apart. Leases live and end as everywhere: only what
+// TestRegistryClockSkew has three registry nodes whose clocks are far apart. Leases live and end as everywhere: only what
 // passes on one node counts, and what was written last is right whatever time its writer had.
 //
 // No process can be given a clock of its own: static binaries read the kernel's, which has one for all. So the binary is built
 // anew with a file of it replaced (go build -overlay). In the long form that is Go's own time.Now, so that the whole node is
-// an hour off, which compiles everything once; else it is the clock that the registry is given.
+// off, which compiles everything once; else it is the clock that the registry is given.
 func TestRegistryClockSkew(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	program := buildSkewed(t)
 	t.Parallel()
 	const ttl, beat = 10, 2 * time.Second
-	shifts := []time.Duration{time.Hour, 0, -time.Hour}
+	off := window(time.Hour, 25*time.Minute) // certificates let the clocks of whole nodes differ by an hour
+	shifts := []time.Duration{off, 0, -off}
 	r := startRegistriesWith(t, len(shifts), func(i int, c *exec.Cmd) {
 		c.Path = program
 		c.Env = append(c.Env, "CLOCK_SHIFT="+shifts[i].String())
