@@ -104,7 +104,7 @@ race: ## run the tests with the race detector, except those that are too slow wi
 	cd $(INTEROP) && CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -short .
 
 # -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
-prove: ## run the tests that have a longer form for as long as the promise that they hold; more than half an hour
+prove: ## run the tests that have a longer form for as long as the promise that they hold; more than an hour
 	GOBIN="$(CURDIR)/bin/tools" go install $(LITESTREAM)
 	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
 	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
