@@ -30,10 +30,10 @@ type Server struct {
 	ended   chan struct{}
 }
 
-// OwnServer starts a server that the test may stop and start again. It skips under -short.
+// OwnServer starts a server that the test may stop and start again. It skips in make test.
 func OwnServer(t testing.TB) *Server {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	s := newServer(t)
 	t.Cleanup(s.remove)
 	return s

@@ -49,10 +49,10 @@ var shared struct {
 }
 
 // S3 returns a place on a shared server, which takes 2.5 s to start and ends with the last test that uses it. Tests that call S3 before
-// t.Parallel share one start. S3 skips under -short.
+// t.Parallel share one start. S3 skips in make test.
 func S3(t testing.TB) *Bucket {
 	t.Helper()
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.users == 0 {
