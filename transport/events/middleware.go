@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -55,13 +56,21 @@ type wrappedEvent struct {
 	returned bool
 	// failed is the error of the last attempt.
 	failed error
+	// repeat is set by Repeat, and cleared by the next attempt.
+	repeat atomic.Bool
 }
 
 // throughMiddleware handles an event that has no receipt yet.
 func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) (ran bool, err error) {
-	w := &wrappedEvent{event: e, handler: handler, job: ctx, try: func(ctx context.Context, e *Event, h Handler) (bool, error) {
+	w := &wrappedEvent{event: e, handler: handler, job: ctx}
+	w.try = func(ctx context.Context, e *Event, h Handler) (bool, error) {
+		if w.repeat.Swap(false) {
+			if err := js.attemptAndRollBack(ctx, j, r, e, h); err != nil {
+				return false, err
+			}
+		}
 		return js.attempt(ctx, j, r, e, h, false)
-	}}
+	}
 	m := toMessage(e, r.Replay) // a copy: Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
 	m.SetContext(context.WithValue(ctx, wrappedKey{}, w))

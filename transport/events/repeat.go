@@ -1,0 +1,42 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+)
+
+// Repeat is a middleware for tests. It runs an event's preparation and handler, rolls the transaction back, and runs both again, as after a
+// crash just before the commit. A correct subscriber has the same effect as without it. Other middleware sees one attempt.
+func Repeat(next message.HandlerFunc) message.HandlerFunc {
+	return func(m *message.Message) ([]*message.Message, error) {
+		if w, ok := m.Context().Value(wrappedKey{}).(*wrappedEvent); ok {
+			w.repeat.Store(true)
+		}
+		return next(m)
+	}
+}
+
+var errRolledBack = errors.New("rolled back by events.Repeat")
+
+// attemptAndRollBack is an attempt whose commit is lost. It joins no batch, because that would repeat the handlers of other subscribers too.
+func (js *jobs) attemptAndRollBack(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) error {
+	if handler.prepare != nil {
+		if err := js.prepare(ctx, j, e, handler); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), js.intake.params.Settings.Timeout)
+	defer cancel()
+	a := &js.intake.applier
+	err := a.alone(ctx, &turn{effect: Effect{Receipt: r, Run: func(ctx context.Context) error {
+		_, err := a.overruns.run(ctx, r, func(ctx context.Context) error { return handler.handle(ctx, e) })
+		return cmp.Or(err, errRolledBack)
+	}}})
+	if errors.Is(err, errRolledBack) {
+		return nil
+	}
+	return err
+}
