@@ -94,6 +94,7 @@ var rules = []rule{
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),
 	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
 	internal("runs", "", "restarts and moves share it"),
+	internal("inside", "", "its faults are middleware, and need only the modules"),
 	internal("handover", "admin exit moves readiness runs settings telemetry text", "the admin API and the node drive it, not the other way round"),
 	internal("adminapi", "admin console folder handover ports pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},

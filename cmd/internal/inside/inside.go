@@ -1,0 +1,146 @@
+// Package inside has the faults of holon chaos that act inside a node. They are middleware, and do only what a crash or a retry may do at
+// any time. Only the hidden node command installs them.
+package inside
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/go-kit/kit/endpoint"
+	"golang.org/x/time/rate"
+
+	"holon/modules"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+const (
+	// Repeat runs an event's preparation and handler twice with one commit, and calls an idempotent method twice.
+	Repeat = "repeat"
+	// Reorder delays some events, so that those of other keys overtake them.
+	Reorder = "reorder"
+)
+
+const (
+	flag = "--inside="
+	// longestDelay and delaysPerSecond keep a busy key from falling behind: it waits for less than half of the time.
+	longestDelay    = 300 * time.Millisecond
+	delaysPerSecond = 2
+	delaysAtOnce    = 20
+	// quick is the longest call that is repeated. A long poll would run out of time.
+	quick = 250 * time.Millisecond
+)
+
+// Targets returns the subscribers that a kind of fault can act on, sorted, and for Repeat then the idempotent methods that modules call.
+func Targets(all []modules.Module, kind string) []string {
+	var subscribers, methods []string
+	for _, m := range all {
+		if m.Name == "gateway" || m.Name == "registry" { // no middleware wraps them
+			continue
+		}
+		for _, s := range m.Subscribers {
+			subscribers = append(subscribers, s.Name)
+		}
+		for _, info := range m.Contract.Infos() {
+			if kind == Repeat && info.Idempotent && !slices.Equal(info.Callers, []contract.Caller{contract.Node}) {
+				methods = append(methods, info.Name)
+			}
+		}
+	}
+	slices.Sort(subscribers)
+	slices.Sort(methods)
+	return append(subscribers, methods...)
+}
+
+// Arg is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
+func Arg(seed uint64, faults []string) string {
+	return flag + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
+}
+
+// Wrap takes Arg out of a node's arguments, if it is there, and returns the modules with its faults.
+func Wrap(all []modules.Module, args []string) (_ []modules.Module, rest []string, _ error) {
+	at := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, flag) })
+	if at < 0 {
+		return all, args, nil
+	}
+	faults := strings.Split(strings.TrimPrefix(args[at], flag), ",")
+	seed, err := strconv.ParseUint(faults[0], 10, 64)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the seed of %s: %w", args[at], err)
+	}
+	chosen := func(kind string) []string {
+		return slices.DeleteFunc(Targets(all, kind), func(target string) bool {
+			module, _, _ := strings.Cut(target, ".")
+			return !slices.Contains(faults, kind) && !slices.Contains(faults, kind+":"+module) && !slices.Contains(faults, kind+":"+target)
+		})
+	}
+	repeated, reordered := chosen(Repeat), chosen(Reorder)
+	return modules.Middleware{
+		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
+		Events: []message.HandlerMiddleware{only(reordered, delay(seed)), only(repeated, events.Repeat)},
+	}.Wrap(all...), slices.Delete(slices.Clone(args), at, at+1), nil
+}
+
+// only applies a middleware to the events of some subscribers.
+func only(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
+	return func(next message.HandlerFunc) message.HandlerFunc {
+		wrapped := middleware(next)
+		return func(m *message.Message) ([]*message.Message, error) {
+			if slices.Contains(subscribers, message.HandlerNameFromCtx(m.Context())) {
+				return wrapped(m)
+			}
+			return next(m)
+		}
+	}
+}
+
+// delay holds back every second event on average. The relay sends the next event of a key only after this one, so their order stays.
+func delay(seed uint64) message.HandlerMiddleware {
+	return func(next message.HandlerFunc) message.HandlerFunc {
+		var mu sync.Mutex
+		dice, limit := rand.New(rand.NewPCG(seed, 0)), rate.NewLimiter(delaysPerSecond, delaysAtOnce)
+		return func(m *message.Message) ([]*message.Message, error) {
+			mu.Lock()
+			held, pause := dice.IntN(2) == 0, longestDelay/3+time.Duration(dice.Int64N(int64(longestDelay*2/3)))
+			mu.Unlock()
+			if held && limit.Allow() {
+				select {
+				case <-time.After(pause):
+				case <-m.Context().Done():
+				}
+			}
+			return next(m)
+		}
+	}
+}
+
+// repeatCalls calls methods again after they have succeeded, as if the reply had been lost. The caller gets the second reply.
+func repeatCalls(methods []string) endpoint.Middleware {
+	return func(next endpoint.Endpoint) endpoint.Endpoint {
+		return func(ctx context.Context, request any) (any, error) {
+			began := time.Now()
+			first, err := next(ctx, request)
+			if err != nil || time.Since(began) > quick || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
+				return first, err
+			}
+			unmetered, _ := contract.WithJournal(ctx, began) // or the meter would count the method's own calls twice
+			second, err := next(unmetered, request)
+			if err != nil && slices.Contains(outages, status.CodeOf(err)) {
+				return first, nil
+			}
+			return second, err
+		}
+	}
+}
+
+// outages are errors that another fault or a limit has caused, and not the repetition.
+var outages = []status.Code{status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
