@@ -1,14 +1,22 @@
 package contract
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// maxCalls is how many calls of a request are kept one by one; further ones are counted.
-const maxCalls = 32
+// How many calls a journal keeps. It counts the others.
+const (
+	maxCalls = 32
+	// A measured journal takes any call up to maxRepeats. Up to maxBranches it then takes only the first call of each method, so that a
+	// long loop does not hide what follows it.
+	maxRepeats  = 128
+	maxBranches = 256
+)
 
 // Call is one call made on behalf of a request.
 type Call struct {
@@ -20,20 +28,24 @@ type Call struct {
 	Took  time.Duration `json:"took_ns"`
 	// Code is "ok", or the reason of the failure, or its code where it has none.
 	Code string `json:"code"`
+	// Caller is the module that made the call.
+	Caller Caller `json:"caller,omitempty"`
 }
 
-// Journal is where the time of one request went: the calls made for it, over however many modules, and how it failed.
-// It stays in the process; a nil Journal takes everything and keeps nothing.
+// Journal records the calls of one request, and how the request failed. It lists the calls that this process makes, unless it is
+// [Journal.Measured]. A nil Journal takes everything and keeps nothing.
 type Journal struct {
-	began time.Time
+	began    time.Time
+	measured atomic.Bool
 
 	// mu, because what a request has started may go on calling after its answer, while somebody reads.
-	mu    sync.Mutex
-	calls []Call
-	more  int
-	code  string
+	mu sync.Mutex
+	// tree has its calls in the order in which they ended, and size is how many it holds at all levels.
+	tree Tree
+	size int
+	code string
 	// one is room for the call of most requests.
-	one [1]Call
+	one [1]Branch
 }
 
 // journaled is a journal together with the context that carries it, so that a request pays for one piece of memory.
@@ -53,32 +65,87 @@ func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journa
 // JournalOf returns the journal of the request that the work is done for, nil for none.
 func JournalOf(ctx context.Context) *Journal { return scopeOf(ctx).journal }
 
-// Note keeps a call that began at started.
-func (j *Journal) Note(started time.Time, c Call) {
-	if j == nil {
-		return
+// Measure makes the journal record a whole [Tree] from now on.
+func (j *Journal) Measure() {
+	if j != nil {
+		j.measured.Store(true)
 	}
-	c.Start = started.Sub(j.began)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.calls) == maxCalls {
-		j.more++
-		return
-	}
-	if j.calls == nil {
-		j.calls = j.one[:0]
-	}
-	j.calls = append(j.calls, c)
 }
 
-// Calls returns what was noted up to now, in the order in which the calls ended, and how many more there were.
-func (j *Journal) Calls() (calls []Call, more int) {
+// Measured reports whether the journal records a whole [Tree]. The handler of each call then has a journal of its own, on whichever node it
+// runs, and that journal's tree becomes the Inside of the call.
+func (j *Journal) Measured() bool { return j != nil && j.measured.Load() }
+
+// Note keeps a call that began at started.
+func (j *Journal) Note(started time.Time, c Call) { j.Add(started, Branch{Call: c, Served: c.Took}) }
+
+// Add keeps a call that began at started, with the calls inside it.
+func (j *Journal) Add(started time.Time, b Branch) {
 	if j == nil {
-		return nil, 0
+		return
+	}
+	b.Start = started.Sub(j.began)
+	size, most := 1+b.Inside.size(), maxCalls
+	if j.Measured() {
+		most = maxBranches
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return slices.Clone(j.calls), j.more
+	if j.size == most || j.size+size > maxRepeats {
+		if like := j.latest(b.Method); like != nil {
+			like.Again++
+			j.tree.More += 1 + b.Inside.Count()
+			return
+		}
+	}
+	switch {
+	case j.size == most:
+		j.tree.More += 1 + b.Inside.Count()
+		return
+	case j.size+size > most:
+		b.Inside, size = Tree{More: b.Inside.Count()}, 1
+	}
+	if j.tree.Calls == nil {
+		j.tree.Calls = j.one[:0]
+	}
+	j.tree.Calls, j.size = append(j.tree.Calls, b), j.size+size
+}
+
+// latest returns the last call of a method, or nil. The caller holds j.mu.
+func (j *Journal) latest(method string) *Branch {
+	for i := len(j.tree.Calls) - 1; i >= 0; i-- {
+		if j.tree.Calls[i].Method == method {
+			return &j.tree.Calls[i]
+		}
+	}
+	return nil
+}
+
+// Tree returns the calls that have ended up to now. Later calls do not change it.
+func (j *Journal) Tree() Tree {
+	t := j.snapshot()
+	slices.SortStableFunc(t.Calls, func(a, b Branch) int { return cmp.Compare(a.Start, b.Start) })
+	return t
+}
+
+func (j *Journal) snapshot() Tree {
+	if j == nil {
+		return Tree{}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return Tree{Calls: slices.Clone(j.tree.Calls), More: j.tree.More}
+}
+
+// Calls returns the first 32 calls of all levels, in the order in which they ended, and how many more there were.
+func (j *Journal) Calls() (calls []Call, more int) {
+	t := j.snapshot()
+	calls = t.flatten(nil, 0)
+	if len(calls) > len(t.Calls) { // the calls inside parallel calls may interleave
+		slices.SortStableFunc(calls, func(a, b Call) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
+	}
+	calls = slices.Clone(calls[:min(len(calls), maxCalls)])
+	return calls, t.Count() - len(calls)
 }
 
 // Fail keeps the code that the request was answered with.
