@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/internal/calltree"
 	"holon/transport/status"
 	"holon/transport/trust"
 	"holon/transport/wire"
@@ -125,5 +127,11 @@ func (d *Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.B
 			d.returned.Send()
 		}
 	}()
-	return s.answer(ctx, d, r, reply)
+	if !r.Measured {
+		return s.answer(ctx, d, r, reply)
+	}
+	ctx, handler := calltree.Begin(ctx, time.Now())
+	err := s.answer(ctx, d, r, reply)
+	r.Report = handler.Report()
+	return err
 }

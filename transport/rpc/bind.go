@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/internal/calltree"
 	"holon/transport/status"
 )
 
@@ -93,6 +93,7 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeLocal)
 	}
+	rec := recordIn(journal)
 	started := c.d.clock()
 	// All that follows the handler is in one deferred function of this very frame: another frame between caller and
 	// handler would copy request and reply once more.
@@ -109,14 +110,19 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 		if err != nil || span != nil {
 			resp, err = c.finish(ctx, &c.m, span, resp, err)
 		}
-		if journal != nil {
-			c.note(journal, placeLocal, started, took, err)
-		}
+		c.note(&rec, placeLocal, started, took, err)
 	}()
-	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
-		return c.withCopies(ctx, req, *handler)
+	inner := ctx
+	if c.d.strict {
+		inner = isolate(ctx)
 	}
-	return (*handler)(c.slot.withCall(ctx, c.caller), req)
+	if rec.measured {
+		inner, rec.handler = calltree.Begin(inner, c.d.epoch.Add(started))
+	}
+	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
+		return c.withCopies(inner, req, *handler)
+	}
+	return (*handler)(c.slot.withCall(inner, c.caller), req)
 }
 
 // finish ends the span and reduces an error to what crosses. A failed call has no reply, so that a handler cannot
@@ -144,19 +150,9 @@ func (c *call[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace
 // refuse counts and notes a failure of which the handler learns nothing.
 func (c *call[Req, Resp]) refuse(journal *contract.Journal, e *status.Error) error {
 	c.m.failed(e.Code)
-	if journal != nil {
-		c.note(journal, placeLocal, c.d.clock(), 0, e)
-	}
+	rec := recordIn(journal)
+	c.note(&rec, placeLocal, c.d.clock(), 0, e)
 	return e
-}
-
-// note keeps the call for whoever asks where the request's time went.
-func (c *call[Req, Resp]) note(journal *contract.Journal, place string, started, took time.Duration, err error) {
-	code := "ok"
-	if err != nil {
-		code = status.From(err).Name()
-	}
-	journal.Note(c.d.epoch.Add(started), contract.Call{Method: c.method, Place: place, Took: took, Code: code})
 }
 
 func inTransaction(method string) *status.Error {

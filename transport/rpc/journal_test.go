@@ -56,8 +56,9 @@ func TestCallsAreNoted(t *testing.T) {
 				{Start: 4 * time.Second, Code: "canceled"},
 			}
 			for i := range want {
-				want[i].Method, want[i].Place = "hello.greet", "local"
+				want[i].Method, want[i].Place, want[i].Caller = "hello.greet", "local", contract.Gateway
 			}
+			want[5].Caller = "user"
 			require.Equal(t, want, calls)
 		})
 	}

@@ -33,6 +33,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeRemote)
 	}
+	rec := recordIn(journal)
 	started := c.d.clock()
 	defer func() {
 		if errors.Is(err, errHere) {
@@ -47,9 +48,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 		if err != nil || span != nil {
 			resp, err = c.finish(ctx, &c.far, span, resp, err)
 		}
-		if journal != nil {
-			c.note(journal, placeRemote, started, took, err)
-		}
+		c.note(&rec, placeRemote, started, took, err)
 	}()
 	who := contract.PrincipalOf(ctx)
 	if who.Module() {
@@ -71,13 +70,16 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: who,
-			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
+			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Measured: rec.measured, Body: body.Bytes(),
 		},
 	}
 	if node != "" {
-		return resp, c.d.remote.doAt(ctx, &q, node)
+		err = c.d.remote.doAt(ctx, &q, node)
+	} else {
+		err = c.d.remote.do(ctx, &q)
 	}
-	return resp, c.d.remote.do(ctx, &q)
+	rec.report = q.request.Report
+	return resp, err
 }
 
 // serves reports whether the method can be answered here, and turned is closed when that may have changed.

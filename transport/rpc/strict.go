@@ -12,7 +12,7 @@ import (
 )
 
 // withCopies calls the handler as if it were on another node: it sees a copy of the request, and the caller sees a copy of the
-// reply. A strict dispatcher does so for every call, and hides the caller's context values too. Any other does so for methods with
+// reply. A strict dispatcher does so for every call, with a context from isolate. Any other does so for methods with
 // text marshalers, which may share memory, lose something or fail. Errors need no copy: finish makes one in every mode.
 func (c *call[Req, Resp]) withCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := buffers.Get().(*bytes.Buffer)
@@ -23,9 +23,6 @@ func (c *call[Req, Resp]) withCopies(ctx context.Context, req Req, handler handl
 	theirs, err := c.slot.request(c.d, body.Bytes())
 	if err != nil {
 		return resp, err
-	}
-	if c.d.strict {
-		ctx = isolate(ctx)
 	}
 	reply, err := handler(c.slot.withCall(ctx, c.caller), theirs)
 	if err != nil {

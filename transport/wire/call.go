@@ -11,6 +11,8 @@ type waiter struct {
 	done chan struct{}
 	body []byte
 	err  error
+	// report is what the receiver has said of a measured call.
+	report []byte
 	// head is the call's header as it is sent.
 	head []byte
 	// begin is where in the stream the frame lies that makes the call run; the writer's lock guards it.
@@ -42,6 +44,9 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 		}
 		<-w.done // the answer has just come
 	}
+	if r.Measured {
+		r.Report = w.report
+	}
 	if err = w.err; err == nil {
 		err = decode(w.body)
 	}
@@ -51,7 +56,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 
 // done gives a waiter back that nobody else has.
 func (c *Conn) done(w *waiter) {
-	w.body, w.head, w.err = recycled(w.body), recycled(w.head), nil
+	w.body, w.head, w.err, w.report = recycled(w.body), recycled(w.head), nil, nil
 	c.waiters.Put(w)
 }
 

@@ -34,6 +34,7 @@
 //	 8 go-away-ack   nothing; the same id                  dialer to acceptor
 //	 9 ping          nothing; id is any number             both ways
 //	10 pong          nothing; the ping's id                both ways
+//	129 report       what a measured call did, see below   acceptor to dialer
 //
 // A kind of 128 or more that is not known is skipped: the peer may be one release newer and the frame one that can be
 // missed. Any other unknown kind, one that goes the other way, and whatever breaks a rule of this page closes the
@@ -51,6 +52,9 @@
 // Calls have ids from 1 on that only grow, in the order of their first frames. A reply or an error bears the id of
 // its call; one whose call is not known any more is skipped, since the caller may have left.
 //
+// A call whose header says "measured" may get one report, before its reply or error. This package does not read it: it
+// has the handler's time and calls as CBOR (transport/internal/calltree). Older releases skip both the field and the frame.
+//
 // # Fields
 //
 // Headers, hellos and errors are fields:
@@ -63,7 +67,8 @@
 //	call header   1 method, 2 caller, 3 subject, 4 roles (each a length as varint and the text), 5 microseconds left
 //	              until the deadline, 6 trace (id 16 bytes, span 8, flags 1), 7 W3C tracestate, 8 idempotent (empty),
 //	              9 scopes (as roles), 10 API key's id, 11 what a gateway has signed of 3, 4, 9 and 10 (until when it counts in
-//	              seconds since 1970 as u64, and the signature), 12 the certificates of who has, DER (absent: the dialer's)
+//	              seconds since 1970 as u64, and the signature), 12 the certificates of who has, DER (absent: the dialer's),
+//	              13 measured (empty)
 //	hello         1 oldest protocol version, 2 cluster, 3 node, 4 boot, 5 module (fields: 1 name, 2 major, 3 method;
 //	              the last may repeat), may repeat, 6 newest protocol version (absent: the oldest), 7 release
 //	error         1 code, 2 reason, 3 message, 4 detail (length of the name as varint, name, text), may repeat,

@@ -19,6 +19,7 @@ const (
 
 	// kindSkippable and above may be missed by who does not know them.
 	kindSkippable kind = 128
+	kindReport    kind = 129
 )
 
 // headSize is the size of what every frame begins with.

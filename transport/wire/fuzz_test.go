@@ -33,7 +33,7 @@ func FuzzReader(f *testing.F) {
 			}
 			left -= headSize + len(fr.payload)
 			require.GreaterOrEqual(t, left, 0)
-			require.Less(t, fr.kind, kindSkippable)
+			require.True(t, fr.kind < kindSkippable || fr.kind == kindReport, "kind %d", fr.kind)
 			if fr.kind == kindChunk {
 				fuzzChunk(fr, arriving)
 			}

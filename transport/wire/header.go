@@ -25,6 +25,10 @@ type Request struct {
 	Peer *trust.Peer
 	// Repeatable says that the caller will ask another node if this call is lost. It is not sent.
 	Repeatable bool
+	// Measured asks the receiver for a Report. Its handler sets one of at most 65536 bytes, and Conn.Call sets the one that came with the
+	// reply or the error. A node of an older release sends none.
+	Measured bool
+	Report   []byte
 }
 
 // The tags of a call's header.
@@ -41,6 +45,7 @@ const (
 	headerKey        = 10
 	headerWord       = 11
 	headerWordBy     = 12
+	headerMeasured   = 13
 )
 
 // traceSize is that of a trace id, a span id and flags.
@@ -91,6 +96,9 @@ func appendHeader(b []byte, r *Request, left time.Duration) []byte {
 	}
 	if r.Idempotent {
 		b = append(b, headerIdempotent, 0)
+	}
+	if r.Measured {
+		b = append(b, headerMeasured, 0)
 	}
 	return b
 }
@@ -143,6 +151,8 @@ func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error)
 			state = value
 		case headerIdempotent:
 			r.Idempotent = true
+		case headerMeasured:
+			r.Measured = true
 		}
 		if err != nil {
 			return 0, err

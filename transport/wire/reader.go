@@ -36,7 +36,7 @@ func (r *reader) next() (frame, error) {
 			return frame{}, ended(err, len(whole))
 		}
 		r.skip = len(whole)
-		if k < kindSkippable {
+		if k < kindSkippable || k == kindReport {
 			return frame{kind: k, id: id, payload: whole[headSize:]}, nil
 		}
 	}

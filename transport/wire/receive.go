@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"time"
@@ -42,6 +43,8 @@ func (c *Conn) receive(f frame, arriving partials) error {
 		return c.chunk(f, arriving)
 	case kindError:
 		return c.failed(f, arriving)
+	case kindReport:
+		c.report(f)
 	case kindGoAway:
 		c.goAway(f.id)
 	case kindPing:
@@ -51,6 +54,15 @@ func (c *Conn) receive(f frame, arriving partials) error {
 		return malformed("a frame of kind %d from an acceptor", f.kind)
 	}
 	return nil
+}
+
+// report keeps a report for the answer that follows it. The lock keeps a caller that leaves from reusing the waiter meanwhile.
+func (c *Conn) report(f frame) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if w := c.calls[f.id]; w != nil {
+		w.report = bytes.Clone(f.payload)
+	}
 }
 
 // reply brings an answer to its caller; one who has left gets none.

@@ -81,9 +81,19 @@ func (t *task) answer(err error) {
 func (t *task) send(k kind, payload []byte) {
 	out := t.p.out
 	if ok, _ := out.lock(nil, out.limit); ok {
-		out.pending = appendFrame(out.pending, k, t.id, payload)
+		out.pending = appendFrame(t.appendReport(out.pending), k, t.id, payload)
 		out.unlock(true)
 	}
+}
+
+// appendReport appends the handler's report before the first frame of the answer, so that both leave in one write.
+func (t *task) appendReport(b []byte) []byte {
+	report := t.request.Report
+	if len(report) == 0 || len(report) > maxPayload {
+		return b
+	}
+	t.request.Report = nil
+	return appendFrame(b, kindReport, t.id, report)
 }
 
 // sendLarge writes the reply in chunks and lets others in between. When the caller leaves meanwhile, an error ends
@@ -105,7 +115,7 @@ func (t *task) sendLarge() {
 		if ok, _ := out.lock(nil, largeRoom); !ok {
 			return
 		}
-		out.pending, ended = p.append(out.pending, kindReply)
+		out.pending, ended = p.append(t.appendReport(out.pending), kindReply)
 		out.unlock(false)
 	}
 }
