@@ -26,6 +26,8 @@ type answer struct {
 	origin string
 	// visit is what the edge knows of the request.
 	visit visit
+	// sampling is nil unless the request is measured.
+	sampling *sampling
 }
 
 // WriteHeader begins the answer.
@@ -59,6 +61,7 @@ func (a *answer) FlushError() error {
 // to come back on another connection.
 func (a *answer) begin(code int) {
 	a.status = code
+	a.sampling.responds(code)
 	if a.pages != nil && code >= http.StatusOK {
 		a.pages.tell(a.Header(), a.origin)
 	}
@@ -86,6 +89,7 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
 		a.status = http.StatusSwitchingProtocols
+		a.sampling.responds(a.status)
 	}
 	return c, rw, err
 }

@@ -82,6 +82,7 @@ type routeMetrics struct {
 	// answered and taken are what durations has seen: they can be read often.
 	answered atomic.Uint64
 	taken    atomic.Int64
+	samples  samples
 }
 
 func (m *metrics) bind(r Route) *routeMetrics {

@@ -59,13 +59,14 @@ func (a *API) middlewares(r Route, info *RouteInfo) huma.Middlewares {
 
 // measure counts and times the requests of a route. A panic, which the door will answer, has no status yet.
 func (a *API) measure(r Route) func(huma.Context, func(huma.Context)) {
-	m := a.metrics.bind(r)
+	m, module := a.metrics.bind(r), a.module
 	return func(c huma.Context, next func(huma.Context)) {
 		_, rw := humago.Unwrap(c)
 		w := rw.(*answer)
 		w.visit.routed(r)
 		m.begin()
 		defer a.measured(w, m)
+		defer w.sample(c.Context(), m, module, false).end(w)
 		next(c)
 	}
 }

@@ -35,6 +35,8 @@ type Passage struct {
 	Token bool
 	// Module says that a module's plain handler answers. Its problems are sent in the API's ErrorFormat.
 	Module bool
+	// Owner is the name of that module, if Module is set.
+	Owner string
 	// CORS is what pages of other origins may, nil where the service behind it says so itself.
 	CORS *CORS
 	// Handler serves the requests. It writes its errors with WriteProblem and says who asks with Note.
@@ -82,6 +84,9 @@ func (a *API) pass(w *answer, r *http.Request, p *Passage) {
 	m := p.bound(a.metrics, methodAttribute(r.Method))
 	m.begin()
 	defer a.measured(w, m)
+	if p.Module {
+		defer w.sample(r.Context(), m, p.Owner, p.Streams || p.Upgrades).end(w)
+	}
 	if w.answersPage(r) {
 		return
 	}

@@ -89,6 +89,7 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 		who := contract.PrincipalOf(ctx)
 		return &huma.StreamResponse{Body: func(c huma.Context) {
 			req, w := humago.Unwrap(c)
+			streamBegins(w)
 			live, end := context.WithCancel(req.Context())
 			defer end()
 			if who.Subject != "" {

@@ -78,7 +78,9 @@ func (a *API) enter(w *answer, r *http.Request) context.Context {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set(RequestIDHeader, v.id)
 	ctx := a.withTrace(v, r)
-	if a.recorder != nil {
+	if given := contract.JournalOf(ctx); given.Measured() { // by a test
+		v.journal = given
+	} else if a.recorder != nil {
 		ctx, v.journal = contract.WithJournal(ctx, v.began)
 	}
 	return ctx

@@ -163,7 +163,7 @@ func (d *Door) ejected(service string, in balance.Instance, lasts Ejection) {
 // passage makes what serves a route.
 func (d *Door) passage(c *routes.Compiled, s *Service) *web.Passage {
 	p := &web.Passage{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
-		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, GRPC: c.GRPC}
+		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, Owner: c.Service, GRPC: c.GRPC}
 	clean := &hygiene{route: c, table: d.Table, trusted: d.params.Trusted, log: d.params.Log}
 	if s == nil {
 		p.Handler = &inward{route: c, hygiene: clean, serve: d.params.Module}

@@ -1,0 +1,155 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/internal/calltree"
+	"holon/transport/internal/httpserver"
+)
+
+// How many measured requests a route keeps. Failed requests have their own limit, so that a flood of them pushes out no good one.
+const (
+	keptGood   = 64
+	keptFailed = 16
+)
+
+// Sample is a measured request, with the tree of its calls.
+type Sample struct {
+	Time   time.Time `json:"time"`
+	Status int       `json:"status"`
+	// Took leaves out the time in which the client sent the body and read the response. For a stream it ends when the stream begins.
+	Took time.Duration `json:"took_ns"`
+	Tree contract.Tree `json:"tree"`
+}
+
+// RouteSamples holds the measured requests of one route.
+type RouteSamples struct {
+	Method string `json:"method"`
+	// Route is the pattern, or the name of a route to a module that is an http.Handler. Module is the route's owner.
+	Route  string `json:"route"`
+	Module string `json:"module"`
+	// Requests counts all requests since the node started, measured or not.
+	Requests uint64 `json:"requests"`
+	// Good are the latest 64 with a status below 400, and Failed the latest 16 others. The oldest comes first.
+	Good   []Sample `json:"good"`
+	Failed []Sample `json:"failed"`
+	// Largest is the one with the most calls since the node started.
+	Largest Sample `json:"largest"`
+}
+
+// Samples returns the measured requests of each route that has any, sorted by route and method. An API measures only if it has a Recorder.
+func (a *API) Samples() []RouteSamples {
+	out := []RouteSamples{}
+	a.metrics.mu.Lock()
+	defer a.metrics.mu.Unlock()
+	for key, m := range a.metrics.bound {
+		if r := m.samples.list(); len(r.Good)+len(r.Failed) > 0 {
+			r.Method, r.Route, r.Requests = key.method, key.route, m.answered.Load()
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(x, y RouteSamples) int {
+		return cmp.Or(strings.Compare(x.Route, y.Route), strings.Compare(x.Method, y.Method))
+	})
+	return out
+}
+
+// samples chooses which requests of a route are measured, and keeps the latest.
+type samples struct {
+	sampler calltree.Sampler
+
+	mu   sync.Mutex
+	kept RouteSamples
+	// most is the number of calls of kept.Largest.
+	most int
+}
+
+func (s *samples) keep(module string, one Sample) {
+	calls := one.Tree.Count()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list, limit := &s.kept.Good, keptGood
+	if one.Status >= http.StatusBadRequest {
+		list, limit = &s.kept.Failed, keptFailed
+	}
+	if len(*list) == limit {
+		(*list)[0], *list = Sample{}, (*list)[1:]
+	}
+	*list, s.kept.Module = append(*list, one), module
+	if calls >= s.most {
+		s.kept.Largest, s.most = one, calls
+	}
+}
+
+func (s *samples) list() RouteSamples {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := s.kept
+	out.Good, out.Failed = slices.Clone(out.Good), slices.Clone(out.Failed)
+	return out
+}
+
+// sampling is a request that is being measured. The methods of a nil sampling do nothing.
+type sampling struct {
+	into     *samples
+	module   string
+	began    time.Time
+	journal  *contract.Journal
+	exchange *httpserver.Exchange
+	// mayStream ends the measurement when the response begins.
+	mayStream bool
+	ended     atomic.Bool
+}
+
+// sample begins to measure a request that a route has taken. It returns nil if the route has measured enough requests for now.
+func (a *answer) sample(ctx context.Context, m *routeMetrics, module string, mayStream bool) *sampling {
+	v := &a.visit
+	if v.journal == nil || !m.samples.sampler.Takes(v.began) && !v.journal.Measured() {
+		return nil
+	}
+	v.journal.Measure()
+	a.sampling = &sampling{into: &m.samples, module: module, began: v.began, journal: v.journal, exchange: httpserver.Of(ctx), mayStream: mayStream}
+	return a.sampling
+}
+
+// end is called when the route returns or panics.
+func (s *sampling) end(w *answer) {
+	if s != nil {
+		s.keep(cmp.Or(w.outcome(), http.StatusInternalServerError))
+	}
+}
+
+// responds is called when the response begins.
+func (s *sampling) responds(httpStatus int) {
+	if s != nil && s.mayStream && (httpStatus >= http.StatusOK || httpStatus == http.StatusSwitchingProtocols) {
+		s.keep(httpStatus)
+	}
+}
+
+// streamBegins ends the measurement of a request before its stream runs. Middleware may have wrapped the response.
+func streamBegins(w http.ResponseWriter) {
+	for a := unwrap[*answer](w); a != nil; a = unwrap[*answer](a.ResponseWriter) {
+		a.sampling.keep(http.StatusOK)
+	}
+}
+
+// keep stores the request, the first time that it is called.
+func (s *sampling) keep(httpStatus int) {
+	if s == nil || s.ended.Swap(true) {
+		return
+	}
+	took := time.Since(s.began)
+	if s.exchange != nil {
+		waited, read := s.exchange.Waited()
+		took = max(took-waited-read, 0)
+	}
+	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.Tree()})
+}
