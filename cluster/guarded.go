@@ -68,6 +68,9 @@ func (g *guarded) takePackets() {
 		select {
 		case p := <-g.transport.PacketCh():
 			opened, err := g.door.Open(p.Buf, p.From)
+			if hungUp(err) { // holon chaos has cut the link
+				continue
+			}
 			if err == nil && g.door.Retired(p.Buf) && !g.sharesKey(p.From.String(), g.door.Keys()) {
 				err = errRetired // it is being locked out, and would tell that all others are dead
 			}

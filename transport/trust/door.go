@@ -203,7 +203,7 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // certificates and of other data dirs, are believed where Accept would.
 func (d *Door) Dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		c, err := dial(ctx, network, addr)
+		c, err := d.connect(ctx, dial, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -236,7 +236,7 @@ func (d *Door) DialPlain(dial DialFunc) DialFunc {
 		default:
 			return nil, fmt.Errorf("%s has no certificate of this cluster, and is on another machine", addr)
 		}
-		c, err := dial(ctx, network, addr)
+		c, err := d.connect(ctx, dial, network, addr)
 		if err != nil {
 			return nil, err
 		}

@@ -119,6 +119,9 @@ func (d *Door) Seal(packet []byte, key uint32) ([]byte, bool) {
 
 // Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
 func (d *Door) Open(packet []byte, from net.Addr) ([]byte, error) {
+	if links, ok := d.source.(faultyLinks); ok && links.Drops(from) {
+		return nil, net.ErrClosed
+	}
 	if len(packet) > SealedRoom && packet[0] == sealedMark {
 		id := binary.BigEndian.Uint32(packet[1:])
 		if s := d.seal(id); s != nil {

@@ -56,24 +56,7 @@ func newDemo(e program.Environment) *cobra.Command {
 	c.Flags().IntVar(&rate, "rate", 40, fmt.Sprintf("requests a second, up to %d", maxDemoRate))
 	c.Flags().DurationVar(&lasts, "for", 0, "end by itself after this time")
 	c.Flags().BoolVar(&split, "split", false, "begin as one process, and move its modules to other nodes while it serves")
-	c.AddCommand(newDemoNode(e))
 	return c
-}
-
-// newDemoNode is what the demo runs its nodes with: holon run, until the standard input ends, which it does with the demo.
-func newDemoNode(e program.Environment) *cobra.Command {
-	return &cobra.Command{
-		Use: "node", Hidden: true,
-		RunE: func(c *cobra.Command, args []string) error {
-			ctx, stop := context.WithCancel(c.Context())
-			defer stop()
-			go func() { // it ends with the process
-				defer stop()
-				_, _ = io.Copy(io.Discard, e.In)
-			}()
-			return execute(ctx, e, append([]string{"run"}, args...))
-		},
-	}
 }
 
 // runDemo runs the demo until it is to end, and says what came of it.
@@ -91,7 +74,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, lasts time.Durat
 	if split {
 		newFleet, nodes = demo.NewMonolith, "one node"
 	}
-	fleet, err := newFleet(e.Program, s.say)
+	fleet, err := newFleet(e, s.say)
 	if err != nil {
 		return err
 	}

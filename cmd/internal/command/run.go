@@ -44,7 +44,7 @@ func newRun(e program.Environment) *cobra.Command {
 			if err := settings.CheckBrokers(s); err != nil {
 				return err
 			}
-			s.DevConsole = devConsole
+			s.DevConsole, s.Links = devConsole, e.Links
 			return node.RunNode(c.Context(), s, e)
 		},
 	}

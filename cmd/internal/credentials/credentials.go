@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/transport/trust"
@@ -36,9 +37,16 @@ type Credentials struct {
 	cluster string
 }
 
-// Door is what others come in by.
-func (c Credentials) Door(insecure bool) (*trust.Door, error) {
-	d, err := trust.NewDoor(c.source, insecure)
+// Door is what others come in by. links is nil, except in a node of holon chaos.
+func (c Credentials) Door(insecure bool, links program.Links) (*trust.Door, error) {
+	source := c.source
+	if links != nil {
+		source = struct { // the door finds the methods of both
+			trust.Source
+			program.Links
+		}{source, links}
+	}
+	d, err := trust.NewDoor(source, insecure)
 	if err == nil && c.porter != nil {
 		d.Staff(c.porter)
 	}

@@ -1,50 +1,36 @@
 package demo
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
-
+	"holon/cmd/internal/fleet"
 	"holon/cmd/internal/program"
 	"holon/transport/trust"
 )
 
 // NewFleet makes the folder of a demo with three nodes in one data dir. tell is told what becomes of the nodes, a line at a time.
-func NewFleet(p program.Program, tell func(string)) (*Fleet, error) {
-	f, err := newFleet(p, tell)
+func NewFleet(e program.Environment, tell func(string)) (*Fleet, error) {
+	placement := [][]string{edgeOf(e.Program), {"order"}, {"user"}}
+	nodes, err := fleet.New(fleet.Options{Program: e.Program, Verb: "demo", Env: e.Env, Placement: placement})
 	if err != nil {
 		return nil, err
 	}
-	f.nodes = []*member{newMember("edge", f.Dir, edgeOf(p)...), newMember("order", f.Dir, "order"), newMember("user", f.Dir, "user")}
-	f.first = len(f.nodes)
-	return f, nil
+	return newFleet(nodes, len(placement), tell), nil
 }
 
 // NewMonolith is NewFleet for a demo that begins with one node. Two empty ones are for a Splitter to start. Each has a data dir of its own, as
 // on another machine, so they share a secret.
-func NewMonolith(p program.Program, tell func(string)) (*Fleet, error) {
-	f, err := newFleet(p, tell)
+func NewMonolith(e program.Environment, tell func(string)) (*Fleet, error) {
+	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
 		return nil, err
 	}
-	node := func(name string, modules ...string) *member {
-		return newMember(name, filepath.Join(f.Dir, name), modules...)
-	}
-	f.nodes = []*member{node("a", append(edgeOf(p), withData...)...), node("b", "none"), node("c", "none")}
-	f.first, f.env = 1, []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret()}
-	return f, nil
-}
-
-func newFleet(p program.Program, tell func(string)) (*Fleet, error) {
-	binary, err := os.Executable()
+	nodes, err := fleet.New(fleet.Options{Program: e.Program, Verb: "demo", Env: e.Env, Settings: s})
 	if err != nil {
-		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
+		return nil, err
 	}
-	dir, err := os.MkdirTemp("", p.Name+"-demo-")
-	if err != nil {
-		return nil, fmt.Errorf("make a folder for the demo: %w", err)
-	}
-	return &Fleet{program: p, binary: binary, Dir: dir, tell: tell, stop: func() {}}, nil
+	nodes.Add("a", "a", append(edgeOf(e.Program), withData...)...)
+	nodes.Add("b", "b", "none")
+	nodes.Add("c", "c", "none")
+	return newFleet(nodes, 1, tell), nil
 }
 
 // edgeOf returns the modules that stay with the gateway.

@@ -1,13 +1,15 @@
 package demo
 
 import (
-	"bufio"
 	"context"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/fleet"
 )
 
 const (
@@ -26,12 +28,12 @@ type Splitter struct {
 	// wishes has the last request that was not begun yet: true to split, false to merge.
 	wishes chan bool
 	// started are the empty nodes that Run has started.
-	started map[*member]bool
+	started map[*fleet.Node]bool
 }
 
 // NewSplitter returns the splitter of a fleet from NewMonolith.
 func NewSplitter(f *Fleet) *Splitter {
-	return &Splitter{fleet: f, wishes: make(chan bool, 1), started: make(map[*member]bool)}
+	return &Splitter{fleet: f, wishes: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
 // Ask has Run split or merge, after the moves that are under way. It is for one goroutine.
@@ -72,9 +74,9 @@ func (s *Splitter) Run(ctx context.Context) {
 func (s *Splitter) arrange(ctx context.Context, apart bool) error {
 	pause := time.Duration(0)
 	for i, module := range withData {
-		to := s.fleet.nodes[0]
+		to := s.fleet.Nodes[0]
 		if apart {
-			to = s.fleet.nodes[1+i]
+			to = s.fleet.Nodes[1+i]
 		}
 		if s.home(ctx, module) == to {
 			continue
@@ -86,7 +88,7 @@ func (s *Splitter) arrange(ctx context.Context, apart bool) error {
 		}
 		pause = between
 		if apart && !s.started[to] {
-			s.fleet.tell(fmt.Sprintf("\n$ holon run --name %s -m none --data-dir %[1]s --join %s", to.name, s.fleet.nodes[0].addresses()["gossip"]))
+			s.fleet.tell(fmt.Sprintf("\n$ holon run --name %s -m none --data-dir %[1]s --join %s", to.Name, s.fleet.Nodes[0].Address("gossip")))
 			if err := s.fleet.start(to); err != nil {
 				return err
 			}
@@ -102,7 +104,7 @@ func (s *Splitter) arrange(ctx context.Context, apart bool) error {
 // Kill ends the node that has order, as kill -9 does, or else the one that has user. It reports whether one was there.
 func (s *Splitter) Kill(ctx context.Context) bool {
 	for _, module := range withData {
-		if m := s.home(ctx, module); m != nil && m.kill() {
+		if m := s.home(ctx, module); m != nil && m.Kill() {
 			return true
 		}
 	}
@@ -110,15 +112,15 @@ func (s *Splitter) Kill(ctx context.Context) bool {
 }
 
 // home returns the node that has the data of a module, and nil if no node says so.
-func (s *Splitter) home(ctx context.Context, module string) *member {
-	for _, asked := range s.fleet.nodes {
+func (s *Splitter) home(ctx context.Context, module string) *fleet.Node {
+	for _, asked := range s.fleet.Nodes {
 		var l admin.MemberList
-		n, ready := asked.ready()
+		n, ready := asked.Target()
 		if !ready || len(admin.Alive(ctx, []admin.Target{n})) == 0 || n.Look(ctx, "/members", &l) != nil {
 			continue
 		}
-		for _, m := range s.fleet.nodes {
-			if slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == m.name }) {
+		for _, m := range s.fleet.Nodes {
+			if slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == m.Name }) {
 				return m
 			}
 		}
@@ -127,23 +129,30 @@ func (s *Splitter) home(ctx context.Context, module string) *member {
 }
 
 // move runs holon move, and shows what it prints.
-func (s *Splitter) move(ctx context.Context, module string, to *member) error {
-	s.fleet.tell(fmt.Sprintf("\n$ holon move %s --to %s", module, to.name))
-	c := s.fleet.command(ctx, "move", module, "--to="+to.name)
-	c.Env = append(c.Env, "HOLON_CONFIG=none", "HOLON_DATA_DIR="+s.fleet.nodes[0].dir)
-	out, err := c.StdoutPipe()
+func (s *Splitter) move(ctx context.Context, module string, to *fleet.Node) error {
+	s.fleet.tell(fmt.Sprintf("\n$ holon move %s --to %s", module, to.Name))
+	binary, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	c.Stderr = c.Stdout
-	if err := c.Start(); err != nil {
-		return err
-	}
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		s.fleet.tell("  " + lines.Text())
-	}
-	if err := c.Wait(); err != nil {
+	out := &indented{tell: s.fleet.tell}
+	if err := s.fleet.Run(ctx, []string{binary, "move", module, "--to=" + to.Name}, nil, out, out); err != nil {
 		return fmt.Errorf("the move of %s has failed (%w)", module, err)
 	}
 	return nil
+}
+
+// indented tells each line that is written to it.
+type indented struct {
+	tell func(string)
+	rest string
+}
+
+func (w *indented) Write(b []byte) (int, error) {
+	lines := strings.Split(w.rest+string(b), "\n")
+	for _, line := range lines[:len(lines)-1] {
+		w.tell("  " + line)
+	}
+	w.rest = lines[len(lines)-1]
+	return len(b), nil
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/procgroup"
 )
 
 // generator is the only one that dev runs. Others may be slow or missing, or write something new each time.
@@ -154,15 +155,15 @@ func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte,
 	if b.binary != "" {
 		parent = filepath.Dir(b.binary)
 	}
-	g, err := newGroup(parent)
+	g, err := procgroup.New(parent, "holon-dev-")
 	if err != nil {
 		return nil, err
 	}
-	defer g.close()
+	defer func() { _ = g.Close() }() // its folder is temporary
 	var stderr bytes.Buffer
 	c := exec.CommandContext(ctx, name, args...)
-	c.Dir, c.Env, c.Stderr, c.Cancel = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.scratch), &stderr, g.kill
-	g.adopt(c)
+	c.Dir, c.Env, c.Stderr, c.Cancel = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr, g.Kill
+	g.Adopt(c)
 	out, err := c.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); exited && stderr.Len() > 0 {
 		return nil, &failure{strings.TrimSpace(stderr.String())}

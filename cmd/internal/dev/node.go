@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"holon/cmd/internal/procgroup"
 )
 
 // stopWithin is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
@@ -32,13 +34,13 @@ type node struct {
 
 // launch starts a command. The socket may be nil. exited is called when the process and its children are gone.
 func (n *node) launch(c *exec.Cmd, socket *os.File, exited func()) error {
-	g, err := newGroup("")
+	g, err := procgroup.New("", "holon-dev-")
 	if err != nil {
 		return err
 	}
-	notices, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(g.scratch, "notify")})
+	notices, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(g.Dir, "notify")})
 	if err != nil {
-		g.close()
+		_ = g.Close() // its folder is temporary
 		return fmt.Errorf("listen for the start of %s: %w", n.title, err)
 	}
 	c.Env = append(slices.Clone(c.Env), "NOTIFY_SOCKET="+notices.LocalAddr().String())
@@ -47,10 +49,10 @@ func (n *node) launch(c *exec.Cmd, socket *os.File, exited func()) error {
 		// LISTEN_PID must be the id of the new process, which only that process knows.
 		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
 	}
-	g.adopt(c)
+	g.Adopt(c)
 	if err := c.Start(); err != nil {
 		_ = notices.Close() // nothing was written
-		g.close()
+		_ = g.Close()       // its folder is temporary
 		return fmt.Errorf("start %s: %w", n.title, err)
 	}
 	n.process, n.ready, n.ended = c, make(chan struct{}), make(chan struct{})
@@ -61,7 +63,7 @@ func (n *node) launch(c *exec.Cmd, socket *os.File, exited func()) error {
 		_ = c.Wait()        // ProcessState has the outcome
 		_ = notices.Close() // nothing was written
 		listening.Wait()
-		g.close()
+		_ = g.Close() // its folder is temporary
 		exited()
 	}()
 	return nil

@@ -64,7 +64,7 @@ func newNetwork(
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
-	if w.door, err = own.Door(s.Config.InsecureNetwork); err != nil {
+	if w.door, err = own.Door(s.Config.InsecureNetwork, s.Links); err != nil {
 		return nil, err
 	}
 	w.mesh, err = mesh.New(mesh.Params{

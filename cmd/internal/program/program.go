@@ -1,7 +1,9 @@
 package program
 
 import (
+	"context"
 	"io"
+	"net"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -67,6 +69,16 @@ type Environment struct {
 	// OwnsProcess says that the program is alone in its process, so that a node may set the globals of slog, log and otel, and export the
 	// default metrics. Tests run several nodes in one process.
 	OwnsProcess bool
+	// Links is nil, except in a node of holon chaos.
+	Links Links
+}
+
+// Links delay and cut a node's traffic with other nodes. Package trust has the same interface.
+type Links interface {
+	// Connect returns the connection that dial opens to another node's address.
+	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
+	// Drops reports whether gossip packets from this address are lost.
+	Drops(from net.Addr) bool
 }
 
 // Lookup returns the value of an environment variable, empty where there is none.

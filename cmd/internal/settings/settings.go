@@ -33,6 +33,8 @@ type Settings struct {
 	Token string
 	// DevConsole is a folder that has the console's files while somebody works on them, "" for those of the binary.
 	DevConsole string
+	// Links are those of program.Environment.
+	Links program.Links
 	// Found is the address that FindAddress has chosen. It is zero where the settings name the address.
 	Found address.Choice
 }

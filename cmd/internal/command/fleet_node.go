@@ -1,0 +1,34 @@
+package command
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/fleet"
+	"holon/cmd/internal/program"
+)
+
+// newFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
+func newFleetNode(e program.Environment) *cobra.Command {
+	var withLinks bool
+	c := &cobra.Command{
+		Use: fleet.NodeCommand, Hidden: true,
+		RunE: func(c *cobra.Command, args []string) error {
+			ctx, stop := context.WithCancel(c.Context())
+			defer stop()
+			links := fleet.NewLinks()
+			defer links.Close()
+			go func() { // it ends with the process
+				defer stop()
+				links.Follow(e.In)
+			}()
+			if withLinks {
+				e.Links = links
+			}
+			return execute(ctx, e, append([]string{"run"}, args...))
+		},
+	}
+	c.Flags().BoolVar(&withLinks, "links", false, "delay and cut the links to other nodes, as the standard input says")
+	return c
+}

@@ -1,0 +1,38 @@
+package fleet
+
+import (
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// alarm sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package postgrestest has
+// the same type; the two have no internal package in common.
+type alarm struct{ file *os.File }
+
+func newAlarm() (alarm, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return alarm{}, os.NewSyscallError("timerfd_create", err)
+	}
+	return alarm{os.NewFile(uintptr(fd), "timer")}, nil
+}
+
+// sleep needs a positive duration. It returns an error after close.
+func (a alarm) sleep(d time.Duration) error {
+	raw, err := a.file.SyscallConn()
+	if err != nil {
+		return err
+	}
+	due := unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}
+	if closed := raw.Control(func(fd uintptr) { err = unix.TimerfdSettime(int(fd), 0, &due, nil) }); closed != nil {
+		return closed
+	}
+	if err == nil {
+		_, err = a.file.Read(make([]byte, 8))
+	}
+	return err
+}
+
+func (a alarm) close() { _ = a.file.Close() } // nothing was written
