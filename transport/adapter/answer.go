@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"holon/transport/internal/calltree"
 )
 
 // answer is what a handler writes its answer to, until it has returned: what somebody of its own writes later would land in
@@ -17,6 +19,8 @@ type answer struct {
 	upgrade string
 	// on is the request's connection, nil for a gateway of this process.
 	on *countedConn
+	// measured records the calls of the handler, if the gateway has asked for that.
+	measured calltree.Handler
 
 	mu sync.Mutex
 	// status is 0 until the answer begins.
@@ -51,6 +55,7 @@ func (a *answer) begin(code int) {
 	a.tidy(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		a.status = code
+		a.report()
 	}
 	a.to.WriteHeader(code)
 }
@@ -143,6 +148,7 @@ func (a *answer) finish() {
 	defer a.mu.Unlock()
 	if a.status == 0 {
 		a.tidy(http.StatusOK) // the server is about to begin it
+		a.report()
 	}
 	a.over = true
 }

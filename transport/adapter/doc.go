@@ -9,7 +9,8 @@
 //
 // The request as its client made it, without what is for one connection only, and with what the gateway says of it: the
 // X-Holon- headers name who asks, the X-Forwarded- headers the way it came. RemoteAddr is the client's. The context ends when
-// the client has gone or the route's time is over; in it are the contract.Principal and the trace, and nothing else.
+// the client has gone or the route's time is over; in it are the contract.Principal, the trace and the journal of a
+// measured request, and nothing else.
 //
 // # What it may not
 //

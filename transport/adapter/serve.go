@@ -56,7 +56,7 @@ func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
-	in := plain(ctx, r)
+	in := plain(w.measure(ctx, r.Header), r)
 	defer func() {
 		p := recover()
 		if p != nil {

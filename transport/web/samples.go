@@ -104,7 +104,7 @@ type sampling struct {
 	began    time.Time
 	journal  *contract.Journal
 	exchange *httpserver.Exchange
-	// mayStream ends the measurement when the response begins.
+	// mayStream ends the measurement when a successful response begins.
 	mayStream bool
 	ended     atomic.Bool
 }
@@ -129,7 +129,7 @@ func (s *sampling) end(w *answer) {
 
 // responds is called when the response begins.
 func (s *sampling) responds(httpStatus int) {
-	if s != nil && s.mayStream && (httpStatus >= http.StatusOK || httpStatus == http.StatusSwitchingProtocols) {
+	if s != nil && s.mayStream && (httpStatus/100 == 2 || httpStatus == http.StatusSwitchingProtocols) {
 		s.keep(httpStatus)
 	}
 }

@@ -153,6 +153,7 @@ func (d *direct) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if d.status != 0 {
 		d.send()
 	}
+	d.errand.called(http.StatusSwitchingProtocols, nil)
 	c, rw, err := http.NewResponseController(d.to).Hijack()
 	if err == nil {
 		d.taken = c

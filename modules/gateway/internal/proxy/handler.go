@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"holon/modules/gateway/internal/routes"
+	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -46,29 +47,6 @@ type handler struct {
 	// unaryMethods are for a gRPC route.
 	unaryMethods unaryMethods
 }
-
-// errand is what a request has on its way, under its context.
-type errand struct {
-	who   contract.Principal
-	id    string
-	trip  *trip
-	clock *clock
-	// in is the request as it came, body what of it is to be sent.
-	in   *http.Request
-	body *sending
-	// prefix is what the service is told in X-Forwarded-Prefix.
-	prefix string
-	began  func() // the answer has begun
-	// hint passes on what is not the answer yet.
-	hint func(*http.Response)
-	// leave says how the answer began: the request takes no place any more.
-	leave func(httpStatus int)
-}
-
-type errandKey struct{}
-
-// errandOf is set by ServeHTTP for all that happens to the request.
-func errandOf(ctx context.Context) *errand { return ctx.Value(errandKey{}).(*errand) }
 
 // roundTripper finds the trip of a request.
 type roundTripper struct{}
@@ -207,6 +185,7 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	e.trip = &trip{service: h.service, repeatable: h.repeatable(r), body: body, client: r.Context(), streams: h.streams(r), from: r.RemoteAddr}
 	if h.route.Adapted {
 		e.trip.patience = min(longestPatience, h.route.Timeout/2)
+		e.measured = adapter.Measure(r, h.route.Service)
 	}
 	h.service.budget.Earn()
 	ctx, cancel := h.bound(r, e, body)
@@ -215,6 +194,7 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	e.in, e.body, w.clock = r, body, e.clock
 	whole := false
 	defer func() {
+		e.called(w.status, nil)
 		if !whole {
 			h.brokeOff(w, r)
 		}
@@ -273,6 +253,7 @@ func (h *handler) modify(resp *http.Response) error {
 func (h *handler) answered(e *errand, code int, header http.Header) {
 	e.began()
 	e.leave(code)
+	e.called(code, header)
 	h.relocate(e, header)
 	if _, said := header["X-Accel-Buffering"]; !said && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // nginx would keep the events until there are many

@@ -1,0 +1,40 @@
+package proxy
+
+import (
+	"context"
+	"net/http"
+
+	"holon/transport/contract"
+)
+
+// errand is what a request has on its way, under its context.
+type errand struct {
+	who   contract.Principal
+	id    string
+	trip  *trip
+	clock *clock
+	// in is the request as it came, body what of it is to be sent.
+	in   *http.Request
+	body *sending
+	// prefix is what the service is told in X-Forwarded-Prefix.
+	prefix string
+	began  func() // the answer has begun
+	// hint passes on what is not the answer yet.
+	hint func(*http.Response)
+	// leave says how the answer began: the request takes no place any more.
+	leave func(httpStatus int)
+	// measured ends the request's call of a module's handler. It is nil for other services.
+	measured func(remote bool, httpStatus int, response http.Header)
+}
+
+type errandKey struct{}
+
+// errandOf is set by ServeHTTP for all that happens to the request.
+func errandOf(ctx context.Context) *errand { return ctx.Value(errandKey{}).(*errand) }
+
+// called notes the call of a module's handler in the request's journal. The header is nil if the handler gave no response.
+func (e *errand) called(httpStatus int, response http.Header) {
+	if e.measured != nil {
+		e.measured(e.trip.at != nil || !e.trip.service.here(), httpStatus, response)
+	}
+}

@@ -1,0 +1,71 @@
+package adapter
+
+import (
+	"context"
+	"encoding/base64"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"holon/transport/contract"
+	"holon/transport/internal/calltree"
+)
+
+// headMeasured in a request asks for headReport in the response: the handler's time and calls up to then, in base64. The report takes this
+// way within one process too, so a tree does not depend on where the handler runs.
+const (
+	headMeasured = Ours + "Measured"
+	headReport   = Ours + "Report"
+)
+
+// Measure records a request to a module's handler as a call, if the request's journal is measured. It is for the gateway, which calls end
+// when the response begins, or without a header when the handler gave none. Only the first call of end counts.
+func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
+	journal := contract.JournalOf(r.Context())
+	if !journal.Measured() {
+		return func(bool, int, http.Header) {}
+	}
+	r.Header.Set(headMeasured, "1")
+	started := time.Now()
+	var ended atomic.Bool
+	return func(remote bool, httpStatus int, response http.Header) {
+		if ended.Swap(true) {
+			return
+		}
+		b := contract.Branch{
+			Call:        contract.Call{Method: module + ".http", Place: "local", Took: time.Since(started), Code: "ok", Caller: contract.Gateway},
+			Unavailable: httpStatus >= http.StatusBadGateway && httpStatus <= http.StatusGatewayTimeout,
+		}
+		switch {
+		case httpStatus == 0:
+			b.Code = "aborted"
+		case httpStatus >= http.StatusBadRequest:
+			b.Code = "http_" + strconv.Itoa(httpStatus)
+		}
+		report, _ := base64.StdEncoding.DecodeString(response.Get(headReport)) // Read refuses a part of one
+		calltree.Read(&b, report)
+		if remote {
+			b.Place = "remote"
+		} else {
+			b.Served = b.Took
+		}
+		journal.Add(started, b)
+	}
+}
+
+// measure returns the context for the handler of a request that asks for a report.
+func (a *answer) measure(ctx context.Context, request http.Header) context.Context {
+	if request[headMeasured] != nil {
+		delete(request, headMeasured)
+		ctx, a.measured = calltree.Begin(ctx, time.Now())
+	}
+	return ctx
+}
+
+// report adds the report to a response that is about to begin, if the request is measured.
+func (a *answer) report() {
+	if report := a.measured.Report(); report != nil {
+		a.Header().Set(headReport, base64.StdEncoding.EncodeToString(report))
+	}
+}
