@@ -21,7 +21,7 @@ func Repeat(next message.HandlerFunc) message.HandlerFunc {
 
 var errRolledBack = errors.New("rolled back by events.Repeat")
 
-// attemptAndRollBack is an attempt whose commit is lost. It joins no batch, because that would repeat the handlers of other subscribers too.
+// attemptAndRollBack is an attempt whose commit is lost. It joins no batch, which would be rolled back with it.
 func (js *jobs) attemptAndRollBack(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) error {
 	if handler.prepare != nil {
 		if err := js.prepare(ctx, j, e, handler); err != nil {
