@@ -6,15 +6,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/fleet"
+	"holon/cmd/internal/inside"
 	"holon/cmd/internal/program"
 )
 
 // newFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
 func newFleetNode(e program.Environment) *cobra.Command {
 	var withLinks bool
+	var faults string
 	c := &cobra.Command{
 		Use: fleet.NodeCommand, Hidden: true,
-		RunE: func(c *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if faults != "" {
+				if e.Program.Modules, err = inside.Wrap(e.Program.Modules, faults); err != nil {
+					return err
+				}
+			}
 			ctx, stop := context.WithCancel(c.Context())
 			defer stop()
 			links := fleet.NewLinks()
@@ -30,5 +37,6 @@ func newFleetNode(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&withLinks, "links", false, "delay and cut the links to other nodes, as the standard input says")
+	c.Flags().StringVar(&faults, inside.Flag, "", "a seed, and the faults that act inside the node")
 	return c
 }

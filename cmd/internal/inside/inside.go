@@ -14,7 +14,6 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/go-kit/kit/endpoint"
-	"golang.org/x/time/rate"
 
 	"holon/modules"
 	"holon/transport/contract"
@@ -28,14 +27,14 @@ const (
 	Repeat = "repeat"
 	// Reorder delays some events, so that those of other keys overtake them.
 	Reorder = "reorder"
+	// Flag is the name of the flag in Arg.
+	Flag = "inside"
 )
 
 const (
-	flag = "--inside="
-	// longestDelay and delaysPerSecond keep a busy key from falling behind: it waits for less than half of the time.
-	longestDelay    = 300 * time.Millisecond
-	delaysPerSecond = 2
-	delaysAtOnce    = 20
+	// Events are delayed only in the first part of each period, so that a busy key or a subscriber with one job at a time can catch up.
+	period, delaying          = 3 * time.Second, time.Second
+	shortestDelay, delayRange = 200 * time.Millisecond, 400 * time.Millisecond
 	// quick is the longest call that is repeated. A long poll would run out of time.
 	quick = 250 * time.Millisecond
 )
@@ -63,19 +62,15 @@ func Targets(all []modules.Module, kind string) []string {
 
 // Arg is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
 func Arg(seed uint64, faults []string) string {
-	return flag + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
+	return "--" + Flag + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
-// Wrap takes Arg out of a node's arguments, if it is there, and returns the modules with its faults.
-func Wrap(all []modules.Module, args []string) (_ []modules.Module, rest []string, _ error) {
-	at := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, flag) })
-	if at < 0 {
-		return all, args, nil
-	}
-	faults := strings.Split(strings.TrimPrefix(args[at], flag), ",")
+// Wrap returns the modules with the faults of an Arg. value is what follows its equals sign.
+func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
+	faults := strings.Split(value, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the seed of %s: %w", args[at], err)
+		return nil, fmt.Errorf("--%s takes a seed and faults, such as 1,repeat:order: %w", Flag, err)
 	}
 	chosen := func(kind string) []string {
 		return slices.DeleteFunc(Targets(all, kind), func(target string) bool {
@@ -87,7 +82,7 @@ func Wrap(all []modules.Module, args []string) (_ []modules.Module, rest []strin
 	return modules.Middleware{
 		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
 		Events: []message.HandlerMiddleware{only(reordered, delay(seed)), only(repeated, events.Repeat)},
-	}.Wrap(all...), slices.Delete(slices.Clone(args), at, at+1), nil
+	}.Wrap(all...), nil
 }
 
 // only applies a middleware to the events of some subscribers.
@@ -107,12 +102,16 @@ func only(subscribers []string, middleware message.HandlerMiddleware) message.Ha
 func delay(seed uint64) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		var mu sync.Mutex
-		dice, limit := rand.New(rand.NewPCG(seed, 0)), rate.NewLimiter(delaysPerSecond, delaysAtOnce)
+		var began time.Time
+		dice := rand.New(rand.NewPCG(seed, 0))
 		return func(m *message.Message) ([]*message.Message, error) {
 			mu.Lock()
-			held, pause := dice.IntN(2) == 0, longestDelay/3+time.Duration(dice.Int64N(int64(longestDelay*2/3)))
+			if time.Since(began) > period {
+				began = time.Now()
+			}
+			held, pause := time.Since(began) < delaying && dice.IntN(2) == 0, shortestDelay+time.Duration(dice.Int64N(int64(delayRange)))
 			mu.Unlock()
-			if held && limit.Allow() {
+			if held {
 				select {
 				case <-time.After(pause):
 				case <-m.Context().Done():
