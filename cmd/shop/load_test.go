@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"shop/bank"
+)
+
+// These two tests are the command and the check of a chaos run. BANK_URL is the bank that the nodes use:
+//
+//	shop chaos --for 1m --set payment.bank=$BANK_URL --check 'go test -count=1 -run TestBooks' -- go test -count=1 -run TestLoad
+
+// underChaos returns the gateway's address and the folder of the run.
+func underChaos(t *testing.T) (url, dir string) {
+	t.Helper()
+	if os.Getenv("CHAOS_URL") == "" {
+		t.Skip("shop chaos runs this test")
+	}
+	return os.Getenv("CHAOS_URL"), os.Getenv("CHAOS_DIR")
+}
+
+// account is what a round of TestLoad leaves for TestBooks. Orders has the status in which each must end, or "" if either is right.
+type account struct {
+	Token  string
+	Orders map[string]string
+}
+
+func accountsIn(t *testing.T, dir string) (all []account) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
+	require.NoError(t, err)
+	for _, file := range files {
+		var a account
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(text, &a))
+		all = append(all, a)
+	}
+	return all
+}
+
+// TestLoad has a new customer sign up and buy. Meanwhile the first customer looks at earlier orders.
+func TestLoad(t *testing.T) {
+	url, dir := underChaos(t)
+	round, done := context.WithCancel(t.Context())
+	var browsing sync.WaitGroup
+	defer browsing.Wait()
+	defer done()
+	if earlier := accountsIn(t, dir); len(earlier) > 0 {
+		browsing.Go(func() {
+			t.Run("browse", func(t *testing.T) {
+				for tick := time.Tick(200 * time.Millisecond); round.Err() == nil; <-tick {
+					browse(&customer{t: t, url: url, token: earlier[0].Token})
+				}
+			})
+		})
+	}
+
+	name := os.Getenv("CHAOS_ROUND")
+	me := &customer{t: t, url: url}
+	var session struct {
+		Token string `json:"access_token"`
+	}
+	form := map[string]string{"name": "Ada", "email": "ada" + name + "@example.com", "password": "correct horse"}
+	require.Contains(t, []int{http.StatusCreated, http.StatusConflict}, me.retry("POST", "/users", form, nil)) // an earlier try may have worked
+	delete(form, "name")
+	require.Equal(t, http.StatusCreated, me.retry("POST", "/sessions", form, &session))
+	me.token = session.Token
+
+	mine := account{Token: me.token, Orders: make(map[string]string)}
+	for i, tick := 0, time.Tick(150*time.Millisecond); i < 6; i++ {
+		mine.Orders[me.order(fmt.Sprint("paid-", i), 100+i).ID] = "confirmed"
+		<-tick
+	}
+	mine.Orders[me.order("declined", most+1).ID] = "cancelled"
+	regretted := me.order("regretted", 100).ID
+	mine.Orders[regretted] = ""
+	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.retry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // it may be too late
+	text, err := json.Marshal(mine)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, name+".json"), text, 0o600))
+}
+
+func browse(c *customer) {
+	require.Equal(c.t, http.StatusOK, c.retry("GET", "/orders", nil, nil))
+}
+
+// retry repeats a request while a part of the shop is down, and returns the first other status.
+func (c *customer) retry(method, path string, body, out any) (code int) {
+	c.t.Helper()
+	require.Eventually(c.t, func() bool {
+		code = c.ask(method, path, "", body, out)
+		return code != 0 && code != http.StatusServiceUnavailable && code != http.StatusGatewayTimeout
+	}, time.Minute, 20*time.Millisecond, "%s %s", method, path)
+	return code
+}
+
+// TestBooks checks that no order is lost, that the bank has charged each confirmed order once, and no other.
+func TestBooks(t *testing.T) {
+	url, dir := underChaos(t)
+	accounts := accountsIn(t, dir)
+	require.NotEmpty(t, accounts)
+	var orders []placed
+	for _, a := range accounts {
+		own := (&customer{t: t, url: url, token: a.Token}).orders()
+		require.Len(t, own, len(a.Orders))
+		for _, o := range own {
+			require.Contains(t, a.Orders, o.ID)
+			require.NotEqual(t, "created", o.Status, "order %s", o.ID)
+			if want := a.Orders[o.ID]; want != "" {
+				require.Equal(t, want, o.Status, "order %s", o.ID)
+			}
+		}
+		orders = append(orders, own...)
+	}
+	teller := &customer{t: t, url: os.Getenv("BANK_URL")}
+	var wrong string
+	for giveUp, tick := time.Now().Add(3*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(giveUp); <-tick {
+		var payments map[string]bank.Payment
+		require.Equal(t, http.StatusOK, teller.ask("GET", "/payments", "", nil, &payments))
+		if wrong = wronglyCharged(orders, payments); wrong == "" {
+			return
+		}
+	}
+	t.Fatal(wrong)
+}
+
+// wronglyCharged describes the first order that was not charged as it should be. A payment's reference begins with the order's id.
+func wronglyCharged(orders []placed, payments map[string]bank.Payment) string {
+	for _, o := range orders {
+		charges := 0
+		for reference, p := range payments {
+			if strings.HasPrefix(reference, o.ID) {
+				charges += p.Charges
+			}
+		}
+		if charges > 1 || (charges == 1) != (o.Status == "confirmed") {
+			return fmt.Sprintf("order %s is %s, and the bank has charged it %d times", o.ID, o.Status, charges)
+		}
+	}
+	return ""
+}
