@@ -92,6 +92,7 @@ var rules = []rule{
 	internal("homes", "admin backups exit folder", "a claim to data depends on the stores and the cluster alone"),
 	internal("ports", "address exit settings", "a port does not know what it serves"),
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),
+	internal("chaos", "admin demo exit fleet inside program text", "it sees nodes from outside, as an operator does"),
 	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
 	internal("procgroup", "", "dev and the fleet share it"),
 	internal("fleet", "admin exit procgroup program settings", "it runs nodes as processes, for demo and chaos alike"),

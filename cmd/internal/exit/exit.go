@@ -19,6 +19,9 @@ const (
 	Corrupt = 65
 	Taken   = 75
 	Config  = 78
+	// Unavailable and Interrupted are those of holon chaos, whose Failed means findings.
+	Unavailable = 69
+	Interrupted = 130
 )
 
 // Error is an error that knows its exit code and the command to type next.

@@ -7,7 +7,7 @@ import (
 )
 
 // Verbs are the built-in commands. Only before one of them is the word holon known to mean the program.
-var Verbs = strings.Fields(`apikey backup canary cluster compact completion config console db demo describe dev drain events explain health help
+var Verbs = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain health help
 	log-level man mcp members move new openapi registry requests restart restore routes run schedules services token top undrain user version
 	why-not-ready`)
 

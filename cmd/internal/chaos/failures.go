@@ -1,0 +1,167 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/modules"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// failures collects the failed requests of a run from the gateway, which keeps only the latest 200.
+type failures struct {
+	gateway admin.Target
+	// seen are the requests of the last look.
+	seen map[requestID]bool
+	all  []failed
+}
+
+type requestID struct {
+	trace string
+	began int64
+}
+
+// failed is a request that failed. chain has the calls that failed it, the innermost first.
+type failed struct {
+	Failure
+	began, ended time.Time
+	why          string
+	chain        []contract.Call
+}
+
+// look fetches the requests that have failed since the last look.
+func (f *failures) look(ctx context.Context) error {
+	var list admin.RequestList
+	if err := f.gateway.Look(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
+		return fmt.Errorf("list the failed requests: %w", err)
+	}
+	seen := make(map[requestID]bool, len(list.Items))
+	for _, q := range list.Items {
+		id := requestID{q.TraceID, q.Time.UnixNano()}
+		if seen[id] = true; !f.seen[id] {
+			f.all = append(f.all, failedOf(q))
+		}
+	}
+	f.seen = seen
+	return nil
+}
+
+func failedOf(q web.Request) failed {
+	f := failed{Failure: Failure{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), why: q.Why}
+	// Calls are in the order of their ends. A call failed its caller if it was the caller's last, apart from those that were canceled for it.
+	caller := contract.Gateway
+	for _, c := range slices.Backward(q.Calls) {
+		if c.Caller != caller || c.Code == "canceled" {
+			continue
+		}
+		if c.Code == "ok" {
+			break
+		}
+		f.chain, f.Call, f.Caller = slices.Insert(f.chain, 0, c), c.Method, string(c.Caller)
+		caller = contract.Caller(moduleOf(c.Method))
+	}
+	return f
+}
+
+func moduleOf(method string) string {
+	module, _, _ := strings.Cut(method, ".")
+	return module
+}
+
+// unreachable are the codes of a call that got no reply from its module.
+var unreachable = []string{"module_unavailable", "service_unavailable", "peer_unavailable", "reply_lost", "outcome_unknown", "deadline_exceeded",
+	"upstream_timeout", "circuit_open"}
+
+// judge sorts failed requests under their faults, and finds the defects that they and the meter show.
+type judge struct {
+	modules []modules.Module
+	// optional are the modules that no route of another module may need.
+	optional []string
+	meter    admin.Meter
+	// began is the time from which outages count.
+	began time.Time
+}
+
+func (j judge) write(r *Report, all []failed) {
+	slices.SortFunc(all, func(a, b failed) int { return cmp.Or(strings.Compare(a.Route, b.Route), a.began.Compare(b.began)) })
+	for _, f := range all {
+		list, when := &r.Calm, "between faults"
+		for i, o := range r.Faults { // a slow request may meet two faults: it belongs to the later one
+			if f.began.Sub(j.began) <= o.At+o.Lasted && f.ended.Sub(j.began) >= o.At {
+				list, when = &r.Faults[i].Failed, "under "+o.Fault
+			}
+		}
+		at := slices.IndexFunc(*list, func(same Failure) bool { return same.Route == f.Route && same.Status == f.Status && same.Code == f.Code })
+		if at < 0 {
+			*list, at = append(*list, f.Failure), len(*list)
+		}
+		row := &(*list)[at]
+		if row.Count++; len(f.chain) > 1 { // only a measured request shows the calls of other nodes
+			row.Call, row.Caller = f.Call, f.Caller
+		}
+		if f.Status == http.StatusInternalServerError || f.Code == "panicked" {
+			r.add(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.detail())
+		}
+		if c, why := j.needless(f); why != "" && list != &r.Calm {
+			r.add(needlessNeed, moduleOf(c.Method), "a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
+				f.Route, when, c.Method, why)
+		}
+	}
+	for _, loop := range j.meter.Loops {
+		r.add(callLoop, loop.Method, "%s %s", sentence(loop.Text), loop.Advice)
+	}
+	for _, cycle := range j.meter.Cycles {
+		r.add(callCycle, strings.Join(cycle.Modules, ","), "%s %s", sentence(cycle.Text), cycle.Advice)
+	}
+}
+
+func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
+
+// detail says what is known of the reason for a 500.
+func (f failed) detail() string {
+	switch {
+	case f.why != "":
+		return ": " + f.why
+	case len(f.chain) > 0:
+		return fmt.Sprintf(": the call of %s failed with %s", f.Call, f.chain[0].Code)
+	default:
+		return ""
+	}
+}
+
+// needless returns the call of an optional module for which a request failed, and why that module is optional.
+func (j judge) needless(f failed) (_ contract.Call, why string) {
+	at := slices.IndexFunc(j.meter.Routes, func(r admin.MeterRoute) bool { return r.Route == f.Route })
+	if at < 0 || f.Status < http.StatusInternalServerError || len(f.chain) == 0 || !slices.Contains(unreachable, f.chain[0].Code) {
+		return contract.Call{}, ""
+	}
+	owner := j.meter.Routes[at].Module
+	for _, c := range f.chain {
+		caller, called := string(c.Caller), moduleOf(c.Method)
+		if c.Caller == contract.Gateway && !slices.Contains(j.module(caller).Needs, called) { // a module's Surface calls as the gateway
+			caller = owner
+		}
+		switch m := j.module(caller); {
+		case called == owner:
+		case slices.Contains(j.optional, called):
+			return c, "--optional names " + called
+		case slices.Contains(m.Uses, called) && !slices.Contains(m.Needs, called):
+			return c, fmt.Sprintf("%s declares %s only in Uses", caller, called)
+		}
+	}
+	return contract.Call{}, ""
+}
+
+func (j judge) module(name string) modules.Module {
+	if at := slices.IndexFunc(j.modules, func(m modules.Module) bool { return m.Name == name }); at >= 0 {
+		return j.modules[at]
+	}
+	return modules.Module{}
+}

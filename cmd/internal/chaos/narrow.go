@@ -1,0 +1,156 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/inside"
+)
+
+// shortestTrial gives the load time to meet a fault that does not strike at once.
+const shortestTrial = 6 * time.Second
+
+// meanings say what it tells about a program if it fails with one kind of fault, and with none of the kinds before it.
+var meanings = map[string]string{
+	inside.Repeat:  "a side effect that is not safe to repeat",
+	inside.Reorder: "a handler needs events of different keys in order",
+	restart:        "state kept in memory",
+	kill:           "work is lost in a crash, or while the node is away",
+	freeze:         "a timeout is mishandled: work that timed out may still be done",
+	cut:            "a timeout is mishandled: work that timed out may still be done",
+	delay:          "something depends on quick calls or events",
+}
+
+// narrowing looks for the fewest faults with which a failure comes again.
+type narrowing struct {
+	Options
+	// try makes a run on fresh nodes.
+	try func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
+	// first is the run that failed.
+	first Report
+}
+
+// trial is a run that failed like the first.
+type trial struct {
+	faults []fault
+	total  time.Duration
+	Report
+}
+
+// symptoms are the kinds of a report's findings that do not name their cause.
+func symptoms(r Report) (out []string) {
+	for _, f := range r.Findings {
+		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
+			out = append(out, f.Kind)
+		}
+	}
+	return out
+}
+
+// cause tries no fault, then each kind alone, then halves of the kind that fails. chosen are the faults that the first run could have.
+func (n narrowing) cause(ctx context.Context, chosen []fault) (*Cause, error) {
+	suspects := n.suspects(chosen)
+	if len(suspects) == 0 {
+		return n.name(&trial{total: n.For}), nil
+	}
+	found, err := n.fails(ctx, nil, n.timeFor(nil))
+	for _, kind := range kinds {
+		if some := slices.DeleteFunc(slices.Clone(suspects), func(f fault) bool { return f.kind != kind }); found == nil && err == nil && len(some) > 0 {
+			found, err = n.fails(ctx, some, n.timeFor(some))
+		}
+	}
+	if found == nil {
+		return &Cause{Text: "no kind of fault brings the failure back alone: it needs several, or a certain moment"}, err
+	}
+	if found, err = n.halve(ctx, found); err != nil {
+		return nil, err
+	}
+	if found.total > n.timeFor(nil) { // the length of the run may be the cause, and not its faults
+		calm, err := n.fails(ctx, nil, found.total)
+		if calm != nil || err != nil {
+			return n.name(calm), err
+		}
+	}
+	return n.name(found), nil
+}
+
+// suspects are the faults that happened, and a restart for each kill: it loses memory too, but fails no request.
+func (n narrowing) suspects(chosen []fault) (out []fault) {
+	for _, f := range chosen {
+		if slices.Contains(n.first.Untried, f.String()) {
+			continue
+		}
+		for _, suspect := range []fault{f, {strings.Replace(f.kind, kill, restart, 1), f.target}} {
+			if !slices.Contains(out, suspect) {
+				out = append(out, suspect)
+			}
+		}
+	}
+	return out
+}
+
+// halve drops half of the faults for as long as the other half fails alone.
+func (n narrowing) halve(ctx context.Context, found *trial) (*trial, error) {
+	if len(found.faults) < 2 {
+		return found, nil
+	}
+	for half := range slices.Chunk(found.faults, (len(found.faults)+1)/2) {
+		fewer, err := n.fails(ctx, half, n.timeFor(half))
+		if err != nil {
+			return nil, err
+		}
+		if fewer != nil {
+			return n.halve(ctx, fewer)
+		}
+	}
+	return found, nil
+}
+
+// timeFor is the length of a trial. A command that ran once runs once again.
+func (n narrowing) timeFor(faults []fault) time.Duration {
+	if n.For == 0 {
+		return 0
+	}
+	return max(min(n.For, shortestTrial), timeFor(faults))
+}
+
+// fails returns nil if a run with these faults has no symptom of the first run.
+func (n narrowing) fails(ctx context.Context, faults []fault, total time.Duration) (*trial, error) {
+	r, err := n.try(ctx, faults, total)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(symptoms(r), func(kind string) bool { return slices.Contains(symptoms(n.first), kind) }) {
+		fmt.Fprintf(n.Log, "  passes with %s\n", flagOf(faults))
+		return nil, nil
+	}
+	fmt.Fprintf(n.Log, "  fails with %s\n", flagOf(faults))
+	return &trial{faults, total, r}, nil
+}
+
+func (n narrowing) name(t *trial) *Cause {
+	if t == nil {
+		return nil
+	}
+	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause, or the command or the check is wrong"}
+	n.Faults, n.For = []string{c.Faults}, t.total
+	c.Repeat = n.commandLine()
+	if len(t.faults) > 0 {
+		c.Text = fmt.Sprintf("fails with %s alone: %s", c.Faults, meanings[t.faults[0].kind])
+	}
+	if slices.Contains(symptoms(t.Report), commandFailed) && slices.ContainsFunc(t.Faults, func(o Outage) bool { return len(o.Failed) > 0 }) {
+		c.Text += "; or the command does not retry a request after 503 or 504"
+	}
+	return c
+}
+
+// flagOf is the value of --faults for these faults.
+func flagOf(faults []fault) string {
+	if len(faults) == 0 {
+		return none
+	}
+	return strings.Join(names(faults), ",")
+}

@@ -1,0 +1,90 @@
+package chaos
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/text"
+)
+
+// Print writes the report for people.
+func (r Report) Print(w io.Writer) error {
+	var b strings.Builder
+	section := func(lines ...string) { b.WriteString("\n" + strings.Join(lines, "\n") + "\n") }
+	if len(r.Faults)+len(r.Calm) > 0 {
+		table := text.NewTable("AT", "FAULT", "FOR", "FAILED", "ROUTE", "ANSWER", "CALL")
+		for _, o := range r.Faults {
+			failureRows(table, []string{seconds(o.At), o.Fault, seconds(o.Lasted)}, o.Failed)
+		}
+		if len(r.Calm) > 0 {
+			failureRows(table, []string{text.Dash, "between faults", text.Dash}, r.Calm)
+		}
+		section(table.Lines()...)
+	}
+	if len(r.Inside) > 0 {
+		section("for the whole run: " + byKind(r.Inside))
+	}
+	if len(r.Untried) > 0 {
+		section("not tried, because the run ended first: " + strings.Join(r.Untried, ", "))
+	}
+	if len(r.Parked) > 0 {
+		table := text.NewTable("PARKED", "SUBSCRIBER", "TOPIC", "REASON")
+		for _, p := range r.Parked {
+			table.Row(strconv.Itoa(p.Count), p.Subscriber, p.Topic, text.Shortened(p.Reason))
+		}
+		section(table.Lines()...)
+	}
+	findings := []string{"no findings"}
+	if len(r.Findings) > 0 {
+		findings[0] = text.Counted(len(r.Findings), "finding:", "findings:")
+	}
+	for _, f := range r.Findings {
+		findings = append(findings, "  "+f.Kind+": "+strings.ReplaceAll(f.Text, "\n", "\n    "))
+	}
+	section(findings...)
+	if r.Cause != nil {
+		section(strings.TrimSpace("cause: " + r.Cause.Text + "\n  " + r.Cause.Repeat))
+	}
+	section("repeat the run with:", "  "+r.Repeat)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func failureRows(table *text.Table, head []string, failed []Failure) {
+	if len(failed) == 0 {
+		table.Row(append(head, "0", text.Dash, text.Dash, text.Dash)...)
+	}
+	for _, f := range failed {
+		call := f.Call
+		if f.Caller != "" {
+			call = f.Caller + " → " + call
+		}
+		table.Row(append(head, strconv.Itoa(f.Count), f.Route, fmt.Sprintf("%d %s", f.Status, f.Code), cmp.Or(call, text.Dash))...)
+		head = make([]string, len(head))
+	}
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
+
+// byKind counts the targets of each kind of fault, of which a program may have dozens.
+func byKind(faults []string) string {
+	var parts []string
+	for _, kind := range kinds {
+		var targets []string
+		for _, f := range faults {
+			if target, ok := strings.CutPrefix(f, kind+":"); ok {
+				targets = append(targets, target)
+			}
+		}
+		if len(targets) > 3 {
+			parts = append(parts, fmt.Sprintf("%s of %d handlers", kind, len(targets)))
+		} else if len(targets) > 0 {
+			parts = append(parts, kind+" of "+strings.Join(targets, ", "))
+		}
+	}
+	return strings.Join(parts, "; ")
+}

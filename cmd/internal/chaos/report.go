@@ -1,0 +1,96 @@
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Report is the result of a run. `holon chaos -o json` prints it.
+type Report struct {
+	Seed uint64 `json:"seed"`
+	// Nodes has the modules of each node, the gateway's node first.
+	Nodes [][]string `json:"nodes"`
+	// Rounds is how often the command ran.
+	Rounds int `json:"rounds"`
+	// Inside are the faults that acted inside the nodes for the whole run.
+	Inside []string `json:"inside"`
+	// Faults are the other faults, in their order. Calm are the failures of requests that met none of them.
+	Faults []Outage  `json:"faults"`
+	Calm   []Failure `json:"calm"`
+	// Untried are the faults of the plan for which the run was too short.
+	Untried  []string  `json:"untried"`
+	Parked   []Parked  `json:"parked"`
+	Findings []Finding `json:"findings"`
+	// Cause is set if the run was narrowed down.
+	Cause *Cause `json:"cause,omitempty"`
+	// Repeat is the command line that repeats the run.
+	Repeat string `json:"repeat"`
+}
+
+// Outage is one fault and the requests that failed under it.
+type Outage struct {
+	// Fault is as --faults takes it, such as kill:order.
+	Fault string `json:"fault"`
+	// At counts from the start of the command. Lasted includes the time that the nodes took to recover.
+	At     time.Duration `json:"at_ns"`
+	Lasted time.Duration `json:"lasted_ns"`
+	Failed []Failure     `json:"failed"`
+}
+
+// Failure counts the requests of a route that failed in the same way.
+type Failure struct {
+	// Route is a method and a pattern, such as "POST /orders".
+	Route  string `json:"route"`
+	Status int    `json:"status"`
+	Code   string `json:"code"`
+	// Call is the innermost call that failed, and Caller the module that made it.
+	Call   string `json:"call,omitempty"`
+	Caller string `json:"caller,omitempty"`
+	Count  int    `json:"count"`
+}
+
+// Parked counts the parked events of a subscriber. Reason is that of the newest.
+type Parked struct {
+	Subscriber string `json:"subscriber"`
+	Topic      string `json:"topic"`
+	Reason     string `json:"reason"`
+	Count      int    `json:"count"`
+}
+
+// Finding is a defect of the program. Any finding fails the run.
+type Finding struct {
+	// Kind is one of the constants below. Subject is the subscriber, node, route, method or module that it is about.
+	Kind    string `json:"kind"`
+	Subject string `json:"subject,omitempty"`
+	Text    string `json:"text"`
+}
+
+// The kinds of findings.
+const (
+	commandFailed = "command"
+	checkFailed   = "check"
+	eventsParked  = "parked"
+	backlogStays  = "backlog"
+	nodeFailed    = "node"
+	routeFailed   = "error"
+	callLoop      = "loop"
+	callCycle     = "cycle"
+	needlessNeed  = "dependency"
+)
+
+// Cause is the smallest set of faults with which the failure came again.
+type Cause struct {
+	// Faults is as --faults takes it: "none", "restart:payment", or "" if no single kind of fault brought the failure back.
+	Faults string `json:"faults"`
+	Text   string `json:"text"`
+	// Repeat is the command line of that shorter run.
+	Repeat string `json:"repeat,omitempty"`
+}
+
+// add records a finding, unless there is one of this kind about the subject.
+func (r *Report) add(kind, subject, format string, args ...any) {
+	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
+		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
+	}
+}

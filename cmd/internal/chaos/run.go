@@ -1,0 +1,198 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/fleet"
+	"holon/cmd/internal/inside"
+	"holon/transport/wake"
+)
+
+// run is one run on fresh nodes. Options.Log gets its progress and the output of the commands.
+type run struct {
+	Options
+	nodes    placement
+	settings *fleet.Settings
+	faults   []fault
+
+	fleet *fleet.Fleet
+	began time.Time
+	// outages are the faults so far.
+	outages []Outage
+	// idle says that the nodes got no request and announced no event.
+	idle bool
+}
+
+// make starts the nodes, makes the run, and removes the nodes.
+func (r *run) make(ctx context.Context) (report Report, err error) {
+	within := names(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInside() }))
+	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Calm: []Failure{}, Untried: []string{}, Parked: []Parked{}, Findings: []Finding{}}
+	r.outages = []Outage{}
+	r.fleet, err = fleet.New(fleet.Options{
+		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.nodes, Links: true, RTT: r.RTT, Args: []string{inside.Arg(r.Seed, within)},
+	})
+	if err != nil {
+		return report, err
+	}
+	defer func() { err = errors.Join(err, r.fleet.Close()) }()
+	if err := r.fleet.Start(ctx); err != nil {
+		return report, err
+	}
+	if err := awaitNodes(ctx, r.targets()); err != nil {
+		return report, err
+	}
+	failed := &failures{gateway: r.fleet.Edge()}
+	err = r.watching(ctx, failed, func(ctx context.Context) error { return r.exercise(ctx, &report) })
+	broken, isBroken := errors.AsType[*nodeError](err)
+	if isBroken && ctx.Err() == nil {
+		report.add(nodeFailed, broken.node, "%v", broken)
+	} else if err != nil {
+		return report, err
+	}
+	report.Faults = r.outages
+	for _, f := range r.faults {
+		if !f.isInside() && !slices.ContainsFunc(r.outages, func(o Outage) bool { return o.Fault == f.String() }) {
+			report.Untried = append(report.Untried, f.String())
+		}
+	}
+	j, events := judge{modules: r.Program.Modules, optional: r.Optional, began: r.began}, admin.EventList{}
+	edge := r.fleet.Edge()
+	if err := errors.Join(failed.look(ctx), edge.Look(ctx, "/meter", &j.meter), edge.Look(ctx, "/events/cluster?limit=1", &events)); err != nil && !isBroken {
+		return report, err
+	}
+	j.write(&report, failed.all)
+	r.idle = len(j.meter.Routes)+len(events.Items) == 0
+	return report, nil
+}
+
+// watching collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
+func (r *run) watching(ctx context.Context, failed *failures, work func(context.Context) error) error {
+	ctx, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		wake.Every(ctx, 2*pollEvery, func(ctx context.Context) {
+			_ = failed.look(ctx) // the next look makes up for it, and the last one is checked
+			if len(r.fleet.Crashes()) > 0 {
+				stop()
+			}
+		})
+	})
+	err := work(ctx)
+	stop()
+	watcher.Wait()
+	if crashes := r.fleet.Crashes(); len(crashes) > 0 {
+		return &nodeError{crashes[0].Node, fmt.Sprintf("ended by itself (%s); its log ends with:\n%s", crashes[0].How, crashes[0].Log)}
+	}
+	return err
+}
+
+// exercise runs the load under the faults, waits for events, and runs the checks.
+func (r *run) exercise(ctx context.Context, report *Report) error {
+	own, err := newCommands(r.Options, r.fleet)
+	if err != nil {
+		return err
+	}
+	var l load = own
+	if len(r.Command) == 0 {
+		if l, err = newCustomers(ctx, r.fleet); err != nil {
+			return err
+		}
+	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	open, shut := context.WithCancel(ctx) // the end of the load ends the faults, and the end of the faults ends the load
+	var injecting sync.WaitGroup
+	r.began = time.Now()
+	injecting.Go(func() {
+		defer shut()
+		if err := r.inject(ctx, open); err != nil {
+			abort(err)
+		}
+	})
+	err = l.drive(ctx, open, report)
+	shut()
+	injecting.Wait()
+	if err != nil || ctx.Err() != nil {
+		return errors.Join(context.Cause(ctx), err)
+	}
+	r.say("waiting for events, then checking")
+	if err := settleEvents(ctx, r.targets(), report); err != nil {
+		return err
+	}
+	if l != load(own) {
+		err = l.check(ctx, report)
+	}
+	return errors.Join(err, own.check(ctx, report))
+}
+
+// inject follows the plan until it is over or open ends. It leaves all nodes ready.
+func (r *run) inject(ctx, open context.Context) error {
+	left := r.For
+	for s := range plan(r.Seed, slices.DeleteFunc(slices.Clone(r.faults), fault.isInside), r.For) {
+		if !sleep(open, s.calm) {
+			return nil
+		}
+		left -= s.calm + s.lasts
+		o := Outage{Fault: s.String(), At: time.Since(r.began), Failed: []Failure{}}
+		r.say(o.Fault)
+		err := r.strike(ctx, open, s)
+		if err == nil {
+			err = awaitNodes(ctx, r.targets())
+		}
+		o.Lasted = time.Since(r.began) - o.At
+		if r.outages = append(r.outages, o); err != nil {
+			return err
+		}
+	}
+	if r.For == 0 {
+		<-open.Done()
+	}
+	sleep(open, left)
+	return nil
+}
+
+// strike makes one fault, waits for its end, and heals it.
+func (r *run) strike(ctx, open context.Context, s step) (err error) {
+	first, second, _ := strings.Cut(s.target, "/")
+	a, b := r.fleet.Node(first), r.fleet.Node(second)
+	switch s.kind {
+	case restart:
+		err = a.Stop(ctx)
+	case kill:
+		a.Kill()
+	case freeze:
+		err = a.Freeze()
+	case cut:
+		r.fleet.Cut(a, b)
+	case delay:
+		r.fleet.Delay(a, b, r.RTT+s.rtt)
+	}
+	sleep(open, s.lasts)
+	r.fleet.Heal()
+	if err = errors.Join(err, a.Thaw(), ctx.Err()); err == nil && (s.kind == restart || s.kind == kill) {
+		err = a.Start(ctx)
+	}
+	if err != nil {
+		return &nodeError{a.Name, fmt.Sprintf("failed at %s: %v", s.fault, err)}
+	}
+	return nil
+}
+
+func (r *run) targets() (all []admin.Target) {
+	for _, n := range r.fleet.Nodes {
+		t, _ := n.Target()
+		all = append(all, t)
+	}
+	return all
+}
+
+func (r *run) say(what string) {
+	fmt.Fprintf(r.Log, "chaos %6s  %s\n", seconds(time.Since(r.began)), what)
+}
