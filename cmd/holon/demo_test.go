@@ -153,15 +153,20 @@ func TestDemo(t *testing.T) {
 	d.nothingLeft()
 }
 
-// TestDemoThatIsKilled holds that its nodes do not outlive it. Nobody is left to remove the files.
+// TestDemoThatIsKilled holds that neither its nodes, of which one is frozen, nor its files outlive it.
 func TestDemoThatIsKilled(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	d := piped(t)
 	require.Len(t, d.nodes(), 3)
+	require.NoError(t, syscall.Kill(d.nodes()["order"], syscall.SIGSTOP))
 	d.kill()
 	d.noNodes()
+	require.Eventually(t, func() bool {
+		left, err := os.ReadDir(d.tmp)
+		return err == nil && len(left) == 0
+	}, 30*time.Second, 10*time.Millisecond, "files are left")
 }
 
 // TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.

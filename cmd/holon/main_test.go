@@ -13,6 +13,7 @@ import (
 	"holon/cluster/clustertest"
 	"holon/cmd/holon/testdata/calc"
 	"holon/cmd/internal/command"
+	nodefleet "holon/cmd/internal/fleet"
 	"holon/cmd/internal/program"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -50,6 +51,9 @@ func TestMain(m *testing.M) {
 			os.Exit(complain(err))
 		}
 		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == nodefleet.NodeCommand && filepath.Ext(os.Args[0]) == ".test" { // a test has started a fleet
+		runAs(tested)()
 	}
 	// Under the name holon this test binary is the program, for scripts and for the tests that start processes.
 	crowded := tested

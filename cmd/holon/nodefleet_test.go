@@ -1,0 +1,155 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	nodefleet "holon/cmd/internal/fleet"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// startNodeFleet starts nodes of this test binary. The test may call end before its cleanup does.
+func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, apart ...string) (f *nodefleet.Fleet, end func() error) {
+	t.Helper()
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	var err error
+	o.Program, o.Env = tested, append(cleanEnv(), o.Env...)
+	o.Placement, err = tested.Apart(apart)
+	require.NoError(t, err)
+	o.Settings, err = nodefleet.LoadSettings(tested, from)
+	require.NoError(t, err)
+	f, err = nodefleet.New(o)
+	require.NoError(t, err)
+	end = sync.OnceValue(f.Close)
+	t.Cleanup(func() { require.NoError(t, end()) })
+	require.NoError(t, f.Start(t.Context()))
+	return f, end
+}
+
+func pidOf(t *testing.T, n *nodefleet.Node) int {
+	t.Helper()
+	target, ready := n.Target()
+	require.True(t, ready, "node %s", n.Name)
+	return target.Pid
+}
+
+// TestFleetFaults gives the nodes a file and variables with which they would not start, and then does everything to them that a fleet can.
+func TestFleetFaults(t *testing.T) {
+	t.Parallel()
+	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
+	f, end := startNodeFleet(t, nodefleet.Options{Links: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.Sources{File: file}, "user,order")
+	edge, other := f.Node("gateway"), f.Node("user")
+	require.Equal(t, []string{"edge", "order-user"}, []string{edge.Name, other.Name})
+	sees := func(n *nodefleet.Node) bool {
+		var l admin.MemberList
+		target, _ := n.Target()
+		require.NoError(t, target.Look(t.Context(), "/members", &l))
+		return len(slices.DeleteFunc(l.Nodes, func(m admin.ClusterNode) bool { return m.Node == n.Name || m.State != "ready" })) == 1
+	}
+	eventually := func(what string, holds func() bool) {
+		t.Helper()
+		require.Eventually(t, holds, time.Minute, 50*time.Millisecond, what)
+	}
+	// signIn makes one call from the gateway to user, which refuses it. It returns how long that took.
+	client := &person{t: t, url: f.URL()}
+	signIn := func() time.Duration {
+		began := time.Now()
+		client.ask(401, "POST", "/sessions", `{"email":"nobody@example.com","password":"not the password"}`)
+		return time.Since(began)
+	}
+	signIn()
+
+	const rtt = 300 * time.Millisecond
+	f.Delay(other, edge, rtt)
+	eventually("a call is delayed", func() bool { return signIn() >= rtt })
+	f.Cut(edge, other)
+	eventually("gossip is cut both ways", func() bool { return !sees(edge) && !sees(other) })
+	f.Heal()
+	eventually("the nodes find each other again", func() bool { return sees(edge) && sees(other) })
+	signIn()
+
+	require.NoError(t, other.Freeze())
+	require.NoError(t, other.Stop(t.Context()), "a frozen node can stop")
+	require.NoError(t, other.Start(t.Context()))
+	require.True(t, other.Kill())
+	require.False(t, other.Kill())
+	require.NoError(t, other.Start(t.Context()))
+	signIn()
+	require.Empty(t, f.Crashes())
+
+	require.NoError(t, syscall.Kill(pidOf(t, other), syscall.SIGKILL))
+	require.Equal(t, "signal: killed", other.Wait())
+	require.Len(t, f.Crashes(), 1)
+	require.Equal(t, other.Name, f.Crashes()[0].Node)
+
+	pid := pidOf(t, edge)
+	require.NoError(t, edge.Freeze())
+	require.NoError(t, end())
+	require.False(t, admin.Runs(pid))
+	require.NoDirExists(t, f.Dir)
+}
+
+// TestFleetOnADatabase also runs commands beside the node, to save a start.
+func TestFleetOnADatabase(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	db, err := pgx.Connect(t.Context(), address)
+	require.NoError(t, err)
+	defer db.Close(t.Context())
+	_, err = db.Exec(t.Context(), `CREATE SCHEMA "shop_user"`)
+	require.NoError(t, err)
+	schemas := func() (names string) {
+		require.NoError(t, db.QueryRow(t.Context(), `SELECT string_agg(nspname, ' ' ORDER BY nspname) FROM pg_namespace WHERE nspname LIKE 'shop%'`).Scan(&names))
+		return names
+	}
+	file := settingsFile(t, "database: "+strconv.Quote(address)+"\ndatabase_prefix: shop_\n")
+	f, end := startNodeFleet(t, nodefleet.Options{Env: []string{"HOLON_ADMIN=not an address"}}, nodefleet.Sources{File: file, Use: []string{"database"}}, "none")
+	require.Regexp(t, `^shop_chaos_\w{8}_order shop_chaos_\w{8}_user shop_user$`, schemas())
+
+	var out strings.Builder
+	require.NoError(t, f.Run(t.Context(), []string{binary, "members"}, nil, &out, &out), &out)
+	require.Contains(t, out.String(), "edge")
+	var failed *exec.ExitError
+	require.ErrorAs(t, f.Run(t.Context(), []string{"sh", "-c", "exit $CODE"}, []string{"CODE=3"}, nil, nil), &failed)
+	require.Equal(t, 3, failed.ExitCode())
+
+	// The command's child ignores SIGTERM, and holds the pipe open for as long as it lives.
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	read, write, err := os.Pipe()
+	require.NoError(t, err)
+	defer read.Close()
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer write.Close()
+		_ = f.Run(ctx, []string{"sh", "-c", `(trap '' TERM; echo "$TMPDIR"; exec sleep 600) & wait`}, nil, write, nil)
+	})
+	tmp, err := bufio.NewReader(read).ReadString('\n')
+	require.NoError(t, err)
+	require.Contains(t, tmp, f.Dir)
+	cancel()
+	running.Wait()
+	require.NoError(t, read.SetReadDeadline(time.Now().Add(time.Minute)))
+	_, err = io.ReadAll(read)
+	require.NoError(t, err, "the child is left")
+
+	require.NoError(t, end())
+	require.Equal(t, "shop_user", schemas())
+}
