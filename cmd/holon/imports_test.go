@@ -96,10 +96,11 @@ var rules = []rule{
 	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
 	internal("procgroup", "", "dev and the fleet share it"),
 	internal("fleet", "admin exit procgroup program settings", "it runs nodes as processes, for demo and chaos alike"),
+	internal("meter", "admin", "it is computed from the trees of calls alone"),
 	internal("runs", "", "restarts and moves share it"),
 	internal("inside", "", "its faults are middleware, and need only the modules"),
 	internal("handover", "admin exit moves readiness runs settings telemetry text", "the admin API and the node drive it, not the other way round"),
-	internal("adminapi", "admin console folder handover ports pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
+	internal("adminapi", "admin console folder handover meter ports pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"holon/cluster/clustertest"
 	"holon/cmd/holon/testdata/calc"
+	"holon/cmd/holon/testdata/shapes"
 	"holon/cmd/internal/command"
 	nodefleet "holon/cmd/internal/fleet"
 	"holon/cmd/internal/program"
@@ -62,6 +63,7 @@ func TestMain(m *testing.M) {
 		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()), "holon-live": runAs(withLive()), "holon-calc": func() { os.Exit(calc.Main()) },
 		"holon-as-listed": runAs(program.Program{Name: "holon", Modules: all(), Brokers: brokers()}), "holon-of-secrets": runAs(programOfSecrets()),
 		"holon-stepping":  runStepping,
+		"shapes":          func() { os.Exit(shapes.Main()) },
 		"blog":            func() { os.Exit(blog().Main()) },
 		"shop-with-hooks": runAs(withHooks()), "shop-with-export": runAs(withExport()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
 }

@@ -85,6 +85,7 @@ func TestAgentLooks(t *testing.T) {
 	require.Contains(t, a.told("why_not_ready", map[string]any{"name": "order"}), "order is ready")
 	require.Contains(t, a.told("why_not_ready", map[string]any{"name": "nothing"}), "NOT READY", "an answer, not a failure")
 
+	require.Contains(t, a.told("meter", map[string]any{"apart": "order", "rtt": "5ms"}), "| order, with a round trip of 5ms")
 	refused := a.told("requests", map[string]any{"refused": true, "limit": 5, "route": ""})
 	require.Contains(t, refused, "/orders")
 	fields := strings.Fields(refused)
@@ -132,7 +133,7 @@ func TestAgentActs(t *testing.T) {
 	defer a.leave()
 	tools, err := a.session.ListTools(t.Context(), nil)
 	require.NoError(t, err)
-	require.Len(t, tools.Tools, 15)
+	require.Len(t, tools.Tools, 16)
 	require.Contains(t, a.told("drain", map[string]any{"node": "n1", "dry-run": true}), "would still serve")
 	require.Contains(t, a.told("drain", map[string]any{"node": "n1"}), "is draining")
 	require.Contains(t, a.told("undrain", map[string]any{"node": "n1"}), "back in service")

@@ -1,8 +1,15 @@
 package admin
 
-import (
-	"time"
+import "time"
+
+// The round-trip time of a forecast, unless one is named, and its limit.
+const (
+	DefaultRTT = time.Millisecond
+	MaxRTT     = 10 * time.Second
 )
+
+// BadForecast is the code of the problem for a placement or a round-trip time that is not valid.
+const BadForecast = "bad_forecast"
 
 // Meter is what GET /meter answers and `holon meter -o json` prints: what the latest requests of each route have called, on all gateways.
 //
@@ -35,9 +42,9 @@ type MeterRoute struct {
 	Route string `json:"route"`
 	// Module is the module that has the route.
 	Module string `json:"module,omitempty"`
-	// Requests is how many requests the figures are of. Failing says that all of them failed.
-	Requests int  `json:"requests"`
-	Failing  bool `json:"failing,omitempty"`
+	// Requests counts all requests since the gateways started. Failing says that every measured one failed.
+	Requests uint64 `json:"requests"`
+	Failing  bool   `json:"failing,omitempty"`
 	// Calls counts the calls between modules of a request, and InARow the longest chain of calls that wait for each other.
 	Calls  MeterCount `json:"calls"`
 	InARow MeterCount `json:"in_a_row"`

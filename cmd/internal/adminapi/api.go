@@ -55,6 +55,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("GET /cluster", told(a.Cluster.listStatuses))
 	mux.HandleFunc("GET /pulse", told(a.Pulse.ServeMap))
 	mux.HandleFunc("GET /pulse/feed", a.Pulse.ServeFeed)
+	mux.HandleFunc("GET /meter", told(a.readMeter))
 	mux.HandleFunc("GET /catalogue", told(a.Registry.readCatalogue))
 	mux.HandleFunc("POST /registry/release", a.Auth.verb("registry release", a.Registry.releaseVerb))
 	mux.HandleFunc("GET /schedules", told(a.Schedules.listSchedules))

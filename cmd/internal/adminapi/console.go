@@ -100,7 +100,7 @@ func listPaths(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, []string{
-		"/console/", "/status", "/members", "/candidates", "/cluster", "/pulse", "/requests", "/routes", "/canary", "/catalogue", "/events", "/schedules",
+		"/console/", "/status", "/members", "/candidates", "/cluster", "/pulse", "/requests", "/meter", "/routes", "/canary", "/catalogue", "/events", "/schedules",
 		"/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
 	})
 }

@@ -21,6 +21,7 @@ import (
 // mountDesks adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
 func (a *API) mountDesks(mux *http.ServeMux) {
 	mux.HandleFunc("GET /requests", told(a.Gateway.listRequests))
+	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
 	mux.HandleFunc("GET /routes", told(a.Gateway.listRoutes))
 	mux.HandleFunc("GET /routes/match", told(a.Gateway.matchRoute))
 	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
@@ -51,7 +52,7 @@ func (a *API) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (a
 	a.mountDesks(mux)
 	if _, known := mux.Handler(req); known == "" {
 		return admin.DeskReply{}, status.New(status.NotFound, "",
-			"%s /requests, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.DeskPaths, r.Method, r.Path)
+			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.DeskPaths, r.Method, r.Path)
 	}
 	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
 	mux.ServeHTTP(answer, req)
@@ -129,6 +130,12 @@ func (a *API) askDesk(ctx context.Context, name string, ask admin.DeskRequest, t
 		}
 	}
 	return a.Fellows.Desk(ctx, name, ask)
+}
+
+// tooOld reports whether another node failed a request because its release does not know the path.
+func tooOld(err error) bool {
+	e := status.From(err)
+	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.DeskPaths))
 }
 
 // aboutNode adds to the failure of a call to another node where its state can be seen.

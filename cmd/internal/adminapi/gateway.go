@@ -20,7 +20,8 @@ import (
 // GatewayHandler shows and reloads the routes of a node's gateway, lists its requests and sends test requests.
 type GatewayHandler struct {
 	Settings *settings.Settings
-	// Routes and Recorder are nil without a gateway.
+	// API, Routes and Recorder are nil without a gateway.
+	API      *web.API
 	Routes   *gatewayfx.Routes
 	Recorder *web.Recorder
 	Guards   *balance.Guards

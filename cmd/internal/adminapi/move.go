@@ -219,7 +219,7 @@ func (m mover) post(ctx context.Context, node, path string, in, out any) error {
 func (m mover) ask(ctx context.Context, node string, r admin.DeskRequest, out any) error {
 	r.By = m.by
 	reply, err := m.api.desk(ctx, node, r, r.Method != http.MethodGet)
-	if e := status.From(err); e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.DeskPaths)) {
+	if tooOld(err) {
 		return handover.TooOld(node)
 	}
 	if err != nil {

@@ -57,6 +57,13 @@ var tools = []tool{
 		flags: []string{"failed", "slow", "refused", "route", "limit"},
 	},
 	{
+		name: "meter", title: "Calls of each route", verb: []string{"meter"}, module: "gateway",
+		about: "Show for each route how many calls between modules its latest requests made, which modules it needs, and its time if they ran on other " +
+			"nodes. It names calls in a loop, with file and line, and cycles between modules. Use it after you have changed how modules call each other.",
+		args:  []argument{{name: "route", about: "a route such as GET /orders/{id}, to see its tree of calls; leave it out for all routes"}},
+		flags: []string{"apart", "rtt"},
+	},
+	{
 		name: "events", title: "Events and their deliveries", verb: []string{"events", "ls"},
 		about: "List events that modules have announced, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
 			"begins with how many deliveries each subscriber waits for, why an outlet (the subscriber outlet.NAME) cannot send to its broker, and the state of " +

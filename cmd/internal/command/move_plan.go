@@ -76,6 +76,7 @@ func writePlan(w io.Writer, r moveReport, command string) error {
 		if err := t.Print(w); err != nil {
 			return err
 		}
+		fmt.Fprintf(w, "forecast each route's time with: holon meter --apart %s --rtt 1ms\n", r.Module)
 	}
 	_, err := fmt.Fprintf(w, "\nnothing has changed\n  → %s\n", command)
 	return err

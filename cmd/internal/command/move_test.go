@@ -55,6 +55,7 @@ gateway → order         calls   20/s   crosses the network
 order → user            calls   -      no longer crosses the network
 order ⇢ user.orders     events  9.5/s  no longer crosses the network
 user ⇢ order.customers  events  -      no longer crosses the network
+forecast each route's time with: holon meter --apart order --rtt 1ms
 
 nothing has changed
   → holon move order --to b

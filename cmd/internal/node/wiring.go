@@ -133,7 +133,7 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Brokers: n.modules.Brokers,
 			Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
 		},
-		Gateway:   &adminapi.GatewayHandler{Settings: s, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
+		Gateway:   &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
 		Level:     &adminapi.LevelHandler{Level: n.level},
 		Moves:     n.moves,
 		Registry:  services,

@@ -1,0 +1,79 @@
+package meter
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/admin"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// graph has the calls between modules, by caller and owner.
+type graph map[string]map[string]example
+
+// example is the first call that was seen from one module to another.
+type example struct{ method, route string }
+
+func (g graph) add(route string, samples []web.Sample) {
+	for _, s := range samples {
+		walk(s.Tree, func(b contract.Branch) bool {
+			from, to := string(b.Caller), b.Module()
+			if g[from] == nil {
+				g[from] = make(map[string]example)
+			}
+			if _, known := g[from][to]; !known && from != to {
+				g[from][to] = example{b.Method, route}
+			}
+			return true
+		})
+	}
+}
+
+// cycles returns the shortest ring through each call that is on one. Longer rings over the same calls would say nothing new.
+func (g graph) cycles() []admin.MeterCycle {
+	var rings [][]string
+	for from, owners := range g {
+		for to := range owners {
+			if ring := g.path(to, from); ring != nil {
+				first := slices.Index(ring, slices.Min(ring))
+				rings = append(rings, slices.Concat(ring[first:], ring[:first]))
+			}
+		}
+	}
+	slices.SortFunc(rings, slices.Compare)
+	out := []admin.MeterCycle{}
+	for _, ring := range slices.CompactFunc(rings, slices.Equal) {
+		c := admin.MeterCycle{Modules: ring, Advice: "These modules depend on each other to be up. Replace one of the calls with an event, or keep the modules on one node."}
+		var steps []string
+		for i, from := range ring {
+			call := g[from][ring[(i+1)%len(ring)]]
+			c.Calls, c.Routes = append(c.Calls, admin.MeterEdge{Caller: from, Method: call.method}), append(c.Routes, call.route)
+			steps = append(steps, fmt.Sprintf("%s calls %s in %s", from, call.method, call.route))
+		}
+		c.Routes = slices.Compact(slices.Sorted(slices.Values(c.Routes)))
+		c.Text = fmt.Sprintf("%s → %s: %s", strings.Join(ring, " → "), ring[0], strings.Join(steps, ", and "))
+		out = append(out, c)
+	}
+	return out
+}
+
+// path returns the modules on a shortest way from one to another, both included, or nil.
+func (g graph) path(from, to string) []string {
+	seen := map[string]bool{from: true}
+	for queue := [][]string{{from}}; len(queue) > 0; queue = queue[1:] {
+		way := queue[0]
+		last := way[len(way)-1]
+		if last == to {
+			return way
+		}
+		for _, next := range slices.Sorted(maps.Keys(g[last])) {
+			if !seen[next] {
+				seen[next], queue = true, append(queue, append(slices.Clip(way), next))
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package meter
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"holon/cmd/internal/admin"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// loopFrom is how many calls of one method within one call count as a loop.
+const loopFrom = 5
+
+// loops returns the longest loop of each caller and method in the requests of a route.
+func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
+	longest := make(map[admin.MeterEdge]admin.MeterLoop)
+	var search func(contract.Tree)
+	search = func(t contract.Tree) {
+		rows := make(map[admin.MeterEdge][]contract.Branch)
+		for _, b := range t.Calls {
+			rows[edgeOf(b)] = append(rows[edgeOf(b)], b)
+			search(b.Inside)
+		}
+		for edge, calls := range rows {
+			l := admin.MeterLoop{Route: route, MeterEdge: edge, Site: calls[len(calls)/2].Site}
+			for i, b := range calls {
+				l.Times += 1 + b.Again
+				l.Parallel = l.Parallel || i > 0 && !b.WaitsFor(calls[i-1])
+			}
+			if l.Times >= loopFrom && l.Times > longest[edge].Times {
+				longest[edge] = l
+			}
+		}
+	}
+	for _, s := range samples {
+		search(s.Tree)
+	}
+	for _, edge := range slices.SortedFunc(maps.Keys(longest), byName) {
+		l := longest[edge]
+		how, cost := "in a row", "Between nodes, each call adds a round trip."
+		if l.Parallel {
+			how, cost = "in parallel", "Between nodes, each call is a message, and the slowest one sets the time."
+		}
+		l.Text = fmt.Sprintf("in %s, %s calls %s up to %d times %s", route, l.Caller, l.Method, l.Times, how)
+		if l.Site != "" {
+			l.Text += " (" + l.Site + ")"
+		}
+		l.Advice = cost + " Call a method that takes all the items at once, or keep a copy of the data that events update."
+		out = append(out, l)
+	}
+	return out
+}

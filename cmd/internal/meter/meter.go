@@ -1,0 +1,141 @@
+// Package meter reads the trees of calls that gateways keep for each route. It says what a route needs, finds calls in a loop and cycles
+// between modules, and forecasts a route's time with the modules on other nodes.
+package meter
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// Read analyses the samples of all gateways.
+func Read(samples []web.RouteSamples, p Plan, trees bool) admin.Meter {
+	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, Crossing: crossing, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
+	calls := make(graph)
+	for _, r := range merge(samples) {
+		route := summarize(r, p)
+		if trees {
+			route.Tree = lines(nil, r.Largest.Tree, 0, 0, p)
+		}
+		all := slices.Concat(r.Good, r.Failed, []web.Sample{r.Largest})
+		calls.add(route.Route, all)
+		m.Routes, m.Loops = append(m.Routes, route), append(m.Loops, loops(route.Route, all)...)
+	}
+	m.Cycles = calls.cycles()
+	return m
+}
+
+// merge joins what several gateways have of one route, and sorts the routes.
+func merge(samples []web.RouteSamples) (out []web.RouteSamples) {
+	order := func(a, b web.RouteSamples) int {
+		return cmp.Or(strings.Compare(a.Route, b.Route), strings.Compare(a.Method, b.Method))
+	}
+	for _, r := range slices.SortedFunc(slices.Values(samples), order) {
+		if len(out) == 0 || order(out[len(out)-1], r) != 0 {
+			out = append(out, r)
+			continue
+		}
+		same := &out[len(out)-1]
+		same.Requests += r.Requests
+		same.Good, same.Failed = slices.Concat(same.Good, r.Good), slices.Concat(same.Failed, r.Failed)
+		if r.Largest.Tree.Count() > same.Largest.Tree.Count() {
+			same.Largest = r.Largest
+		}
+	}
+	return out
+}
+
+func summarize(r web.RouteSamples, p Plan) admin.MeterRoute {
+	out := admin.MeterRoute{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
+	latest := r.Good
+	if out.Failing {
+		latest = r.Failed
+	}
+	all := append(slices.Clip(latest), r.Largest)
+	count := func(of func(contract.Tree) int) (n admin.MeterCount) {
+		for _, s := range all {
+			n.Most = max(n.Most, of(s.Tree))
+		}
+		n.Median = median(latest, func(s web.Sample) int { return of(s.Tree) })
+		return n
+	}
+	out.Calls, out.InARow = count(contract.Tree.Count), count(contract.Tree.Depth)
+	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
+	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.added(s.Tree), 0) })
+
+	unseen := make(map[string]bool)
+	for _, s := range latest {
+		walk(s.Tree, func(b contract.Branch) bool {
+			if b.Unseen && b.Code == "ok" { // a node that fails may not respond at all
+				unseen[b.Module()] = true
+			}
+			return true
+		})
+	}
+	out.Unseen = slices.Sorted(maps.Keys(unseen))
+	if good(r.Largest) {
+		latest = all
+	}
+	out.Needs = needs(latest)
+	return out
+}
+
+func good(s web.Sample) bool { return s.Status < http.StatusBadRequest }
+
+func median[T cmp.Ordered](samples []web.Sample, of func(web.Sample) T) (middle T) {
+	if len(samples) == 0 {
+		return middle
+	}
+	values := make([]T, len(samples))
+	for i, s := range samples {
+		values[i] = of(s)
+	}
+	slices.Sort(values)
+	return values[len(values)/2]
+}
+
+// walk visits the calls of a tree, and those inside a call if visit returns true for it.
+func walk(t contract.Tree, visit func(contract.Branch) bool) {
+	for _, b := range t.Calls {
+		if visit(b) {
+			walk(b.Inside, visit)
+		}
+	}
+}
+
+func edgeOf(b contract.Branch) admin.MeterEdge {
+	return admin.MeterEdge{Caller: string(b.Caller), Method: b.Method}
+}
+
+func byName(a, b admin.MeterEdge) int {
+	return cmp.Or(strings.Compare(a.Caller, b.Caller), strings.Compare(a.Method, b.Method))
+}
+
+// lines appends a tree that starts at offset. A row of calls of one method from one place becomes one line, with the inside of the first.
+func lines(out []admin.MeterCall, t contract.Tree, level int, offset time.Duration, p Plan) []admin.MeterCall {
+	row := 0
+	for i, b := range t.Calls {
+		before := t.Calls[max(i-1, 0)]
+		parallel := i > 0 && !b.WaitsFor(before)
+		if i > 0 && b.Method == before.Method && b.Site == before.Site && b.Code == before.Code {
+			line := &out[row]
+			line.Times += 1 + b.Again
+			line.Took, line.Parallel = max(line.Took, offset+b.Start+b.Took-line.Start), line.Parallel || parallel
+			continue
+		}
+		row = len(out)
+		out = append(out, admin.MeterCall{
+			Level: level, MeterEdge: edgeOf(b), Times: 1 + b.Again, Start: offset + b.Start, Took: b.Took, Code: b.Code,
+			Parallel: parallel, Remote: b.Place == "remote", Crosses: p.crosses(b), Site: b.Site,
+		})
+		out = lines(out, b.Inside, level+1, offset+b.Start+(b.Took-b.Served)/2, p)
+	}
+	return out
+}
