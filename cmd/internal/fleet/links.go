@@ -25,9 +25,10 @@ const (
 // of its directions.
 type Links struct {
 	current atomic.Pointer[version]
-	// open ends with Close.
+	// open ends with Close. mu keeps a late dial from starting a relay after that.
 	open    context.Context
 	close   context.CancelFunc
+	mu      sync.Mutex
 	running sync.WaitGroup
 }
 
@@ -58,6 +59,8 @@ func (l *Links) Follow(in io.Reader) {
 
 // Close ends all connections.
 func (l *Links) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.close()
 	l.running.Wait()
 }
@@ -97,6 +100,11 @@ func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn,
 	socket, err := dial()
 	if err != nil {
 		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open.Err() != nil {
+		return nil, errors.Join(net.ErrClosed, socket.Close())
 	}
 	clock, err := newAlarm()
 	if err != nil {
