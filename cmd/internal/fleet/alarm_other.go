@@ -10,7 +10,7 @@ type alarm struct{}
 func newAlarm() (alarm, error) { return alarm{}, nil }
 
 func (alarm) sleep(d time.Duration) error {
-	time.Sleep(d)
+	<-time.After(d)
 	return nil
 }
 
