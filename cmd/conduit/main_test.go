@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestJourney runs in every way that calls can travel, and on PostgreSQL.
+// TestJourney runs in every way that calls can travel, and on PostgreSQL. No request of it may make more than three calls.
 func TestJourney(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, all(), func(t *testing.T, n *modulestest.Node) {
@@ -26,7 +26,7 @@ func TestJourney(t *testing.T) {
 			if body != "" {
 				r.Body = body
 			}
-			reply := n.Do(t, r)
+			reply := n.DoWithin(t, modulestest.Budget{Calls: 3}, r)
 			return reply.Status, reply.Body
 		}, "")
 	}, modulestest.AlsoOnPostgres())

@@ -43,7 +43,7 @@ func TestDrafts(t *testing.T) {
 		draft, err := notes.Add(modulestest.As(t, ada.ID), note.AddRequest{Title: "Plan", Draft: true})
 		require.NoError(t, err)
 
-		n.Do(t, modulestest.Request{Method: http.MethodGet, Path: fmt.Sprint("/notes/", draft.ID)}).
+		n.DoWithin(t, modulestest.Budget{Calls: 1}, modulestest.Request{Method: http.MethodGet, Path: fmt.Sprint("/notes/", draft.ID)}).
 			Problem(t, http.StatusNotFound, "note_not_found")
 
 		_, err = users.Delete(modulestest.As(t, ada.ID), user.DeleteRequest{ID: ada.ID})

@@ -1,6 +1,7 @@
 package modulestest
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"maps"
@@ -33,8 +34,13 @@ type Reply struct {
 // Do sends a request to the node's public API.
 func (n *Node) Do(t *testing.T, r Request) Reply {
 	t.Helper()
+	return n.do(t.Context(), t, r)
+}
+
+func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
+	t.Helper()
 	require.NotNil(t, n.API, "the gateway is not among the modules")
-	req := httptest.NewRequestWithContext(t.Context(), r.Method, r.Path, body(t, r.Body))
+	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, body(t, r.Body))
 	if r.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -17,7 +17,8 @@ func TestPostOrders(t *testing.T) {
 	eachLate(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		t.Run("201 with the order and where it is", func(t *testing.T) {
-			reply := post(t, n, "/orders", token, "", book)
+			// order asks user only about a customer whose event has not arrived yet.
+			reply := n.DoWithin(t, modulestest.Budget{Calls: 2}, modulestest.Request{Method: http.MethodPost, Path: "/orders", Token: token, Body: book})
 			o := reply.OK(t, http.StatusCreated, orderNames...)
 			require.Equal(t, "/orders/"+o["id"].(string), reply.Header.Get("Location"))
 			require.Empty(t, reply.Header.Values("Idempotent-Replayed"))

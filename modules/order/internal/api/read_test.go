@@ -22,6 +22,12 @@ func TestGetOrder(t *testing.T) {
 				require.Equal(t, o, get(t, n, path, token).OK(t, http.StatusOK, orderNames...))
 			})
 		}
+		t.Run("a customer's reads need no other module", func(t *testing.T) {
+			alone := modulestest.Budget{Calls: 1, Modules: []string{"order"}}
+			for _, path := range []string{path, "/orders"} {
+				require.Equal(t, http.StatusOK, n.DoWithin(t, alone, modulestest.Request{Method: http.MethodGet, Path: path, Token: token}).Status)
+			}
+		})
 		t.Run("404 for another", func(t *testing.T) {
 			get(t, n, path, eve).Problem(t, http.StatusNotFound, "order_not_found")
 			get(t, n, "/orders/x", eve).Problem(t, http.StatusNotFound, "order_not_found")

@@ -17,7 +17,7 @@ func TestPostUsers(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		post := func(t *testing.T, body any) modulestest.Reply {
-			return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/users", Body: body})
+			return n.DoWithin(t, modulestest.Budget{Calls: 1}, modulestest.Request{Method: http.MethodPost, Path: "/users", Body: body})
 		}
 		t.Run("201 with the account and where it is", func(t *testing.T) {
 			reply := post(t, object{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password})

@@ -20,7 +20,7 @@ func TestPostSessions(t *testing.T) {
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		n.SignUp(t, "ada@example.com")
 		post := func(t *testing.T, body any) modulestest.Reply {
-			return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/sessions", Body: body})
+			return n.DoWithin(t, modulestest.Budget{Calls: 1}, modulestest.Request{Method: http.MethodPost, Path: "/sessions", Body: body})
 		}
 		t.Run("201 with a token that nobody keeps", func(t *testing.T) {
 			reply := post(t, object{"email": "Ada@example.com", "password": modulestest.Password})

@@ -1,0 +1,87 @@
+package modulestest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"holon/transport/contract"
+)
+
+// Budget limits the calls between modules that one request makes. The gateway's call of the route's own module counts, as do the calls of
+// an authenticator and a request to a module that is an http.Handler. Events do not count. The zero Budget allows no call.
+type Budget struct {
+	// Calls is the most calls at all levels.
+	Calls int
+	// InARow is the most calls that wait for each other. Calls from different goroutines of a handler count as parallel. 0 sets no limit.
+	InARow int
+	// Modules are the only modules that may be called. nil allows all.
+	Modules []string
+}
+
+// DoWithin is [Node.Do] with a budget. If the request exceeds it, the test fails with the tree of calls, and continues.
+// Check the response too: a refused request may make no call at all.
+func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
+	t.Helper()
+	ctx, journal := contract.WithJournal(t.Context(), time.Now())
+	journal.Measure()
+	reply := n.do(ctx, t, r)
+	tree := journal.Tree()
+	if excess := b.excess(tree); excess != nil {
+		t.Errorf("%s %s exceeds its budget: %s\n%s", r.Method, r.Path, strings.Join(excess, "; "), strings.TrimSpace(outline(tree, "")))
+	}
+	return reply
+}
+
+// excess names each limit that the tree exceeds.
+func (b Budget) excess(tree contract.Tree) (limits []string) {
+	if calls := tree.Count(); calls > b.Calls {
+		limits = append(limits, fmt.Sprintf("Calls is %d, and it made %d", b.Calls, calls))
+	}
+	if depth := tree.Depth(); b.InARow != 0 && depth > b.InARow {
+		limits = append(limits, fmt.Sprintf("InARow is %d, and it made %d in a row", b.InARow, depth))
+	}
+	others := slices.DeleteFunc(tree.Modules(), func(module string) bool { return b.Modules == nil || slices.Contains(b.Modules, module) })
+	if len(others) > 0 {
+		limits = append(limits, fmt.Sprintf("Modules is %v, and it called %s", b.Modules, strings.Join(others, ", ")))
+	}
+	return limits
+}
+
+// outline has a line for each call, with the calls inside it indented below. Equal calls share a line, so that a loop takes one.
+func outline(tree contract.Tree, indent string) string {
+	type entry struct{ call, inside string }
+	var entries []entry
+	times, more := make(map[entry]int), tree.More
+	for _, c := range tree.Calls {
+		e := entry{fmt.Sprintf("%s calls %s", c.Caller, c.Method), outline(c.Inside, indent+"  ")}
+		if c.Site != "" {
+			e.call += " at " + c.Site
+		}
+		if c.Goroutine != 0 {
+			e.call += ", from a goroutine"
+		}
+		if c.Code != "ok" {
+			e.call += ", fails with " + c.Code
+		}
+		if times[e] == 0 {
+			entries = append(entries, e)
+		}
+		times[e] += 1 + c.Again
+		more -= c.Again * (1 + c.Inside.Count())
+	}
+	var text strings.Builder
+	for _, e := range entries {
+		text.WriteString(indent + e.call)
+		if times[e] > 1 {
+			fmt.Fprintf(&text, ", %d times", times[e])
+		}
+		text.WriteString("\n" + e.inside)
+	}
+	if more > 0 {
+		fmt.Fprintf(&text, "%sand %d more\n", indent, more)
+	}
+	return text.String()
+}
