@@ -32,7 +32,7 @@ func TestPlainModuleAnswersUntilItIsWithdrawn(t *testing.T) {
 	modulestest.Each(t, market(), func(t *testing.T, n *modulestest.Node) {
 		id, token := n.SignUp(t, "ada@example.com")
 		items := modulestest.Request{Method: http.MethodGet, Path: "/market/items", Token: token}
-		require.Equal(t, "for "+id, string(n.Do(t, items).Body))
+		require.Equal(t, "for "+id, string(n.DoWithin(t, modulestest.Budget{Calls: 1, Modules: []string{"market"}}, items).Body))
 		n.Withdraw("market")
 		n.Do(t, items).Problem(t, http.StatusServiceUnavailable, "service_unavailable")
 		n.Serve("market")
