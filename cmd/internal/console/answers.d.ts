@@ -1,5 +1,7 @@
 // What a node answers, for editors that check the scripts in static/. No browser loads this file.
 
+type Query = Record<string, string | string[] | number | undefined>
+
 // /pulse
 type Module = {name: string, state: string, home?: boolean}
 type Row = {id: string, nodes: number, state: string, since?: string, why?: string, modules: Module[]}
@@ -12,9 +14,19 @@ type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}
 type Picture = Brokers & {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[]}
 
 // /requests
-type Call = {method: string, place: string, start_ns: number, took_ns: number, code: string}
+type Call = {method: string, caller?: string, place: string, start_ns: number, took_ns: number, code: string}
 type Kept = {time: string, kind: string, method: string, route: string, path: string, status: number, code?: string, why?: string, took_ns: number,
   waited_ns?: number, read_ns?: number, trace_id: string, request_id: string, subject?: string, calls?: Call[], more_calls?: number}
+
+// /meter
+type Count = {median: number, most: number}
+type Branch = {level: number, caller: string, method: string, times: number, start_ns: number, took_ns: number, code: string, parallel?: boolean, remote?: boolean,
+  crosses?: boolean, site?: string}
+type Metered = {route: string, requests: number, failing?: boolean, calls: Count, in_a_row: Count, needs: {module: string, when: string}[], unseen?: string[],
+  took_ns: number, forecast_ns: number, tree?: Branch[]}
+type Finding = {text: string, advice: string}
+type Meter = {placement: string[][], rtt_ns: number, crossing_ns: number, gateways: string[], missing?: {node: string, why: string}[], routes: Metered[],
+  loops: Finding[], cycles: Finding[]}
 
 // /events/cluster
 type Entry = {id: string, node: string, topic: string, key: string, time: string, trace?: string, cause?: string, subscriber?: string, state: string,

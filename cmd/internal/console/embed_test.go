@@ -13,7 +13,7 @@ import (
 
 // maxSize is how large all files that a browser loads may be together, in bytes: they are served as they are, and a page that grows is a
 // page that waits.
-const maxSize = 108_000
+const maxSize = 113_000
 
 // published are the vendored files as their makers published them: lit-html 3.3.3, in the npm package of that name.
 var published = map[string]string{

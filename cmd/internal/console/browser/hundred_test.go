@@ -98,7 +98,7 @@ func desks() map[string]any {
 			},
 			"crowds": []object{{"target": "order", "limit": 64, "in_flight": 12, "queued": 3, "shed": 17}},
 		},
-		"/catalogue": catalogue(now),
+		"/catalogue": catalogue(now), "/meter": metered(),
 	}
 }
 

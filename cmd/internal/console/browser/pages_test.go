@@ -16,6 +16,7 @@ var pages = []struct{ name, address, selector, text string }{
 	{"module", "?at=b%2Forder", "aside", "Called by"},
 	{"requests", "requests", "main", "/orders"},
 	{"request", "requests?trace_id=" + trace, "main", "the longest"},
+	{"meter", "meter", "main", "calls user.get 40 times"},
 	{"events", "events", "main", "Retry 52"},
 	{"event", "events?id=" + event, "main", "Caused by"},
 	{"routes", "routes", "main", "breaker open"},

@@ -54,12 +54,15 @@ export function enter(back) {
   })
 }
 
-/** get asks the node. @param {Record<string, string | number | undefined>} [query] */
-export function get(path, query) {
+/** search is the query of an address, without empty values. A list repeats its name. @param {Query} [query] */
+export function search(query) {
   const q = new URLSearchParams()
-  for (const [name, value] of Object.entries(query || {})) if (value) q.set(name, String(value))
-  return ask(q.size ? `${path}?${q}` : path, { signal: AbortSignal.timeout(30_000) })
+  for (const [name, values] of Object.entries(query || {})) for (const value of [values].flat()) if (value) q.append(name, String(value))
+  return q.size ? `?${q}` : ''
 }
+
+/** get asks the node. @param {Query} [query] */
+export const get = (path, query) => ask(path + search(query), { signal: AbortSignal.timeout(30_000) })
 
 /** desk is where any node answers for what another one knows alone. */
 export const desk = (node, path) => `/nodes/${encodeURIComponent(node)}${path}`

@@ -1,6 +1,6 @@
 // What several pages are made of.
 import { html, nothing, render } from './vendor/lit-html/lit-html.js'
-import { mayChange, order, program } from './node.js'
+import { mayChange, order, program, search } from './node.js'
 
 export const number = n => n >= 9999.5 ? `${Math.round(n / 1000)}k` : n >= 999.5 ? `${(n / 1000).toFixed(1)}k`
   : n >= 9.95 || Number.isInteger(n) ? String(Math.round(n)) : n >= 0.05 ? n.toFixed(1) : '<0.1'
@@ -33,12 +33,8 @@ export function at(time) {
   return html`<time datetime=${time} title=${time}>${today ? '' : `${t.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} `}${t.toLocaleTimeString('en-GB')}</time>`
 }
 
-/** address is that of a page of the console. @param {Record<string, string | undefined>} [query] */
-export function address(page, query) {
-  const q = new URLSearchParams()
-  for (const [name, value] of Object.entries(query || {})) if (value) q.set(name, value)
-  return `#/${page}${q.size ? `?${q}` : ''}`
-}
+/** address is that of a page of the console. @param {Query} [query] */
+export const address = (page, query) => `#/${page}${search(query)}`
 
 /** quoted is a word as a shell takes it. */
 export const quoted = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
@@ -57,6 +53,13 @@ export function command(text) {
 /** columns is the head of a table. A name that ends with > is one of numbers. */
 export const columns = names => html`<thead><tr>${names.split(' | ').map(n =>
   html`<th scope="col" class=${n.endsWith('>') ? 'n' : ''}>${n.replace('>', '')}</th>`)}</tr></thead>`
+
+/** bar is the cell that shows when a call ran within all nanoseconds. A remote call is thicker. */
+export function bar(call, all, remote) {
+  const percent = ns => `${Math.min(100, Math.max(0, ns / all * 100)).toFixed(2)}%`
+  return html`<td class="bar"><svg width="100%" height="16" aria-hidden="true"><line x1="0" y1="8" x2="100%" y2="8"></line><rect class=${call.code === 'ok' ? '' : 'bad'}
+    x=${percent(call.start_ns)} width=${percent(call.took_ns)} y=${remote ? 2 : 5} height=${remote ? 12 : 6} rx="2"></rect></svg></td>`
+}
 
 /** refusal shows what went wrong and what to do. */
 export const refusal = fault => html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${fault.hint}</p>` : nothing}</div>`

@@ -1,7 +1,7 @@
 // Requests that failed, were slow or refused, and where their time went.
 import { desk, gateway, get, mayChange, order } from './node.js'
-import { address, at, columns, command, empty, head, only, quoted, rate, refusal, span, tabs, watched } from './parts.js'
-import { html, nothing, svg } from './vendor/lit-html/lit-html.js'
+import { address, at, bar, columns, command, empty, head, only, quoted, rate, refusal, span, tabs, watched } from './parts.js'
+import { html, nothing } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
 
 /** Clients may name two requests alike. @param {Kept} r */
@@ -100,11 +100,9 @@ function one(r, trace, status) {
 /** calls are those of a request, on a line of time. @param {Kept} r */
 function calls(r) {
   const slowest = longest(r)
-  const percent = ns => `${Math.min(100, Math.max(0, ns / r.took_ns * 100)).toFixed(2)}%`
   return r.calls?.length ? html`<table class="list time">${columns('Call | When | After> | Took> | Answer')}
-    <tbody>${[...r.calls].sort((a, b) => a.start_ns - b.start_ns).map(c => html`<tr><td>${c.method} <small class="soft">${c.place === 'remote' ? 'over the network' : 'local'}${c === slowest ? ' · the longest' : ''}</small></td>
-      <td class="bar"><svg width="100%" height="16" aria-hidden="true"><line x1="0" y1="8" x2="100%" y2="8"></line>${svg`<rect class=${c.code === 'ok' ? '' : 'bad'} x=${percent(c.start_ns)}
-        width=${percent(c.took_ns)} y=${c.place === 'remote' ? 2 : 5} height=${c.place === 'remote' ? 12 : 6} rx="2"></rect>`}</svg></td>
+    <tbody>${[...r.calls].sort((a, b) => a.start_ns - b.start_ns).map(c => html`<tr><td>${c.method} <small class="soft">${c.place === 'remote' ? 'over the network' : 'local'}${c.caller && ` · from ${c.caller}`}${c === slowest ? ' · the longest' : ''}</small></td>
+      ${bar(c, r.took_ns, c.place === 'remote')}
       <td class="n">${span(c.start_ns / 1e6)}</td><td class="n">${c === slowest ? html`<strong>${span(c.took_ns / 1e6)}</strong>` : span(c.took_ns / 1e6)}</td><td class=${c.code === 'ok' ? '' : 'failing'}>${c.code}</td></tr>`)}</tbody></table>
     ${r.more_calls ? html`<p class="soft">and ${r.more_calls} more calls</p>` : nothing}` : html`<p class="soft">It made no calls.</p>`
 }
