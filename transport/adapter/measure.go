@@ -26,7 +26,10 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	if !journal.Measured() {
 		return func(bool, int, http.Header) {}
 	}
-	r.Header.Set(headMeasured, "1")
+	r.Header.Set(headMeasured, "full")
+	if calltree.IsBrief(r.Context()) {
+		r.Header.Set(headMeasured, "brief")
+	}
 	started := time.Now()
 	var ended atomic.Bool
 	return func(remote bool, httpStatus int, response http.Header) {
@@ -56,9 +59,9 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 
 // measure returns the context for the handler of a request that asks for a report.
 func (a *answer) measure(ctx context.Context, request http.Header) context.Context {
-	if request[headMeasured] != nil {
+	if how := request.Get(headMeasured); how != "" {
 		delete(request, headMeasured)
-		ctx, a.measured = calltree.Begin(ctx, time.Now())
+		ctx, a.measured = calltree.Begin(ctx, time.Now(), how == "brief")
 	}
 	return ctx
 }

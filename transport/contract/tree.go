@@ -19,7 +19,7 @@ type Tree struct {
 type Branch struct {
 	Call
 
-	// Site is the file and line of the call.
+	// Site is the file and line of the call. It may be missing for a handler's first call, on a route where no handler has yet made two.
 	Site string `json:"site,omitempty"`
 	// Goroutine is 0 for a call from the goroutine of the request or the handler. Any other goroutine has a number of its own.
 	Goroutine uint64 `json:"goroutine,omitempty"`
@@ -73,7 +73,7 @@ func (t Tree) Depth() (depth int) {
 		chains[i] += times * (1 + b.Inside.Depth())
 		depth = max(depth, chains[i])
 	}
-	return depth
+	return min(depth, t.Count()) // the calls of Again may have had less inside them
 }
 
 // Modules returns the modules that were called at any level, sorted by name.

@@ -130,7 +130,7 @@ func (d *Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.B
 	if !r.Measured {
 		return s.answer(ctx, d, r, reply)
 	}
-	ctx, handler := calltree.Begin(ctx, time.Now())
+	ctx, handler := calltree.Begin(ctx, time.Now(), r.Brief)
 	err := s.answer(ctx, d, r, reply)
 	r.Report = handler.Report()
 	return err

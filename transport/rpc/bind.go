@@ -23,7 +23,7 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 	s, err := slotOf(l.d, m)
 	if err != nil {
 		l.d.faults[m.Name] = err
-		return func(context.Context, Req) (resp Resp, _ error) { return resp, c.refuse(nil, status.Wrap(err)) }
+		return func(ctx context.Context, _ Req) (resp Resp, _ error) { return resp, c.refuse(ctx, status.Wrap(err)) }
 	}
 	c.slot = s
 	if r := l.d.remote; r != nil && r.modules[s.module()] != nil {
@@ -55,7 +55,7 @@ type call[Req, Resp any] struct {
 // denied answers every call of a caller the owner has not named.
 func (c *call[Req, Resp]) denied(ctx context.Context, _ Req) (resp Resp, err error) {
 	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller))
-	return resp, c.refuse(contract.JournalOf(ctx), notAllowed(c.caller, c.method))
+	return resp, c.refuse(ctx, notAllowed(c.caller, c.method))
 }
 
 func notAllowed(caller contract.Caller, method string) *status.Error {
@@ -66,10 +66,10 @@ func notAllowed(caller contract.Caller, method string) *status.Error {
 func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error) {
 	open, caused, journal := contract.Standing(ctx)
 	if err := ctx.Err(); err != nil {
-		return resp, c.refuse(journal, status.From(err))
+		return resp, c.refuse(ctx, status.From(err))
 	}
 	if open {
-		return resp, c.refuse(journal, inTransaction(c.method))
+		return resp, c.refuse(ctx, inTransaction(c.method))
 	}
 	if caused {
 		ctx = contract.WithCause(ctx, "") // it does not cross to another node either
@@ -87,13 +87,13 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 		if c.elsewhere != nil {
 			return c.remotely(ctx, req, journal, "")
 		}
-		return resp, c.refuse(journal, nobodyServes(c.slot.module()))
+		return resp, c.refuse(ctx, nobodyServes(c.slot.module()))
 	}
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeLocal)
 	}
-	rec := recordIn(journal)
+	rec := recordIn(ctx, journal)
 	started := c.d.clock()
 	// All that follows the handler is in one deferred function of this very frame: another frame between caller and
 	// handler would copy request and reply once more.
@@ -117,7 +117,7 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 		inner = isolate(ctx)
 	}
 	if rec.measured {
-		inner, rec.handler = calltree.Begin(inner, c.d.epoch.Add(started))
+		inner, rec.handler = calltree.Begin(inner, c.d.epoch.Add(started), rec.origin.Brief)
 	}
 	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
 		return c.withCopies(inner, req, *handler)
@@ -148,9 +148,9 @@ func (c *call[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace
 }
 
 // refuse counts and notes a failure of which the handler learns nothing.
-func (c *call[Req, Resp]) refuse(journal *contract.Journal, e *status.Error) error {
+func (c *call[Req, Resp]) refuse(ctx context.Context, e *status.Error) error {
 	c.m.failed(e.Code)
-	rec := recordIn(journal)
+	rec := recordIn(ctx, contract.JournalOf(ctx))
 	c.note(&rec, placeLocal, c.d.clock(), 0, e)
 	return e
 }

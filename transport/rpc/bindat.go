@@ -22,8 +22,8 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 	s, err := slotOf(l.d, m)
 	if err != nil {
 		l.d.faults[m.Name] = err
-		return func(context.Context, string, Req) (resp Resp, _ error) {
-			return resp, here.refuse(nil, status.Wrap(err))
+		return func(ctx context.Context, _ string, _ Req) (resp Resp, _ error) {
+			return resp, here.refuse(ctx, status.Wrap(err))
 		}
 	}
 	here.slot, here.consent = s, l.d.consentTo(l.caller, s.info)
@@ -53,10 +53,10 @@ func (r *Remote) node() string {
 func (c *call[Req, Resp]) at(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	open, caused, journal := contract.Standing(ctx)
 	if err := ctx.Err(); err != nil {
-		return resp, c.refuse(journal, status.From(err))
+		return resp, c.refuse(ctx, status.From(err))
 	}
 	if open {
-		return resp, c.refuse(journal, inTransaction(c.method))
+		return resp, c.refuse(ctx, inTransaction(c.method))
 	}
 	if caused {
 		ctx = contract.WithCause(ctx, "")

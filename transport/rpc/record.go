@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"time"
 
 	"holon/transport/contract"
@@ -13,17 +14,16 @@ type record struct {
 	journal  *contract.Journal
 	measured bool
 	// The other fields are set only if the call is measured. A local call has a handler, and a remote one may get a report.
-	site      string
-	goroutine uint64
-	handler   calltree.Handler
-	report    []byte
+	origin  calltree.Origin
+	handler calltree.Handler
+	report  []byte
 }
 
 // recordIn is called on the caller's goroutine, before the call begins.
-func recordIn(journal *contract.Journal) record {
+func recordIn(ctx context.Context, journal *contract.Journal) record {
 	r := record{journal: journal, measured: journal.Measured()}
 	if r.measured {
-		r.site, r.goroutine = calltree.Origin()
+		r.origin = calltree.OriginOf(ctx)
 	}
 	return r
 }
@@ -35,7 +35,7 @@ func (c *call[Req, Resp]) note(r *record, place string, started, took time.Durat
 	}
 	b := contract.Branch{
 		Call: contract.Call{Method: c.method, Place: place, Took: took, Code: "ok", Caller: c.caller},
-		Site: r.site, Goroutine: r.goroutine, Served: took,
+		Site: r.origin.Site, Goroutine: r.origin.Goroutine, Served: took,
 	}
 	if err != nil {
 		e := status.From(err)

@@ -33,7 +33,7 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeRemote)
 	}
-	rec := recordIn(journal)
+	rec := recordIn(ctx, journal)
 	started := c.d.clock()
 	defer func() {
 		if errors.Is(err, errHere) {
@@ -70,7 +70,8 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: who,
-			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Measured: rec.measured, Body: body.Bytes(),
+			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
+			Measured: rec.measured, Brief: rec.origin.Brief,
 		},
 	}
 	if node != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/internal/calltree"
 	"holon/transport/status"
 )
 
@@ -66,7 +67,11 @@ func (a *API) measure(r Route) func(huma.Context, func(huma.Context)) {
 		w.visit.routed(r)
 		m.begin()
 		defer a.measured(w, m)
-		defer w.sample(c.Context(), m, module, false).end(w)
+		s := w.sample(c.Context(), m, module, false)
+		defer s.end(w)
+		if s.isBrief() {
+			c = huma.WithContext(c, calltree.Brief(c.Context()))
+		}
 		next(c)
 	}
 }

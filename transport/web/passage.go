@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"holon/transport/internal/calltree"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
 )
@@ -85,7 +86,11 @@ func (a *API) pass(w *answer, r *http.Request, p *Passage) {
 	m.begin()
 	defer a.measured(w, m)
 	if p.Module {
-		defer w.sample(r.Context(), m, p.Owner, p.Streams || p.Upgrades).end(w)
+		s := w.sample(r.Context(), m, p.Owner, p.Streams || p.Upgrades)
+		defer s.end(w)
+		if s.isBrief() {
+			r = r.WithContext(calltree.Brief(r.Context()))
+		}
 	}
 	if w.answersPage(r) {
 		return

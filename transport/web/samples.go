@@ -70,21 +70,41 @@ type samples struct {
 	kept RouteSamples
 	// most is the number of calls of kept.Largest.
 	most int
+	// good counts the good samples, and siblings says that a handler has made several calls in some sample.
+	good     int
+	siblings bool
 }
 
-func (s *samples) keep(module string, one Sample) {
+// thoroughEvery is how often a route whose calls have no siblings still finds out where they come from.
+const thoroughEvery = 16
+
+// brief reports whether the next request can do with calltree.Brief.
+func (s *samples) brief() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.siblings && s.good > thoroughEvery && s.good%thoroughEvery != 0
+}
+
+func hasSiblings(t contract.Tree) bool {
+	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblings(t.Calls[0].Inside)
+}
+
+func (s *samples) keep(module string, one Sample, brief bool) {
 	calls := one.Tree.Count()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, limit := &s.kept.Good, keptGood
 	if one.Status >= http.StatusBadRequest {
 		list, limit = &s.kept.Failed, keptFailed
+	} else {
+		s.good++
 	}
+	s.siblings = s.siblings || hasSiblings(one.Tree)
 	if len(*list) == limit {
 		(*list)[0], *list = Sample{}, (*list)[1:]
 	}
 	*list, s.kept.Module = append(*list, one), module
-	if calls >= s.most {
+	if calls > s.most || calls == s.most && !brief {
 		s.kept.Largest, s.most = one, calls
 	}
 }
@@ -106,6 +126,7 @@ type sampling struct {
 	exchange *httpserver.Exchange
 	// mayStream ends the measurement when a successful response begins.
 	mayStream bool
+	brief     bool
 	ended     atomic.Bool
 }
 
@@ -115,10 +136,15 @@ func (a *answer) sample(ctx context.Context, m *routeMetrics, module string, may
 	if v.journal == nil || !m.samples.sampler.Takes(v.began) && !v.journal.Measured() {
 		return nil
 	}
+	a.sampling = &sampling{
+		into: &m.samples, module: module, began: v.began, journal: v.journal, exchange: httpserver.Of(ctx), mayStream: mayStream,
+		brief: !v.journal.Measured() && m.samples.brief(), // a test gets the whole tree
+	}
 	v.journal.Measure()
-	a.sampling = &sampling{into: &m.samples, module: module, began: v.began, journal: v.journal, exchange: httpserver.Of(ctx), mayStream: mayStream}
 	return a.sampling
 }
+
+func (s *sampling) isBrief() bool { return s != nil && s.brief }
 
 // end is called when the route returns or panics.
 func (s *sampling) end(w *answer) {
@@ -151,5 +177,5 @@ func (s *sampling) keep(httpStatus int) {
 		waited, read := s.exchange.Waited()
 		took = max(took-waited-read, 0)
 	}
-	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.Tree()})
+	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.Tree()}, s.brief)
 }

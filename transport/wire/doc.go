@@ -53,7 +53,8 @@
 // its call; one whose call is not known any more is skipped, since the caller may have left.
 //
 // A call whose header says "measured" may get one report, before its reply or error. This package does not read it: it
-// has the handler's time and calls as CBOR (transport/internal/calltree). Older releases skip both the field and the frame.
+// has the handler's nanoseconds as a varint, then its calls, if any, as CBOR (transport/internal/calltree). Older
+// releases skip both the field and the frame.
 //
 // # Fields
 //
@@ -68,7 +69,7 @@
 //	              until the deadline, 6 trace (id 16 bytes, span 8, flags 1), 7 W3C tracestate, 8 idempotent (empty),
 //	              9 scopes (as roles), 10 API key's id, 11 what a gateway has signed of 3, 4, 9 and 10 (until when it counts in
 //	              seconds since 1970 as u64, and the signature), 12 the certificates of who has, DER (absent: the dialer's),
-//	              13 measured (empty)
+//	              13 measured (empty), 14 a brief report will do (empty)
 //	hello         1 oldest protocol version, 2 cluster, 3 node, 4 boot, 5 module (fields: 1 name, 2 major, 3 method;
 //	              the last may repeat), may repeat, 6 newest protocol version (absent: the oldest), 7 release
 //	error         1 code, 2 reason, 3 message, 4 detail (length of the name as varint, name, text), may repeat,

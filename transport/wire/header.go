@@ -29,6 +29,8 @@ type Request struct {
 	// reply or the error. A node of an older release sends none.
 	Measured bool
 	Report   []byte
+	// Brief says that the report can do without the site and the goroutine of each handler's first call.
+	Brief bool
 }
 
 // The tags of a call's header.
@@ -46,6 +48,7 @@ const (
 	headerWord       = 11
 	headerWordBy     = 12
 	headerMeasured   = 13
+	headerBrief      = 14
 )
 
 // traceSize is that of a trace id, a span id and flags.
@@ -100,6 +103,9 @@ func appendHeader(b []byte, r *Request, left time.Duration) []byte {
 	if r.Measured {
 		b = append(b, headerMeasured, 0)
 	}
+	if r.Brief {
+		b = append(b, headerBrief, 0)
+	}
 	return b
 }
 
@@ -153,6 +159,8 @@ func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error)
 			r.Idempotent = true
 		case headerMeasured:
 			r.Measured = true
+		case headerBrief:
+			r.Brief = true
 		}
 		if err != nil {
 			return 0, err

@@ -2,20 +2,60 @@ package calltree
 
 import (
 	"bytes"
+	"context"
 	"path"
 	"runtime"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
-// Origin returns the Site and the Goroutine of a contract.Branch, for the call that package rpc is making on this goroutine.
-//
-// It walks up the stack: through rpc and the generated client to the call's site, and on to the package of transport that runs the
+// brief is the context of a handler that is expected to make one call at most.
+type brief struct {
+	context.Context
+	called atomic.Bool
+}
+
+type briefKey struct{}
+
+func (b *brief) Value(key any) any {
+	if key == (briefKey{}) {
+		return b
+	}
+	return b.Context.Value(key)
+}
+
+// Brief returns a context whose first call gets no [Origin]. Finding one is most of what a measured call costs, and a call without
+// siblings needs none. The handlers that are called with this context are to get a brief one too.
+func Brief(ctx context.Context) context.Context { return &brief{Context: ctx} }
+
+// IsBrief reports whether ctx comes from [Brief].
+func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
+
+// Origin is where a call comes from: the Site and the Goroutine of a contract.Branch.
+type Origin struct {
+	Site      string
+	Goroutine uint64
+	// Brief says that the caller's context is.
+	Brief bool
+}
+
+// OriginOf returns the origin of the call that package rpc is making with ctx on this goroutine.
+func OriginOf(ctx context.Context) Origin {
+	b, isBrief := ctx.Value(briefKey{}).(*brief)
+	o := Origin{Brief: isBrief}
+	if !isBrief || b.called.Swap(true) {
+		o.Site, o.Goroutine = walk()
+	}
+	return o
+}
+
+// walk goes up the stack: through rpc and the generated client to the call's site, and on to the package of transport that runs the
 // handler. A stack without such a package belongs to a goroutine that the handler has started.
-func Origin() (site string, goroutine uint64) {
+func walk() (site string, goroutine uint64) {
 	var pcs [8]uintptr // few at a time: each frame costs, and most walks end early
-	for skip, n := 3, len(pcs); n == len(pcs); skip += n {
+	for skip, n := 4, len(pcs); n == len(pcs); skip += n {
 		n = runtime.Callers(skip, pcs[:])
 		for _, pc := range pcs[:n] {
 			switch f := frameAt(pc); {
@@ -29,7 +69,7 @@ func Origin() (site string, goroutine uint64) {
 	return site, goroutineID()
 }
 
-// frame is what Origin needs to know of a program counter.
+// frame is what walk needs to know of a program counter.
 type frame struct {
 	site                 string
 	transport, generated bool

@@ -2,6 +2,7 @@ package calltree
 
 import (
 	"context"
+	"encoding/binary"
 	"strings"
 	"time"
 	"unicode"
@@ -19,14 +20,8 @@ const (
 	maxTime   = 365 * 24 * time.Hour
 )
 
-// report is what the owner's node tells the caller about a measured call. It crosses as CBOR, with the names of the JSON tags.
-type report struct {
-	Served time.Duration `json:"served_ns"`
-	Inside contract.Tree `json:"inside,omitzero"`
-}
-
-// decoder takes 64 calls inside each other. The options are valid.
-var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*64 + 1}.DecMode()
+// decoder takes a tree whose 256 calls are all inside each other. The options are valid.
+var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*256 + 1}.DecMode()
 
 // Handler records the calls that the handler of a measured call makes. The zero Handler is that of a call that is not measured.
 type Handler struct {
@@ -35,7 +30,10 @@ type Handler struct {
 }
 
 // Begin returns the context for the handler of a measured call.
-func Begin(ctx context.Context, now time.Time) (context.Context, Handler) {
+func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Handler) {
+	if brief {
+		ctx = Brief(ctx)
+	}
 	ctx, journal := contract.WithJournal(ctx, now)
 	journal.Measure()
 	return ctx, Handler{now, journal}
@@ -44,26 +42,39 @@ func Begin(ctx context.Context, now time.Time) (context.Context, Handler) {
 // Tree returns the calls that the handler has made up to now.
 func (h Handler) Tree() contract.Tree { return h.journal.Tree() }
 
-// Report encodes the handler's time and calls up to now. It returns nil for the zero Handler, and if the report would exceed MaxReport.
+// Report encodes what the owner's node tells the caller: the handler's nanoseconds up to now as a varint, and then its tree as CBOR with
+// the names of the JSON tags, unless that is empty. It returns nil for the zero Handler, and if the report would exceed MaxReport.
 func (h Handler) Report() []byte {
 	if h.journal == nil {
 		return nil
 	}
-	encoded, err := cbor.Marshal(&report{Served: time.Since(h.began), Inside: h.Tree()})
-	if err != nil || len(encoded) > MaxReport {
+	report := binary.AppendUvarint(nil, uint64(time.Since(h.began)))
+	tree := h.Tree()
+	if len(tree.Calls) == 0 {
+		return report
+	}
+	encoded, err := cbor.Marshal(tree)
+	if err != nil || len(report)+len(encoded) > MaxReport {
 		return nil
 	}
-	return encoded
+	return append(report, encoded...)
 }
 
 // Read fills in a call from the report of its owner's node. It marks the call as Unseen if there is no valid report.
-func Read(b *contract.Branch, encoded []byte) {
-	var r report
-	if len(encoded) == 0 || len(encoded) > MaxReport || decoder.Unmarshal(encoded, &r) != nil || r.Served < 0 || !valid(r.Inside) {
-		b.Served, b.Unseen = b.Took, true
+func Read(b *contract.Branch, report []byte) {
+	b.Served, b.Unseen = b.Took, true
+	served, n := binary.Uvarint(report)
+	if n <= 0 || len(report) > MaxReport {
 		return
 	}
-	b.Served, b.Inside = min(r.Served, b.Took), r.Inside
+	if n < len(report) {
+		var tree contract.Tree
+		if decoder.Unmarshal(report[n:], &tree) != nil || !valid(tree) {
+			return
+		}
+		b.Inside = tree
+	}
+	b.Served, b.Unseen = time.Duration(min(served, uint64(b.Took))), false
 }
 
 // valid reports whether sums of a tree's numbers cannot overflow, and a terminal can show its texts.

@@ -1,0 +1,83 @@
+package contract_test
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+)
+
+func branch(method string, goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
+	return contract.Branch{
+		Call: contract.Call{Method: method, Start: start, Took: took}, Served: took, Goroutine: goroutine, Inside: contract.Tree{Calls: inside},
+	}
+}
+
+func TestDepth(t *testing.T) {
+	t.Parallel()
+	at := func(goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
+		return branch("user.get", goroutine, start, took, inside...)
+	}
+	for name, c := range map[string]struct {
+		calls []contract.Branch
+		depth int
+	}{
+		"no call":                         {nil, 0},
+		"one after another":               {[]contract.Branch{at(0, 0, 1), at(0, 1, 1)}, 2},
+		"goroutines that did not overlap": {[]contract.Branch{at(7, 0, 1), at(8, 2, 1)}, 1},
+		"the handler beside a goroutine":  {[]contract.Branch{at(0, 0, 3), at(7, 1, 1)}, 1},
+		"before and after goroutines":     {[]contract.Branch{at(0, 0, 1), at(7, 1, 1), at(8, 2, 1), at(0, 3, 1)}, 3},
+		"the longest chain, not the last": {[]contract.Branch{at(7, 0, 1, at(0, 0, 1)), at(7, 1, 1), at(8, 2, 9)}, 3},
+	} {
+		require.Equal(t, c.depth, contract.Tree{Calls: c.calls}.Depth(), name)
+	}
+}
+
+func measuredJournal(t *testing.T, began time.Time) *contract.Journal {
+	_, j := contract.WithJournal(t.Context(), began)
+	j.Measure()
+	return j
+}
+
+// TestMeasuredJournalIsBounded has a long loop, then a large call, then more methods than fit. Every call is counted.
+func TestMeasuredJournalIsBounded(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	j := measuredJournal(t, now)
+	for range 1000 {
+		j.Add(now, branch("user.get", 0, 0, 0))
+	}
+	loop := j.Tree()
+	j.Add(now, branch("order.list", 0, 0, 0, loop.Calls...))
+	j.Add(now, branch("user.get", 0, 0, 0))
+	require.Equal(t, []int{128, 1000, 1000}, []int{len(loop.Calls), loop.Count(), loop.Depth()}, "later calls do not change a tree")
+	for i := range 200 {
+		j.Add(now, branch("mail.send"+strconv.Itoa(i), 0, 0, 0))
+	}
+	tree := j.Tree()
+	require.Len(t, tree.Calls, 256)
+	require.Equal(t, contract.Tree{More: 128}, tree.Calls[128].Inside)
+	require.Equal(t, 1000+129+1+200, tree.Count())
+	require.Equal(t, []string{"mail", "order", "user"}, tree.Modules())
+	calls, more := j.Calls()
+	require.Equal(t, []int{32, tree.Count() - 32}, []int{len(calls), more})
+}
+
+// TestCallsOfATree are listed as they ended, by the request's clock. Half of a crossing lies before the handler.
+func TestCallsOfATree(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	j := measuredJournal(t, now)
+	j.Add(now.Add(20), branch("mail.send", 7, 0, 40))
+	far := branch("order.place", 8, 0, 100, branch("user.get", 0, 5, 10))
+	far.Served = 80
+	j.Add(now.Add(10), far)
+	calls, _ := j.Calls()
+	require.Equal(t, []contract.Call{
+		{Method: "user.get", Start: 25, Took: 10}, {Method: "mail.send", Start: 20, Took: 40}, {Method: "order.place", Start: 10, Took: 100},
+	}, calls)
+	require.Equal(t, "order.place", j.Tree().Calls[0].Method, "a tree has them as they began")
+}

@@ -1,0 +1,91 @@
+package web_test
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+func withRecorder(p *web.Params) { p.Recorder = web.NewRecorder(0) }
+
+func noteCalls(ctx context.Context, n int) {
+	for range n {
+		contract.JournalOf(ctx).Note(time.Now(), contract.Call{Method: "user.get"})
+	}
+}
+
+func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		measured := 0
+		e := newEdge(t, func(a *web.API) {
+			web.Add(a, public("GET", "/rare"), ok)
+			web.Add(a, public("GET", "/books"), func(ctx context.Context, in *struct {
+				Calls int `query:"calls"`
+			},
+			) (*struct{}, error) {
+				if contract.JournalOf(ctx).Measured() {
+					measured++
+				}
+				noteCalls(ctx, in.Calls)
+				return nil, nil
+			})
+		}, withRecorder)
+		e.do(t, "GET", "/books?calls=5", nil)
+		for range 99 {
+			e.do(t, "GET", "/books?calls=1", nil)
+		}
+		require.Equal(t, 64, measured)
+		<-time.After(time.Second)
+		for range 50 {
+			e.do(t, "GET", "/books?calls=2", nil)
+		}
+		require.Equal(t, 64+20, measured)
+		e.do(t, "GET", "/rare", nil)
+		e.do(t, "GET", "/nothing", nil)
+		<-time.After(time.Hour)
+		for range 70 {
+			e.do(t, "GET", "/books?calls=many", nil)
+		}
+
+		all := e.Samples()
+		require.Len(t, all, 2, "a busy route takes nothing from a rare one, and a request without a route leaves nothing")
+		r := all[0]
+		require.Equal(t, []any{"GET", "/books", "books", uint64(220)}, []any{r.Method, r.Route, r.Module, r.Requests})
+		require.Equal(t, []int{64, 16}, []int{len(r.Good), len(r.Failed)}, "failures push out no good request")
+		require.Equal(t, []int{1, 2, 5}, []int{r.Good[0].Tree.Count(), r.Good[63].Tree.Count(), r.Largest.Tree.Count()})
+		require.Equal(t, []int{http.StatusNoContent, http.StatusUnprocessableEntity}, []int{r.Good[0].Status, r.Failed[0].Status})
+	})
+}
+
+// TestStreamIsMeasuredUntilItBegins, also if it is silent and behind middleware.
+func TestStreamIsMeasuredUntilItBegins(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEdge(t, func(a *web.API) {
+			web.AddStream(a, public("GET", "/news"), "text/plain", func(ctx context.Context, _ *struct{}) (func(*web.Stream), error) {
+				noteCalls(ctx, 1)
+				<-time.After(time.Second)
+				return func(*web.Stream) {
+					<-time.After(time.Hour)
+					noteCalls(ctx, 9)
+				}, nil
+			})
+		}, withRecorder, func(p *web.Params) {
+			p.Middleware = append(p.Middleware, func(next http.Handler) http.Handler { return next })
+			p.Surfaces[0].Middleware = p.Middleware
+		})
+		e.do(t, "GET", "/news", nil)
+		r := e.Samples()[0]
+		require.Len(t, r.Good, 1)
+		require.Empty(t, r.Failed)
+		require.Equal(t, []any{time.Second, 1}, []any{r.Good[0].Took, r.Good[0].Tree.Count()})
+	})
+}
