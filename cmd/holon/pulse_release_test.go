@@ -12,7 +12,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestPulseOfTheFirstRelease has a node that knows nothing of the pulse beside one that asks for it.
+// TestPulseOfTheFirstRelease has a node that knows nothing of the pulse and the meter beside one that asks for both.
 func TestPulseOfTheFirstRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -28,4 +28,9 @@ func TestPulseOfTheFirstRelease(t *testing.T) {
 	(&person{t: t, url: node.URL}).register("ada@example.com")
 	now = node.awaits("calls to it are not seen", func(now admin.Pulse) bool { return lineIn(now, "n1/gateway", "old/user").PerSecond > 0 })
 	require.Equal(t, "remote", lineIn(now, "n1/gateway", "old/user").Place)
+
+	var m admin.Meter
+	require.NoError(t, admin.Target{Admin: node.Admin}.Look(t.Context(), "/meter?route=POST+/users", &m))
+	require.Len(t, m.Routes, 1)
+	require.Equal(t, []any{1, []string{"user"}}, []any{m.Routes[0].Calls.Most, m.Routes[0].Unseen}, "it answers a measured call, without a report")
 }
