@@ -124,10 +124,10 @@ func (n narrowing) fails(ctx context.Context, faults []fault, total time.Duratio
 		return nil, err
 	}
 	if !slices.ContainsFunc(symptoms(r), func(kind string) bool { return slices.Contains(symptoms(n.first), kind) }) {
-		fmt.Fprintf(n.Log, "  passes with %s\n", flagOf(faults))
+		fmt.Fprintf(n.Log, "  passes with %s\n", brief(names(faults)))
 		return nil, nil
 	}
-	fmt.Fprintf(n.Log, "  fails with %s\n", flagOf(faults))
+	fmt.Fprintf(n.Log, "  fails with %s\n", brief(names(faults)))
 	return &trial{faults, total, r}, nil
 }
 
@@ -135,7 +135,7 @@ func (n narrowing) name(t *trial) *Cause {
 	if t == nil {
 		return nil
 	}
-	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause, or the command or the check is wrong"}
+	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause if --apart none passes; otherwise the program, the command or the check is wrong"}
 	n.Faults, n.For = []string{c.Faults}, t.total
 	c.Repeat = n.commandLine()
 	if len(t.faults) > 0 {

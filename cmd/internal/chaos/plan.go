@@ -17,8 +17,8 @@ const (
 )
 
 // lasts is how long each kind of fault lasts at least. A call waits 4 s for a node that is gone, and 10 s for the reply of one that is silent.
-// Only a longer outage shows which routes fail. A restart is as quick as the node can be, so that no request has to fail.
-var lasts = map[string]time.Duration{restart: 0, kill: 5 * time.Second, freeze: 11 * time.Second, cut: 11 * time.Second, delay: 2 * time.Second}
+// Only a longer outage shows which routes fail. A restarted node starts at once, so that no request has to fail.
+var lasts = map[string]time.Duration{restart: time.Second, kill: 5 * time.Second, freeze: 11 * time.Second, cut: 11 * time.Second, delay: 2 * time.Second}
 
 // step is a calm and the fault after it.
 type step struct {
@@ -39,10 +39,7 @@ func plan(seed uint64, outages []fault, total time.Duration) iter.Seq[step] {
 		left, first := total-lastCalm(total), true
 		for len(outages) > 0 {
 			for _, f := range deal(dice, outages) {
-				s := step{fault: f, calm: between(minCalm, 2*minCalm), lasts: lasts[f.kind], rtt: between(minDelay, maxDelay)}
-				if s.lasts > 0 {
-					s.lasts += between(0, spread)
-				}
+				s := step{fault: f, calm: between(minCalm, 2*minCalm), lasts: lasts[f.kind] + between(0, spread), rtt: between(minDelay, maxDelay)}
 				if total > 0 {
 					if first { // even the shortest run has a fault
 						s.calm = min(s.calm, left/3)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,10 +27,10 @@ func (r Report) Print(w io.Writer) error {
 		section(table.Lines()...)
 	}
 	if len(r.Inside) > 0 {
-		section("for the whole run: " + byKind(r.Inside))
+		section("for the whole run: " + brief(r.Inside))
 	}
 	if len(r.Untried) > 0 {
-		section("not tried, because the run ended first: " + strings.Join(r.Untried, ", "))
+		section("not tried, because the run ended first: " + brief(r.Untried))
 	}
 	if len(r.Parked) > 0 {
 		table := text.NewTable("PARKED", "SUBSCRIBER", "TOPIC", "REASON")
@@ -70,21 +71,15 @@ func failureRows(table *text.Table, head []string, failed []Failure) {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
 
-// byKind counts the targets of each kind of fault, of which a program may have dozens.
-func byKind(faults []string) string {
+// brief lists faults, and only counts those of a kind that has many.
+func brief(faults []string) string {
 	var parts []string
 	for _, kind := range kinds {
-		var targets []string
-		for _, f := range faults {
-			if target, ok := strings.CutPrefix(f, kind+":"); ok {
-				targets = append(targets, target)
-			}
+		some := slices.DeleteFunc(slices.Clone(faults), func(f string) bool { return !strings.HasPrefix(f, kind+":") })
+		if len(some) > 3 {
+			some = []string{fmt.Sprintf("%s (%d targets)", kind, len(some))}
 		}
-		if len(targets) > 3 {
-			parts = append(parts, fmt.Sprintf("%s of %d handlers", kind, len(targets)))
-		} else if len(targets) > 0 {
-			parts = append(parts, kind+" of "+strings.Join(targets, ", "))
-		}
+		parts = append(parts, some...)
 	}
-	return strings.Join(parts, "; ")
+	return cmp.Or(strings.Join(parts, ", "), "no fault")
 }

@@ -162,9 +162,12 @@ func (r *run) inject(ctx, open context.Context) error {
 func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	first, second, _ := strings.Cut(s.target, "/")
 	a, b := r.fleet.Node(first), r.fleet.Node(second)
+	end := time.Now().Add(s.lasts)
 	switch s.kind {
 	case restart:
-		err = a.Stop(ctx)
+		if err = a.Stop(ctx); err == nil {
+			err = a.Start(ctx)
+		}
 	case kill:
 		a.Kill()
 	case freeze:
@@ -174,9 +177,9 @@ func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	case delay:
 		r.fleet.Delay(a, b, r.RTT+s.rtt)
 	}
-	sleep(open, s.lasts)
+	sleep(open, time.Until(end))
 	r.fleet.Heal()
-	if err = errors.Join(err, a.Thaw(), ctx.Err()); err == nil && (s.kind == restart || s.kind == kill) {
+	if err = errors.Join(err, a.Thaw(), ctx.Err()); err == nil && s.kind == kill {
 		err = a.Start(ctx)
 	}
 	if err != nil {

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/chaos"
+	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command starts a child that it does not end.
+// It returns the standard output, and the gateway as the command was told it.
+func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demonstration, *lockedBuffer, *person) {
+	t.Helper()
+	const command = `sleep 600 & echo "at $CHAOS_URL with $$ $!"; echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
+	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
+	stdout := &lockedBuffer{}
+	d.cmd = exec.Command(binary, slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
+	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = dir, append(append(cleanEnv(), env...), "TMPDIR="+d.tmp), stdout, d.output
+	require.NoError(t, d.cmd.Start())
+	go func() {
+		defer close(d.done)
+		d.exitErr = d.cmd.Wait()
+	}()
+	t.Cleanup(d.kill)
+	d.says("at http://")
+	said := regexp.MustCompile(`at (\S+) with (\d+) (\d+)`).FindStringSubmatch(d.output.String())
+	for _, word := range said[2:] {
+		pid, err := strconv.Atoi(word)
+		require.NoError(t, err)
+		d.pids[pid] = true
+	}
+	return d, stdout, &person{t: t, url: said[1]}
+}
+
+// TestChaos runs beside a configuration that names a database, a broker and a backup, and finds the route that a kill fails.
+func TestChaos(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	server, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, server.Close()) }()
+	dir, backups := t.TempDir(), t.TempDir()
+	database := fmt.Sprintf("postgres://shop@%s/shop", server.Addr())
+	config := fmt.Sprintf("database: %s\nbackup: {to: %q}\noutlets:\n  crm: {topics: [user.created], kafka: {brokers: [%q], topic: users}}\n", database, backups, server.Addr())
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "holon.yaml"), []byte(config), 0o600))
+
+	// The check gets as far as exit 3 only if it finds the command's file, and the event on these nodes.
+	check := `grep -q 7 "$CHAOS_DIR/seed" && '` + binary + `' events ls | grep -q user.created && exit 3`
+	d, stdout, ada := startChaos(t, dir, []string{"HOLON_DATABASE=" + database, "DATABASE_URL=" + database, "HOLON_BACKUP_TO=" + backups},
+		"--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
+	for _, code := range []int{201, 503} {
+		require.Eventually(t, func() bool {
+			a, err := ada.try("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")
+			return err == nil && a.code == code
+		}, time.Minute, 300*time.Millisecond, "no %d in:\n%s", code, d.output)
+	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
+	require.Equal(t, exit.Failed, d.wait(), "%s", d.output)
+
+	var report chaos.Report
+	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d.output)
+	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d.output)
+	require.True(t, slices.ContainsFunc(report.Faults, func(o chaos.Outage) bool {
+		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.Failure) bool {
+			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
+		})
+	}), "%s", stdout)
+	require.True(t, strings.HasPrefix(report.Repeat, "holon chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.Repeat)
+
+	require.Regexp(t, "do not get these settings: .*database", d.output.String())
+	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))
+	_, err = server.Accept()
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "nobody has connected to the database or the broker")
+	left, err := os.ReadDir(backups)
+	require.NoError(t, err)
+	require.Empty(t, left)
+	d.noNodes()
+	d.nothingLeft()
+}
+
+func TestChaosInterruptedDuringAFreeze(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d, stdout, _ := startChaos(t, t.TempDir(), nil, "--faults", "freeze")
+	folders, err := filepath.Glob(filepath.Join(d.tmp, "holon-chaos-*"))
+	require.NoError(t, err)
+	require.Len(t, folders, 1)
+	nodes, err := admin.RecordedNodes(tested, folders[0])
+	require.NoError(t, err)
+	require.Len(t, nodes, 2)
+	d.says("freeze:order")
+	require.Eventually(t, func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		return slices.ContainsFunc(nodes, func(n admin.Target) bool { return n.Look(ctx, "/members", &admin.MemberList{}) != nil })
+	}, time.Minute, 50*time.Millisecond)
+
+	require.NoError(t, d.cmd.Process.Signal(os.Interrupt))
+	require.Equal(t, exit.Interrupted, d.wait(), "%s", d.output)
+	require.Empty(t, stdout.String())
+	d.noNodes() // the command's child is an orphan, which the system reaps in its own time
+	d.pids[nodes[0].Pid], d.pids[nodes[1].Pid] = true, true
+	d.nothingLeft()
+}
