@@ -21,14 +21,7 @@ func TestMain(m *testing.M) {
 func TestJourney(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, all(), func(t *testing.T, n *modulestest.Node) {
-		journey(t, func(method, path, token, body string) (int, []byte) {
-			r := modulestest.Request{Method: method, Path: path, Token: token}
-			if body != "" {
-				r.Body = body
-			}
-			reply := n.DoWithin(t, modulestest.Budget{Calls: 3}, r)
-			return reply.Status, reply.Body
-		}, "")
+		journey(t, senderOf(t, n), "")
 	}, modulestest.AlsoOnPostgres())
 }
 
@@ -38,4 +31,32 @@ func TestColumnsArePortable(t *testing.T) {
 	accounts, profiles, articles := list[1], list[2], list[3]
 	modulestest.Portable(t, profiles, accounts)
 	modulestest.Portable(t, articles, profiles, accounts)
+}
+
+// TestA503WritesNothing takes away the module that each write asks for its author.
+func TestA503WritesNothing(t *testing.T) {
+	t.Parallel()
+	n := modulestest.Start(t, modulestest.Modes()[0], all())
+	ada := client{t: t, send: senderOf(t, n)}.signUp("ada")
+	draft := `{"article":{"title":"t","description":"d","body":"b"}}`
+	path := "/articles/" + ada.do(201, "POST /articles", draft).text("article.slug")
+	n.Withdraw("profile")
+	ada.do(503, "POST /articles", draft)
+	ada.do(503, "PUT "+path, `{"article":{"title":"new"}}`)
+	ada.do(503, "POST "+path+"/comments", `{"comment":{"body":"b"}}`)
+	n.Serve("profile")
+	ada.do(200, "GET /articles").has("articlesCount", "1", "articles.0.title", "t")
+	ada.do(200, "GET "+path+"/comments").has("comments", "[]")
+}
+
+// senderOf allows each request three calls.
+func senderOf(t *testing.T, n *modulestest.Node) sender {
+	return func(method, path, token, body string) (int, []byte) {
+		r := modulestest.Request{Method: method, Path: path, Token: token}
+		if body != "" {
+			r.Body = body
+		}
+		reply := n.DoWithin(t, modulestest.Budget{Calls: 3}, r)
+		return reply.Status, reply.Body
+	}
 }

@@ -1,6 +1,7 @@
 package articlefx
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -23,7 +24,8 @@ func (s *service) ListComments(ctx context.Context, r article.Ref) (article.Comm
 }
 
 func (s *service) AddComment(ctx context.Context, r article.Remark) (article.Comment, error) {
-	if err := api.NotBlank("body", &r.Body); err != nil {
+	s, err := s.asAuthor(ctx)
+	if err := cmp.Or(api.NotBlank("body", &r.Body), err); err != nil {
 		return article.Comment{}, err
 	}
 	added, err := s.comments(ctx, "INSERT INTO comments (author, body, article) SELECT ?, ?, id FROM articles WHERE slug = ? RETURNING "+commentColumns,

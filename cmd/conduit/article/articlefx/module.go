@@ -2,6 +2,7 @@
 package articlefx
 
 import (
+	"context"
 	"database/sql"
 	"embed"
 	"io/fs"
@@ -26,12 +27,12 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 			modules.Methods(Methods[*service]),
-			fx.Provide(func(db *storage.DB, p profile.Service) *service { return &service{storage.SQL(db), p} }),
+			fx.Provide(func(db *storage.DB, p profile.Service) *service { return &service{storage.SQL(db), p.Find} }),
 		),
 	}
 }
 
 type service struct {
 	db       *sql.DB
-	profiles profile.Service
+	profiles func(context.Context, profile.Query) (profile.Found, error)
 }

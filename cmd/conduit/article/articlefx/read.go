@@ -46,7 +46,7 @@ func (s *service) List(ctx context.Context, f article.Filter) (out article.Artic
 		if !part.wanted {
 			continue
 		}
-		found, err := s.profiles.Find(ctx, part.who)
+		found, err := s.profiles(ctx, part.who)
 		if err != nil {
 			return out, err
 		}
@@ -83,11 +83,17 @@ func (s *service) articles(ctx context.Context, body, where string, args ...any)
 
 // authors calls set with the profile of each id, after one call of the module profile.
 func (s *service) authors(ctx context.Context, ids []string, set func(int, article.Author)) error {
-	found, err := s.profiles.Find(ctx, profile.Query{IDs: ids})
+	found, err := s.profiles(ctx, profile.Query{IDs: ids})
 	for i, id := range ids {
 		set(i, article.Author(found.ByID[id]))
 	}
 	return err
+}
+
+// asAuthor fetches the user's profile before a write. A call that failed after the commit would be a 503, which promises that nothing was done.
+func (s *service) asAuthor(ctx context.Context) (*service, error) {
+	me, err := s.profiles(ctx, profile.Query{IDs: []string{contract.PrincipalOf(ctx).Subject}})
+	return &service{s.db, func(context.Context, profile.Query) (profile.Found, error) { return me, nil }}, err
 }
 
 func (s *service) ListTags(ctx context.Context, _ article.Done) (article.Tags, error) {

@@ -34,11 +34,12 @@ func (s *service) Update(ctx context.Context, r article.Draft) (article.Article,
 
 // save writes a draft into the article that find returns, in one transaction with it.
 func (s *service) save(ctx context.Context, r article.Draft, find func(context.Context) (int64, error)) (article.Article, error) {
-	if err := cmp.Or(api.NotBlank("title", r.Title), api.NotBlank("description", r.Description), api.NotBlank("body", r.Body)); err != nil {
+	s, err := s.asAuthor(ctx)
+	if err := cmp.Or(api.NotBlank("title", r.Title), api.NotBlank("description", r.Description), api.NotBlank("body", r.Body), err); err != nil {
 		return article.Article{}, err
 	}
 	var slug string
-	err := storage.Transact(ctx, s.db, func(ctx context.Context) error {
+	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
 		id, err := find(ctx)
 		if err == nil && r.Retag {
 			err = s.tag(ctx, id, r.Tags)
