@@ -66,9 +66,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		}
 	case len(report.Findings) > 0:
 	case len(report.Faults) == 0 && len(report.Untried) > 0:
-		return &report, &exit.Error{Code: exit.Unavailable, Text: "the command ended before the first fault, so the run proves nothing", Next: "repeat the command with --for 30s"}
+		return &report, &exit.Error{Code: exit.Unavailable, Text: "the command ended before the first fault, so the run proves nothing",
+			Next: "repeat the command with --for 30s"}
 	case first.idle:
-		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request reached a route, so the run proves nothing", Next: "have the command send its requests to $CHAOS_URL"}
+		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request reached a route, so the run proves nothing",
+			Next: "have the command send its requests to $CHAOS_URL"}
 	}
 	return &report, nil
 }

@@ -98,7 +98,9 @@ func (j judge) write(r *Report, all []failed) {
 				list, when = &r.Faults[i].Failed, "under "+o.Fault
 			}
 		}
-		at := slices.IndexFunc(*list, func(same Failure) bool { return same.Route == f.Route && same.Status == f.Status && same.Code == f.Code })
+		at := slices.IndexFunc(*list, func(same Failure) bool {
+			return same.Route == f.Route && same.Status == f.Status && same.Code == f.Code
+		})
 		if at < 0 {
 			*list, at = append(*list, f.Failure), len(*list)
 		}
@@ -110,7 +112,8 @@ func (j judge) write(r *Report, all []failed) {
 			r.add(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.detail())
 		}
 		if c, why := j.needless(f); why != "" && list != &r.Calm {
-			r.add(needlessNeed, moduleOf(c.Method), "a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
+			r.add(needlessNeed, moduleOf(c.Method),
+				"a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
 				f.Route, when, c.Method, why)
 		}
 	}

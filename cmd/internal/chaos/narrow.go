@@ -18,7 +18,7 @@ var meanings = map[string]string{
 	inside.Repeat:  "a side effect that is not safe to repeat",
 	inside.Reorder: "a handler needs events of different keys in order",
 	restart:        "state kept in memory",
-	kill:           "work is lost in a crash, or while the node is away",
+	kill:           "work is lost or done twice after a crash, or while the node is away",
 	freeze:         "a timeout is mishandled: work that timed out may still be done",
 	cut:            "a timeout is mishandled: work that timed out may still be done",
 	delay:          "something depends on quick calls or events",
@@ -135,7 +135,8 @@ func (n narrowing) name(t *trial) *Cause {
 	if t == nil {
 		return nil
 	}
-	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause if --apart none passes; otherwise the program, the command or the check is wrong"}
+	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause if --apart none passes; " +
+		"otherwise the program, the command or the check is wrong"}
 	n.Faults, n.For = []string{c.Faults}, t.total
 	c.Repeat = n.commandLine()
 	if len(t.faults) > 0 {

@@ -93,7 +93,8 @@ func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
 			p.Topic, p.Reason = list.Items[at].Topic, list.Items[at].Reason
 		}
 		if b.Parked == 0 {
-			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s: %s", b.Subscriber, text.Counted(b.Open, "event", "events"), b.Module, recoverWithin, p.Reason)
+			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s: %s",
+				b.Subscriber, text.Counted(b.Open, "event", "events"), b.Module, recoverWithin, p.Reason)
 			continue
 		}
 		r.Parked = append(r.Parked, p)
