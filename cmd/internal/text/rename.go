@@ -7,9 +7,9 @@ import (
 )
 
 // Verbs are the built-in commands. Only before one of them is the word holon known to mean the program.
-var Verbs = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain health help
-	log-level man mcp members move new openapi registry requests restart restore routes run schedules services token top undrain user version
-	why-not-ready`)
+var Verbs = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain fleet-node
+	health help log-level man mcp members meter move new openapi registry requests restart restore routes run schedules services token top undrain
+	user version why-not-ready`)
 
 const quotedText = `"(?:[^"\\\n]|\\.)*"`
 
