@@ -109,6 +109,7 @@ prove: ## run the tests that have a longer form for as long as the promise that 
 	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
 	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
 	cd modules/gateway/interop && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
+	for dir in cmd/shop cmd/conduit; do (cd $$dir && HOLON_TEST_LONG=1 go test -v -count=1 -run '^TestChaos' -timeout 1h .) || exit 1; done
 
 lint: ## gofmt, go vet, go mod tidy, golangci-lint
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
