@@ -64,6 +64,9 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	for _, g := range m.Missing {
 		writeMissing(w, []missingNode{{Node: g.Node, Why: g.Why}})
 	}
+	if len(m.Gateways) == 0 {
+		return exit.Errorf("holon members lists the nodes, their state and their release", "no gateway has reported its requests")
+	}
 	if len(m.Routes) == 0 {
 		_, err := fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and ask again")
 		return err
