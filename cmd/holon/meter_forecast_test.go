@@ -1,0 +1,129 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/holon/testdata/shapes"
+	"holon/cmd/internal/admin"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestForecast loads a program in one process, and compares the forecast for each route with what the gateway measures when each module
+// has its own node. It needs an idle machine.
+func TestForecast(t *testing.T) {
+	testenv.LongProof(t)
+	conduit, err := goBuild("../conduit", "conduit")
+	require.NoError(t, err)
+	for _, p := range []struct {
+		name, path string
+		// prepare returns what requests each route once.
+		prepare func(*person) (round func())
+	}{{"shapes", shapesBinary(t), useShapes}, {"holon", binary, useHolon}, {"conduit", conduit, useConduit}} {
+		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
+			t.Run(p.name+"/"+rtt.String(), func(t *testing.T) {
+				whole := startBinary(t, p.path, t.TempDir())
+				url, node := splitWithDelay(t, p.path, rtt)
+				useWhole, useSplit := p.prepare(&person{t: t, url: whole.URL}), p.prepare(&person{t: t, url: url})
+				for range forecastRounds { // by turns, because the speed of the disk drifts
+					useWhole()
+					useSplit()
+				}
+				compareForecast(t, meterOf(t, p.path, whole.Admin, "--rtt", rtt.String()), meterOf(t, p.path, node))
+			})
+		}
+	}
+}
+
+// forecastRounds is how many requests of a route the meter keeps.
+const forecastRounds = 64
+
+func compareForecast(t *testing.T, before, after admin.Meter) {
+	t.Helper()
+	compared, ms := 0, func(d time.Duration) float64 { return d.Seconds() * 1000 }
+	for _, r := range before.Routes {
+		if r.Requests < forecastRounds { // it only prepared the others
+			continue
+		}
+		compared++
+		measured := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
+		require.Equal(t, [2]int{r.Calls.Median, r.InARow.Median}, [2]int{measured.Calls.Median, measured.InARow.Median}, r.Route)
+		off := 100 * float64(r.Forecast-measured.Took) / float64(measured.Took)
+		crossing := (measured.Took-r.Took)/time.Duration(r.InARow.Median) - before.RTT
+		line := fmt.Sprintf("%-30s %2d calls, %2d in a row: %5.2f ms, forecast %5.2f, measured %5.2f (%+3.0f %%); crossing cost %.2f",
+			r.Route, r.Calls.Median, r.InARow.Median, ms(r.Took), ms(r.Forecast), ms(measured.Took), off, ms(crossing))
+		if off < -20 || off > 20 {
+			t.Error(line)
+		} else {
+			t.Log(line)
+		}
+	}
+	require.NotZero(t, compared)
+}
+
+// splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
+func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
+	t.Helper()
+	chaos := launchWith(t, "", func(c *exec.Cmd) {
+		c.Path, c.Args = path, []string{path, "chaos", "--faults", "none", "--rtt", rtt.String(), "--",
+			"sh", "-c", `echo "split at $CHAOS_URL in $HOLON_DATA_DIR"; exec sleep 600`}
+	})
+	t.Cleanup(func() {
+		require.NoError(t, chaos.cmd.Process.Signal(os.Interrupt))
+		chaos.wait()
+	})
+	var found []string
+	require.Eventually(t, func() bool {
+		found = regexp.MustCompile(`split at (http\S+) in (.+)\n`).FindStringSubmatch(chaos.output.String())
+		return found != nil
+	}, time.Minute, 10*time.Millisecond, "%s", chaos.output)
+	nodes, err := admin.RecordedNodes(tested, found[2])
+	require.NoError(t, err)
+	return found[1], nodes[0].Admin
+}
+
+func useShapes(p *person) func() {
+	return func() {
+		for name := range shapes.Routes {
+			if name != "long" { // a second for each request
+				p.ask(200, "GET", "/"+name, "")
+			}
+		}
+	}
+}
+
+func useHolon(p *person) func() {
+	p.register("ada@example.com")
+	return func() {
+		order := p.ask(201, "POST", "/orders", oneBook).field(p.t, "id")
+		p.ask(200, "GET", "/orders/"+order, "")
+		p.ask(200, "GET", "/orders", "")
+	}
+}
+
+func useConduit(p *person) func() {
+	var answer struct {
+		User    struct{ Token string }
+		Article struct{ Slug string }
+	}
+	read := func(code int, method, path, body string) {
+		require.NoError(p.t, json.Unmarshal(p.ask(code, method, "/api"+path, body, "Authorization", "Token "+answer.User.Token).raw, &answer))
+	}
+	signUp := `{"user":{"username":"ada","email":"ada@example.com","password":"correct horse"}}`
+	require.NoError(p.t, json.Unmarshal(p.ask(201, "POST", "/api/users", signUp).raw, &answer))
+	return func() {
+		read(201, "POST", "/articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`)
+		read(200, "GET", "/articles/"+answer.Article.Slug, "")
+		read(200, "GET", "/articles?author=ada&favorited=ada", "")
+		read(200, "GET", "/articles/feed", "")
+		read(200, "GET", "/profiles/ada", "")
+	}
+}
