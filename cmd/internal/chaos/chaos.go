@@ -64,11 +64,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		if report.Cause, err = (narrowing{Options: o, try: try, first: report}).cause(ctx, first.faults); err != nil {
 			report.Cause = &Cause{Text: "unknown, because a further run could not be made: " + err.Error()}
 		}
-	case len(report.Findings) > 0:
-	case len(report.Faults) == 0 && len(report.Untried) > 0:
-		return &report, &exit.Error{Code: exit.Unavailable, Text: "the command ended before the first fault, so the run proves nothing",
-			Next: "repeat the command with --for 30s"}
-	case first.idle:
+	case len(report.Findings) > 0 || first.met:
+	case len(first.outages()) > 0:
+		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request came during a fault, so the run proves nothing",
+			Next: "have the command send its requests to $CHAOS_URL, and repeat it for longer, as with --for 30s"}
+	default:
 		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request reached a route, so the run proves nothing",
 			Next: "have the command send its requests to $CHAOS_URL"}
 	}

@@ -24,17 +24,14 @@ type run struct {
 
 	fleet *fleet.Fleet
 	began time.Time
-	// outages are the faults so far.
-	outages []Outage
-	// idle says that the nodes got no request and announced no event.
-	idle bool
+	// met says that the program had traffic during an outage, or at all if the run has no outages.
+	met bool
 }
 
 // make starts the nodes, makes the run, and removes the nodes.
 func (r *run) make(ctx context.Context) (report Report, err error) {
 	within := names(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInside() }))
-	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Calm: []Failure{}, Untried: []string{}, Parked: []Parked{}, Findings: []Finding{}}
-	r.outages = []Outage{}
+	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Faults: []Outage{}, Calm: []Failure{}, Untried: []string{}, Parked: []Parked{}, Findings: []Finding{}}
 	r.fleet, err = fleet.New(fleet.Options{
 		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.nodes, Links: true, RTT: r.RTT, Args: []string{inside.Arg(r.Seed, within)},
 	})
@@ -56,20 +53,45 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 	} else if err != nil {
 		return report, err
 	}
-	report.Faults = r.outages
-	for _, f := range r.faults {
-		if !f.isInside() && !slices.ContainsFunc(r.outages, func(o Outage) bool { return o.Fault == f.String() }) {
+	for _, f := range r.outages() {
+		if !slices.ContainsFunc(report.Faults, func(o Outage) bool { return o.Fault == f.String() }) {
 			report.Untried = append(report.Untried, f.String())
 		}
 	}
-	j, events := judge{modules: r.Program.Modules, optional: r.Optional, began: r.began}, admin.EventList{}
-	edge := r.fleet.Edge()
-	if err := errors.Join(failed.look(ctx), edge.Look(ctx, "/meter", &j.meter), edge.Look(ctx, "/events/cluster?limit=1", &events)); err != nil && !isBroken {
+	j := judge{modules: r.Program.Modules, optional: r.Optional, began: r.began}
+	if err := errors.Join(failed.look(ctx), r.fleet.Edge().Look(ctx, "/meter", &j.meter)); err != nil && !isBroken {
 		return report, err
 	}
 	j.write(&report, failed.all)
-	r.idle = len(j.meter.Routes)+len(events.Items) == 0
 	return report, nil
+}
+
+// outages are the faults that happen one at a time.
+func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInside) }
+
+// noteTraffic returns a function that sets met if the gateway has answered a request since this call, or a module has announced an event.
+func (r *run) noteTraffic(ctx context.Context) (since func()) {
+	if r.met {
+		return func() {}
+	}
+	look := func() (requests uint64, newest string) {
+		var meter admin.Meter
+		var events admin.EventList
+		// A gateway that does not answer fails the run elsewhere.
+		_, _ = r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events)
+		for _, route := range meter.Routes {
+			requests += route.Requests
+		}
+		if len(events.Items) > 0 {
+			newest = events.Items[0].ID
+		}
+		return requests, newest
+	}
+	requests, newest := look()
+	return func() {
+		more, newer := look()
+		r.met = more != requests || newer != newest
+	}
 }
 
 // watching collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
@@ -109,10 +131,11 @@ func (r *run) exercise(ctx context.Context, report *Report) error {
 	defer abort(nil)
 	open, shut := context.WithCancel(ctx) // the end of the load ends the faults, and the end of the faults ends the load
 	var injecting sync.WaitGroup
+	since := r.noteTraffic(ctx)
 	r.began = time.Now()
 	injecting.Go(func() {
 		defer shut()
-		if err := r.inject(ctx, open); err != nil {
+		if err := r.inject(ctx, open, &report.Faults); err != nil {
 			abort(err)
 		}
 	})
@@ -121,6 +144,9 @@ func (r *run) exercise(ctx context.Context, report *Report) error {
 	injecting.Wait()
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(context.Cause(ctx), err)
+	}
+	if len(r.outages()) == 0 {
+		since()
 	}
 	r.say("waiting for events, then checking")
 	if err := settleEvents(ctx, r.targets(), report); err != nil {
@@ -133,13 +159,14 @@ func (r *run) exercise(ctx context.Context, report *Report) error {
 }
 
 // inject follows the plan until it is over or open ends. It leaves all nodes ready.
-func (r *run) inject(ctx, open context.Context) error {
+func (r *run) inject(ctx, open context.Context, done *[]Outage) error {
 	left := r.For
-	for s := range plan(r.Seed, slices.DeleteFunc(slices.Clone(r.faults), fault.isInside), r.For) {
+	for s := range plan(r.Seed, r.outages(), r.For) {
 		if !sleep(open, s.calm) {
 			return nil
 		}
 		left -= s.calm + s.lasts
+		since := r.noteTraffic(ctx)
 		o := Outage{Fault: s.String(), At: time.Since(r.began), Failed: []Failure{}}
 		r.say(o.Fault)
 		err := r.strike(ctx, open, s)
@@ -147,14 +174,17 @@ func (r *run) inject(ctx, open context.Context) error {
 			err = awaitNodes(ctx, r.targets())
 		}
 		o.Lasted = time.Since(r.began) - o.At
-		if r.outages = append(r.outages, o); err != nil {
+		if *done = append(*done, o); err != nil {
 			return err
 		}
+		since()
 	}
 	if r.For == 0 {
 		<-open.Done()
 	}
-	sleep(open, left)
+	if sleep(open, left) {
+		r.say("the time is over, waiting for the load to end")
+	}
 	return nil
 }
 
