@@ -174,19 +174,21 @@ func TestJudge(t *testing.T) {
 		"beside a canceled call":      {request(3, 503, away, "order payment.quote "+away, "order user.get canceled", outer), nil, "dependency payment"},
 		"called by the surface":       {request(3, 503, away, "gateway order.create ok", "gateway payment.quote "+away), nil, "dependency payment"},
 		"an error that was tolerated": {request: request(3, 503, away, "order payment.quote "+away, "order user.get "+away, outer)},
+		"beside a needed module":      {request: request(3, 503, away, "order user.get "+away, "order payment.quote "+away, outer)},
+		"out of time elsewhere":       {request: request(9, 504, "deadline_exceeded", "order payment.quote deadline_exceeded", outer)},
 		"a refusal of its own":        {request: request(3, 503, "busy", "order payment.quote busy", "gateway order.create busy")},
 		"a slow machine":              {request: request(20, 504, "deadline_exceeded", "order payment.quote deadline_exceeded", outer)},
 		"a 500":                       {request(20, 500, "internal", "gateway order.create internal"), nil, "error POST /orders"},
 	} {
-		r := Report{Faults: []Outage{{Fault: "kill:payment", At: 2 * time.Second, Lasted: 5 * time.Second}}}
+		r := Report{Faults: []Outage{{Fault: "kill:payment", At: 2 * time.Second, Lasted: 5 * time.Second}, {Fault: "freeze:order", At: 8 * time.Second, Lasted: time.Second}}}
 		meter := admin.Meter{Routes: []admin.MeterRoute{{Route: "POST /orders", Module: "order"}}}
-		judge{modules: shop.Modules, optional: c.optional, meter: meter, began: began}.write(&r, []failed{c.request, c.request})
+		judge{modules: shop.Modules, nodes: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optional: c.optional, meter: meter, began: began}.write(&r, []failed{c.request, c.request})
 		var found []string
 		for _, f := range r.Findings {
 			found = append(found, f.Kind+" "+f.Subject)
 		}
 		require.Equal(t, c.want, strings.Join(found, ", "), name)
-		require.Equal(t, 2, append(r.Calm, r.Faults[0].Failed...)[0].Count, name)
+		require.Equal(t, 2, slices.Concat(r.Calm, r.Faults[0].Failed, r.Faults[1].Failed)[0].Count, name)
 	}
 
 	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second}}, Repeat: "shop chaos --seed 7"}

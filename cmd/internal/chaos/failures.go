@@ -28,12 +28,12 @@ type requestID struct {
 	began int64
 }
 
-// failed is a request that failed. chain has the calls that failed it, the innermost first.
+// failed is a request that failed. chain has the calls that failed it, the innermost first, and beside its other calls that got no reply.
 type failed struct {
 	Failure
-	began, ended time.Time
-	why          string
-	chain        []contract.Call
+	began, ended  time.Time
+	why           string
+	chain, beside []contract.Call
 }
 
 // look fetches the requests that have failed since the last look.
@@ -67,6 +67,11 @@ func failedOf(q web.Request) failed {
 		f.chain, f.Call, f.Caller = slices.Insert(f.chain, 0, c), c.Method, string(c.Caller)
 		caller = contract.Caller(moduleOf(c.Method))
 	}
+	for _, c := range q.Calls {
+		if slices.Contains(unreachable, c.Code) && !slices.Contains(f.chain, c) {
+			f.beside = append(f.beside, c)
+		}
+	}
 	return f
 }
 
@@ -77,11 +82,12 @@ func moduleOf(method string) string {
 
 // unreachable are the codes of a call that got no reply from its module.
 var unreachable = []string{"module_unavailable", "service_unavailable", "peer_unavailable", "reply_lost", "outcome_unknown", "deadline_exceeded",
-	"upstream_timeout", "circuit_open"}
+	"node_unreachable", "circuit_open"}
 
 // judge sorts failed requests under their faults, and finds the defects that they and the meter show.
 type judge struct {
 	modules []modules.Module
+	nodes   placement
 	// optional are the modules that no route of another module may need.
 	optional []string
 	meter    admin.Meter
@@ -92,10 +98,10 @@ type judge struct {
 func (j judge) write(r *Report, all []failed) {
 	slices.SortFunc(all, func(a, b failed) int { return cmp.Or(strings.Compare(a.Route, b.Route), a.began.Compare(b.began)) })
 	for _, f := range all {
-		list, when := &r.Calm, "between faults"
+		list, when, under := &r.Calm, "between faults", ""
 		for i, o := range r.Faults { // a slow request may meet two faults: it belongs to the later one
 			if f.began.Sub(j.began) <= o.At+o.Lasted && f.ended.Sub(j.began) >= o.At {
-				list, when = &r.Faults[i].Failed, "under "+o.Fault
+				list, when, under = &r.Faults[i].Failed, "under "+o.Fault, o.Fault
 			}
 		}
 		at := slices.IndexFunc(*list, func(same Failure) bool {
@@ -105,13 +111,13 @@ func (j judge) write(r *Report, all []failed) {
 			*list, at = append(*list, f.Failure), len(*list)
 		}
 		row := &(*list)[at]
-		if row.Count++; len(f.chain) > 1 { // only a measured request shows the calls of other nodes
+		if row.Count++; len(f.chain) > 1 || row.Call == "" { // only a measured request shows the calls of other nodes
 			row.Call, row.Caller = f.Call, f.Caller
 		}
 		if f.Status == http.StatusInternalServerError || f.Code == "panicked" {
 			r.add(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.detail())
 		}
-		if c, why := j.needless(f); why != "" && list != &r.Calm {
+		if c, why := j.needless(f, under); why != "" {
 			r.add(needlessNeed, moduleOf(c.Method),
 				"a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
 				f.Route, when, c.Method, why)
@@ -139,27 +145,40 @@ func (f failed) detail() string {
 	}
 }
 
-// needless returns the call of an optional module for which a request failed, and why that module is optional.
-func (j judge) needless(f failed) (_ contract.Call, why string) {
+// needless returns the call of an optional module for which a request failed under a fault, and why that module is optional.
+func (j judge) needless(f failed, under string) (_ contract.Call, why string) {
 	at := slices.IndexFunc(j.meter.Routes, func(r admin.MeterRoute) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.chain) == 0 || !slices.Contains(unreachable, f.chain[0].Code) {
 		return contract.Call{}, ""
 	}
+	// A call of a node without the fault may only have run out of time. If a needed module was away too, the request had to fail anyway.
 	owner := j.meter.Routes[at].Module
+	if kind, target, _ := strings.Cut(under, ":"); !j.nodes.matches(fault{kind, target}, moduleOf(f.chain[0].Method)) ||
+		slices.ContainsFunc(f.beside, func(c contract.Call) bool { return j.whyOptional(c, owner) == "" }) {
+		return contract.Call{}, ""
+	}
 	for _, c := range f.chain {
-		caller, called := string(c.Caller), moduleOf(c.Method)
-		if c.Caller == contract.Gateway && !slices.Contains(j.module(caller).Needs, called) { // a module's Surface calls as the gateway
-			caller = owner
-		}
-		switch m := j.module(caller); {
-		case called == owner:
-		case slices.Contains(j.optional, called):
-			return c, "--optional names " + called
-		case slices.Contains(m.Uses, called) && !slices.Contains(m.Needs, called):
-			return c, fmt.Sprintf("%s declares %s only in Uses", caller, called)
+		if why := j.whyOptional(c, owner); why != "" {
+			return c, why
 		}
 	}
 	return contract.Call{}, ""
+}
+
+// whyOptional returns "" if a route of the module owner may need this call.
+func (j judge) whyOptional(c contract.Call, owner string) string {
+	caller, called := string(c.Caller), moduleOf(c.Method)
+	if c.Caller == contract.Gateway && !slices.Contains(j.module(caller).Needs, called) { // a module's Surface calls as the gateway
+		caller = owner
+	}
+	switch m := j.module(caller); {
+	case called == owner:
+	case slices.Contains(j.optional, called):
+		return "--optional names " + called
+	case slices.Contains(m.Uses, called) && !slices.Contains(m.Needs, called):
+		return fmt.Sprintf("%s declares %s only in Uses", caller, called)
+	}
+	return ""
 }
 
 func (j judge) module(name string) modules.Module {

@@ -58,7 +58,7 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 			report.Untried = append(report.Untried, f.String())
 		}
 	}
-	j := judge{modules: r.Program.Modules, optional: r.Optional, began: r.began}
+	j := judge{modules: r.Program.Modules, nodes: r.nodes, optional: r.Optional, began: r.began}
 	if err := errors.Join(failed.look(ctx), r.fleet.Edge().Look(ctx, "/meter", &j.meter)); err != nil && !isBroken {
 		return report, err
 	}
