@@ -15,17 +15,17 @@ import (
 	"holon/transport/web"
 )
 
-// failures collects the failed requests of a run from the gateway, which keeps only the latest 200.
+// kept is how many failed requests the gateway keeps.
+const kept = 200
+
+// failures collects the failed requests of a run from the gateway.
 type failures struct {
 	gateway admin.Target
-	// seen are the requests of the last look.
-	seen map[requestID]bool
+	// seen has the ids of the requests of the last look.
+	seen map[string]bool
 	all  []failed
-}
-
-type requestID struct {
-	trace string
-	began int64
+	// missed says that the gateway may have dropped requests between two looks.
+	missed bool
 }
 
 // failed is a request that failed. chain has the calls that failed it, the innermost first, and beside its other calls that got no reply.
@@ -42,14 +42,13 @@ func (f *failures) look(ctx context.Context) error {
 	if err := f.gateway.Look(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
 		return fmt.Errorf("list the failed requests: %w", err)
 	}
-	seen := make(map[requestID]bool, len(list.Items))
+	seen, before := make(map[string]bool, len(list.Items)), len(f.all)
 	for _, q := range list.Items {
-		id := requestID{q.TraceID, q.Time.UnixNano()}
-		if seen[id] = true; !f.seen[id] {
+		if seen[q.RequestID] = true; !f.seen[q.RequestID] {
 			f.all = append(f.all, failedOf(q))
 		}
 	}
-	f.seen = seen
+	f.seen, f.missed = seen, f.missed || len(f.all)-before >= kept
 	return nil
 }
 

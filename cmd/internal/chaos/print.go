@@ -26,6 +26,9 @@ func (r Report) Print(w io.Writer) error {
 		}
 		section(table.Lines()...)
 	}
+	if r.Incomplete {
+		section("too many requests failed at once: the counts are too low, and a finding may be missing; use a lighter load")
+	}
 	if len(r.Inside) > 0 {
 		section("for the whole run: " + brief(r.Inside))
 	}

@@ -18,6 +18,8 @@ type Report struct {
 	// Faults are the other faults, in their order. Calm are the failures of requests that met none of them.
 	Faults []Outage  `json:"faults"`
 	Calm   []Failure `json:"calm"`
+	// Incomplete says that requests failed faster than they could be collected.
+	Incomplete bool `json:"incomplete"`
 	// Untried are the faults of the plan for which the run was too short.
 	Untried  []string  `json:"untried"`
 	Parked   []Parked  `json:"parked"`

@@ -63,6 +63,7 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 		return report, err
 	}
 	j.write(&report, failed.all)
+	report.Incomplete = failed.missed
 	return report, nil
 }
 
