@@ -119,19 +119,21 @@ func TestNarrowing(t *testing.T) {
 			return !slices.ContainsFunc(all, func(f string) bool { return !slices.Contains(faults, f) })
 		}
 	}
+	tried := 0
 	failing := Report{Findings: []Finding{{Kind: checkFailed}}, Untried: names(chosen(t, "restart", "cut"))}
 	for _, c := range []struct {
 		fails        func(faults []string, total time.Duration) bool
 		faults, text string
 	}{
 		{with(), "none", "without any fault"},
-		{with("repeat:payment.limits"), "repeat:payment.limits", "not safe to repeat"},
+		{with("repeat:payment.limits"), "repeat:payment.limits", "in two of two runs; likely cause: a side effect that is not safe to repeat"},
 		{with("reorder:user.orders"), "reorder:user.orders", "different keys in order"},
 		{with("restart:payment"), "restart:payment", "state kept in memory"}, // although only a kill has happened
 		{with("kill:order", "kill:user"), "kill:order,kill:payment,kill:user", "crash"},
 		{with("kill:order", "repeat:user.orders"), "", "it needs several"},
 		{with("cut:order/user"), "", "it needs several"}, // a fault that has not happened is not tried
 		{func(_ []string, total time.Duration) bool { return total > shortestTrial }, "none", "without any fault"},
+		{func([]string, time.Duration) bool { tried++; return tried == 3 }, flagOf(chosen(t, "reorder")), "only one of two runs"}, // by chance
 	} {
 		n := narrowing{Options: Options{Program: shop, Log: io.Discard, Seed: 7, For: time.Minute, Check: "test -e 'a b'"}, first: failing}
 		n.try = func(_ context.Context, faults []fault, total time.Duration) (Report, error) {

@@ -40,21 +40,22 @@ type trial struct {
 	Report
 }
 
-// symptoms are the kinds of a report's findings that do not name their cause.
+// symptoms are the kinds and subjects of a report's findings that do not name their cause.
 func symptoms(r Report) (out []string) {
 	for _, f := range r.Findings {
 		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
-			out = append(out, f.Kind)
+			out = append(out, f.Kind+f.Subject)
 		}
 	}
 	return out
 }
 
-// cause tries no fault, then each kind alone, then halves of the kind that fails. chosen are the faults that the first run could have.
+// cause tries no fault, then each kind alone, then halves of the kind that fails, and then the result again.
+// chosen are the faults that the first run could have.
 func (n narrowing) cause(ctx context.Context, chosen []fault) (*Cause, error) {
 	suspects := n.suspects(chosen)
 	if len(suspects) == 0 {
-		return n.name(&trial{total: n.For}), nil
+		return n.name(&trial{total: n.For}, true), nil
 	}
 	found, err := n.fails(ctx, nil, n.timeFor(nil))
 	for _, kind := range kinds {
@@ -63,18 +64,23 @@ func (n narrowing) cause(ctx context.Context, chosen []fault) (*Cause, error) {
 		}
 	}
 	if found == nil {
-		return &Cause{Text: "no kind of fault brings the failure back alone: it needs several, or a certain moment"}, err
+		return &Cause{Text: "no kind of fault brings the failure back alone: it needs several kinds or a certain moment, or it comes by chance"}, err
+	}
+	if len(found.faults) == 0 {
+		return n.name(found, true), nil
 	}
 	if found, err = n.halve(ctx, found); err != nil {
 		return nil, err
 	}
 	if found.total > n.timeFor(nil) { // the length of the run may be the cause, and not its faults
-		calm, err := n.fails(ctx, nil, found.total)
-		if calm != nil || err != nil {
-			return n.name(calm), err
+		if calm, err := n.fails(ctx, nil, found.total); err != nil {
+			return nil, err
+		} else if calm != nil {
+			return n.name(calm, true), nil
 		}
 	}
-	return n.name(found), nil
+	again, err := n.fails(ctx, found.faults, found.total)
+	return n.name(found, again != nil), err
 }
 
 // suspects are the faults that happened, and a restart for each kill: it loses memory too, but fails no request.
@@ -123,7 +129,7 @@ func (n narrowing) fails(ctx context.Context, faults []fault, total time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(symptoms(r), func(kind string) bool { return slices.Contains(symptoms(n.first), kind) }) {
+	if !slices.ContainsFunc(symptoms(r), func(s string) bool { return slices.Contains(symptoms(n.first), s) }) {
 		fmt.Fprintf(n.Log, "  passes with %s\n", brief(names(faults)))
 		return nil, nil
 	}
@@ -131,16 +137,18 @@ func (n narrowing) fails(ctx context.Context, faults []fault, total time.Duratio
 	return &trial{faults, total, r}, nil
 }
 
-func (n narrowing) name(t *trial) *Cause {
-	if t == nil {
-		return nil
-	}
-	c := &Cause{Faults: flagOf(t.faults), Text: "fails without any fault: the split itself is the cause if --apart none passes; " +
-		"otherwise the program, the command or the check is wrong"}
+// name describes a trial. twice says that a second run has confirmed it.
+func (n narrowing) name(t *trial, twice bool) *Cause {
+	c := &Cause{Faults: flagOf(t.faults)}
 	n.Faults, n.For = []string{c.Faults}, t.total
 	c.Repeat = n.commandLine()
-	if len(t.faults) > 0 {
-		c.Text = fmt.Sprintf("fails with %s alone: %s", c.Faults, meanings[t.faults[0].kind])
+	switch faults := brief(names(t.faults)); {
+	case len(t.faults) == 0:
+		c.Text = "fails without any fault: the split itself is the cause if --apart none passes; otherwise the program, the command or the check is wrong"
+	case twice:
+		c.Text = fmt.Sprintf("fails with %s alone, in two of two runs; likely cause: %s", faults, meanings[t.faults[0].kind])
+	default:
+		c.Text = fmt.Sprintf("fails with %s alone, but in only one of two runs; either chance, or %s", faults, meanings[t.faults[0].kind])
 	}
 	if slices.Contains(symptoms(t.Report), commandFailed) && slices.ContainsFunc(t.Faults, func(o Outage) bool { return len(o.Failed) > 0 }) {
 		c.Text += "; or the command does not retry a request after 503 or 504"
