@@ -234,6 +234,5 @@ func TestParkedEvents(t *testing.T) {
 	defer node.Close()
 	var r Report
 	require.NoError(t, settleEvents(t.Context(), []admin.Target{{Admin: node.Listener.Addr().String()}}, &r))
-	require.Equal(t, []Parked{{Subscriber: "payment.charges", Topic: "order.created", Reason: "no card", Count: 2}}, r.Parked)
-	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order: no card"}}, r.Findings)
+	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order; the latest error, on order.created: no card"}}, r.Findings)
 }

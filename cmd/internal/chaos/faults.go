@@ -95,10 +95,7 @@ func (p placement) choose(all []modules.Module, values []string) (chosen []fault
 		return nil, nil
 	}
 	if len(values) == 0 {
-		for _, kind := range kinds {
-			chosen = append(chosen, p.faults(all, kind)...)
-		}
-		return chosen, nil
+		values = slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return len(p.faults(all, kind)) == 0 })
 	}
 	for _, value := range values {
 		kind, target, narrowed := strings.Cut(strings.TrimSpace(value), ":")

@@ -35,13 +35,6 @@ func (r Report) Print(w io.Writer) error {
 	if len(r.Untried) > 0 {
 		section("not tried, because the run ended first: " + brief(r.Untried))
 	}
-	if len(r.Parked) > 0 {
-		table := text.NewTable("PARKED", "SUBSCRIBER", "TOPIC", "REASON")
-		for _, p := range r.Parked {
-			table.Row(strconv.Itoa(p.Count), p.Subscriber, p.Topic, text.Shortened(p.Reason))
-		}
-		section(table.Lines()...)
-	}
 	findings := []string{"no findings"}
 	if len(r.Findings) > 0 {
 		findings[0] = text.Counted(len(r.Findings), "finding:", "findings:")

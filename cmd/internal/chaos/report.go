@@ -22,7 +22,6 @@ type Report struct {
 	Incomplete bool `json:"incomplete"`
 	// Untried are the faults of the plan for which the run was too short.
 	Untried  []string  `json:"untried"`
-	Parked   []Parked  `json:"parked"`
 	Findings []Finding `json:"findings"`
 	// Cause is set if the run was narrowed down.
 	Cause *Cause `json:"cause,omitempty"`
@@ -50,14 +49,6 @@ type Failure struct {
 	Call   string `json:"call,omitempty"`
 	Caller string `json:"caller,omitempty"`
 	Count  int    `json:"count"`
-}
-
-// Parked counts the parked events of a subscriber. Reason is that of the newest.
-type Parked struct {
-	Subscriber string `json:"subscriber"`
-	Topic      string `json:"topic"`
-	Reason     string `json:"reason"`
-	Count      int    `json:"count"`
 }
 
 // Finding is a defect of the program. Any finding fails the run.
@@ -90,9 +81,9 @@ type Cause struct {
 	Repeat string `json:"repeat,omitempty"`
 }
 
-// add records a finding, unless there is one of this kind about the subject.
+// add records a finding, unless there is one of this kind about the subject. A subscriber has one for the events of each module.
 func (r *Report) add(kind, subject, format string, args ...any) {
-	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
+	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
 	}
 }

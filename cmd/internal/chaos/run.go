@@ -31,7 +31,7 @@ type run struct {
 // make starts the nodes, makes the run, and removes the nodes.
 func (r *run) make(ctx context.Context) (report Report, err error) {
 	within := names(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInside() }))
-	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Faults: []Outage{}, Calm: []Failure{}, Untried: []string{}, Parked: []Parked{}, Findings: []Finding{}}
+	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Faults: []Outage{}, Calm: []Failure{}, Untried: []string{}, Findings: []Finding{}}
 	r.fleet, err = fleet.New(fleet.Options{
 		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.nodes, Links: true, RTT: r.RTT, Args: []string{inside.Arg(r.Seed, within)},
 	})

@@ -88,17 +88,16 @@ func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
 		if err := nodes[0].Look(ctx, "/events/cluster?"+ask.Query().Encode(), &list); err != nil {
 			return fmt.Errorf("list the events of %s: %w", b.Subscriber, err)
 		}
-		p := Parked{Subscriber: b.Subscriber, Count: b.Parked, Reason: "no error is recorded"}
+		why := "no error is recorded"
 		if at := slices.IndexFunc(list.Items, func(e admin.NodeEvent) bool { return e.Reason != "" && strings.HasPrefix(e.Topic, b.Module+".") }); at >= 0 {
-			p.Topic, p.Reason = list.Items[at].Topic, list.Items[at].Reason
+			why = fmt.Sprintf("the latest error, on %s: %s", list.Items[at].Topic, list.Items[at].Reason)
 		}
-		if b.Parked == 0 {
-			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s: %s",
-				b.Subscriber, text.Counted(b.Open, "event", "events"), b.Module, recoverWithin, p.Reason)
-			continue
+		if b.Parked > 0 {
+			r.add(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, text.Counted(b.Parked, "event", "events"), b.Module, why)
+		} else {
+			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s; %s",
+				b.Subscriber, text.Counted(b.Open, "event", "events"), b.Module, recoverWithin, why)
 		}
-		r.Parked = append(r.Parked, p)
-		r.add(eventsParked, b.Subscriber, "%s keeps failing on %s of %s: %s", b.Subscriber, text.Counted(b.Parked, "event", "events"), b.Module, p.Reason)
 	}
 	return nil
 }
