@@ -87,6 +87,8 @@ func prepare(o Options) (r *run, err error) {
 		return nil, misuse(fmt.Errorf("--optional %q: unknown module; the modules are %s", o.Optional[at], strings.Join(o.Program.Names(), ", ")))
 	}
 	switch {
+	case !o.Program.Has("gateway"):
+		return nil, misuse(errors.New("this program has no gateway module, and chaos needs it to send requests and to record failures"))
 	case len(o.Command) > 0:
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return nil, misuse(fmt.Errorf("cannot run the command: %w; for a line of shell, write -- sh -c 'LINE'", err))

@@ -69,6 +69,7 @@ func TestBadOptions(t *testing.T) {
 		"no such target; use cut:":       {Program: shop, Faults: []string{"cut:user/user"}},
 		"no target for kill":             {Program: shop, Faults: []string{"kill"}, Apart: []string{"none"}},
 		"no target for any fault":        {Program: blog, Command: []string{"true"}},
+		"no gateway module":              {Program: program.Program{Modules: shop.Modules[1:]}},
 		"customers cannot use":           {Program: blog},
 		`"mail": unknown module`:         {Program: shop, Optional: []string{"mail"}},
 		"sh -c 'LINE'":                   {Program: shop, Command: []string{"make load"}},

@@ -41,9 +41,14 @@ func names(faults []fault) []string {
 // placement has the modules of each node, the gateway's node first.
 type placement [][]string
 
+// index returns that of a module's node, or -1.
+func (p placement) index(module string) int {
+	return slices.IndexFunc(p, func(node []string) bool { return slices.Contains(node, module) })
+}
+
 // nodeOf returns the name of a module's node, or "" for an unknown module.
 func (p placement) nodeOf(module string) string {
-	switch at := slices.IndexFunc(p, func(node []string) bool { return slices.Contains(node, module) }); at {
+	switch at := p.index(module); at {
 	case -1:
 		return ""
 	case 0:

@@ -191,8 +191,8 @@ func (r *run) inject(ctx, open context.Context, done *[]Outage) error {
 
 // strike makes one fault, waits for its end, and heals it.
 func (r *run) strike(ctx, open context.Context, s step) (err error) {
-	first, second, _ := strings.Cut(s.target, "/")
-	a, b := r.fleet.Node(first), r.fleet.Node(second)
+	ends := strings.Split(s.target, "/")
+	a, b := r.fleet.Nodes[r.nodes.index(ends[0])], r.fleet.Nodes[r.nodes.index(ends[len(ends)-1])]
 	end := time.Now().Add(s.lasts)
 	switch s.kind {
 	case restart:
