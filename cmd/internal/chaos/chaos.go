@@ -109,8 +109,11 @@ func prepare(o Options) (r *run, err error) {
 		return nil, misuse(errors.New("this placement has no target for any fault; put a module on another node with --apart"))
 	}
 	o.Settings.Defaults = map[string]string{"delivery.retry": retryPauses}
-	r.settings, err = fleet.LoadSettings(o.Program, o.Settings)
-	return r, err
+	if r.settings, err = fleet.LoadSettings(o.Program, o.Settings); err != nil {
+		return nil, err
+	}
+	r.Settings.Set = r.settings.Set // from here on it is only printed
+	return r, nil
 }
 
 func needsCommand(why string) error {

@@ -17,6 +17,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/fleet"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/transport/contract"
@@ -81,6 +82,13 @@ func TestBadOptions(t *testing.T) {
 		_, code := exit.Explain(err)
 		require.Equal(t, exit.Usage, code, want)
 	}
+}
+
+func TestCommandLineHidesSecrets(t *testing.T) {
+	t.Parallel()
+	r, err := prepare(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
+	require.NoError(t, err)
+	require.Equal(t, "shop chaos --seed 0 --set 'backup.s3.secret_key=***' --set log.level=warn -- true ''", r.commandLine())
 }
 
 func TestPlan(t *testing.T) {

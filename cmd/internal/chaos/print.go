@@ -47,6 +47,9 @@ func (r Report) Print(w io.Writer) error {
 		section(strings.TrimSpace("cause: " + r.Cause.Text + "\n  " + r.Cause.Repeat))
 	}
 	section("repeat the run with:", "  "+r.Repeat)
+	if strings.Contains(r.Repeat, "***") {
+		b.WriteString("put each secret in the place of its ***\n")
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

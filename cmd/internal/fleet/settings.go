@@ -69,6 +69,8 @@ type Sources struct {
 type Settings struct {
 	// LeftOut are the keys that the file or the program's code sets, and that the nodes do not get.
 	LeftOut []string
+	// Set is Sources.Set with *** for the value of each secret.
+	Set []string
 
 	file []byte
 	// variables are values by the name of the variable.
@@ -132,8 +134,14 @@ func (s *Settings) set(p program.Program, from Sources) error {
 	if loaded == nil {
 		return err
 	}
+	s.Set = slices.Clone(from.Set)
 	for _, e := range loaded.Entries() {
 		known = append(known, e.Key)
+		for i, key := range keys {
+			if e.Secret && key == e.Key {
+				s.Set[i] = key + "=***"
+			}
+		}
 		if e.Key == "gateway.tls.cert_file" && e.Value != `""` {
 			s.scheme = "https"
 		}
