@@ -123,14 +123,12 @@ func (j judge) write(r *Report, all []failed) {
 		}
 	}
 	for _, loop := range j.meter.Loops {
-		r.add(callLoop, loop.Method, "%s %s", sentence(loop.Text), loop.Advice)
+		r.add(callLoop, loop.Method, "%s. %s", loop.Text, loop.Advice)
 	}
 	for _, cycle := range j.meter.Cycles {
-		r.add(callCycle, strings.Join(cycle.Modules, ","), "%s %s", sentence(cycle.Text), cycle.Advice)
+		r.add(callCycle, strings.Join(cycle.Modules, ","), "%s. %s", cycle.Text, cycle.Advice)
 	}
 }
-
-func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 
 // detail says what is known of the reason for a 500.
 func (f failed) detail() string {
