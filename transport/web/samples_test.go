@@ -45,7 +45,7 @@ func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
 		require.Equal(t, 64, measured)
 		<-time.After(time.Second)
 		for range 50 {
-			e.do(t, "GET", "/books?calls=2", nil)
+			e.do(t, "GET", "/books", nil)
 		}
 		require.Equal(t, 64+20, measured)
 		e.do(t, "GET", "/rare", nil)
@@ -60,8 +60,40 @@ func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
 		r := all[0]
 		require.Equal(t, []any{"GET", "/books", "books", uint64(220)}, []any{r.Method, r.Route, r.Module, r.Requests})
 		require.Equal(t, []int{64, 16}, []int{len(r.Good), len(r.Failed)}, "failures push out no good request")
-		require.Equal(t, []int{1, 2, 5}, []int{r.Good[0].Tree.Count(), r.Good[63].Tree.Count(), r.Largest.Tree.Count()})
+		require.Equal(t, []int{1, 0, 5}, []int{r.Good[0].Tree.Count(), r.Good[63].Tree.Count(), r.Largest.Tree.Count()})
 		require.Equal(t, []int{http.StatusNoContent, http.StatusUnprocessableEntity}, []int{r.Good[0].Status, r.Failed[0].Status})
+	})
+}
+
+// TestQuickRouteWithManyCallsMeasuresFew has ten calls, for which 20 ms of a route's time must pay.
+func TestQuickRouteWithManyCallsMeasuresFew(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var takes time.Duration
+		measured := 0
+		e := newEdge(t, func(a *web.API) {
+			web.Add(a, public("GET", "/books"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
+				if contract.JournalOf(ctx).Measured() {
+					measured++
+				}
+				noteCalls(ctx, 10)
+				<-time.After(takes)
+				return nil, nil
+			})
+		}, withRecorder)
+		send := func(n int, each, pause time.Duration) int {
+			measured, takes = 0, each
+			for range n {
+				e.do(t, "GET", "/books", nil)
+				<-time.After(pause)
+			}
+			return measured
+		}
+		const ms = time.Millisecond
+		require.Equal(t, 64, send(64+4, 5*ms, 50*ms), "the first are all measured")
+		require.Equal(t, 4, send(20, 5*ms, 50*ms), "then one in five")
+		require.Equal(t, 5, send(5, 30*ms, 50*ms), "all of a slow route")
+		require.Equal(t, 5, send(5, ms, time.Second), "and of one that is seldom used")
 	})
 }
 

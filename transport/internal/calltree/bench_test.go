@@ -31,50 +31,74 @@ import (
 	"holon/transport/web"
 )
 
-// BenchmarkMeter reports what measuring adds to the median request over a socket, in percent. "shipped" is the rate of a real node, and "every"
-// measures each request, as a node does on a route with under 20 requests a second. "none" shows the noise.
+// off measures no request.
+var off = calltree.Rate{Interval: time.Hour}
+
+// BenchmarkMeter reports what measuring adds to a request over a socket. "busy" is a real node under load, and "quiet" one whose route has
+// under 20 requests a second. "every" measures each request, as a node does for a route's first 64 and below one a second. "none" shows the noise.
 func BenchmarkMeter(b *testing.B) {
-	for _, placement := range [][][]string{{{"user", "order", "gateway"}}, {{"user"}, {"order"}, {"gateway"}}} {
-		for _, route := range []string{"read", "place"} {
-			for _, rate := range []struct {
-				name     string
-				burst    int
-				interval time.Duration
-			}{{"none", 0, time.Hour}, {"shipped", calltree.Burst, calltree.Interval}, {"every", 1, 0}} {
-				b.Run(map[int]string{1: "together", 3: "split"}[len(placement)]+"/"+route+"/"+rate.name, func(b *testing.B) {
-					defer calltree.SetRate(0, time.Hour)()
-					compare(b, shop(b, placement)[route], func() func() { return calltree.SetRate(rate.burst, rate.interval) })
+	defer calltree.Shipped.Set()
+	perCall := 2 * calltree.Shipped.PerCall // the requests without the meter are skipped too
+	for _, placement := range []string{"together", "split"} {
+		for _, route := range []string{"read", "place", "several", "parallel"} {
+			for _, c := range []struct {
+				name string
+				rate calltree.Rate
+			}{
+				{"none", off},
+				{"busy", calltree.Rate{Burst: calltree.Shipped.Burst, Interval: calltree.Shipped.Interval, PerCall: perCall}},
+				{"quiet", calltree.Rate{Burst: 1, PerCall: perCall}},
+				{"every", calltree.Rate{Burst: 1}},
+			} {
+				b.Run(placement+"/"+route+"/"+c.name, func(b *testing.B) {
+					off.Set()
+					compare(b, request(b, route, placement == "split"), c.rate)
 				})
 			}
 		}
 	}
 }
 
-// compare times requests with and without the meter in turn. It reports medians, so that other work on the machine changes little.
-func compare(b *testing.B, request func(), turnOn func() (off func())) {
-	timed := func(on bool) time.Duration {
-		if on {
-			defer turnOn()()
-		}
+// compare times requests with and without the meter in turn. It reports the mean of the differences, because their median would hide the few
+// requests that are measured. A difference counts for at most one median request, so that other work on the machine changes little.
+func compare(b *testing.B, request func(), on calltree.Rate) {
+	timed := func(rate calltree.Rate) time.Duration {
+		rate.Set()
 		began := time.Now()
 		request()
 		return time.Since(began)
 	}
-	var without, added []time.Duration
-	for first := true; b.Loop(); first = !first {
-		took := map[bool]time.Duration{first: timed(first), !first: timed(!first)}
-		without, added = append(without, took[false]), append(added, took[true]-took[false])
+	for range 100 { // a route's first requests are all measured
+		timed(on)
 	}
-	median := func(d []time.Duration) float64 { return float64(slices.Sorted(slices.Values(d))[len(d)/2]) }
-	b.ReportMetric(median(without), "ns/op")
-	b.ReportMetric(median(added), "added-ns/op")
-	b.ReportMetric(100*median(added)/median(without), "added-%")
+	var with, without []time.Duration
+	for b.Loop() {
+		if len(with)%2 == 0 {
+			with, without = append(with, timed(on)), append(without, timed(off))
+		} else {
+			without, with = append(without, timed(off)), append(with, timed(on))
+		}
+	}
+	median := slices.Sorted(slices.Values(without))[len(without)/2]
+	var added float64
+	for i := range with {
+		added += float64(min(max(with[i]-without[i], -median), median)) / float64(len(with))
+	}
+	b.ReportMetric(float64(median), "ns/op")
+	b.ReportMetric(added, "added-ns/op")
+	b.ReportMetric(100*added/float64(median), "added-%")
 }
 
-// shop starts holon's modules, and returns requests that read an order (one call) and place one (two calls).
-func shop(b *testing.B, placement [][]string) map[string]func() {
+// request starts a program and returns one of its requests. "read" (one call) and "place" (two) are orders of holon's own modules.
+// "several" and "parallel" are the worst case: six and seven calls whose handlers do no work.
+func request(b *testing.B, route string, split bool) func() {
+	all := []modules.Module{userfx.Module(), orderfx.Module(), gatewayfx.Module()}
+	trivial := map[string]string{"several": "/cart/loop?n=2", "parallel": "/cart/parallel?n=2"}[route]
+	if trivial != "" {
+		all = slices.DeleteFunc(program(nil, nil), func(m modules.Module) bool { return m.Name == "site" })
+	}
 	ln := listen(b)
-	server := web.NewServer(startNodes(b, placement), web.DefaultLimits(), slog.New(slog.DiscardHandler))
+	server := web.NewServer(startNodes(b, all, split), web.DefaultLimits(), slog.New(slog.DiscardHandler))
 	server.Start(ln, func(error) {})
 	client := &http.Client{Transport: new(http.Transport)}
 	b.Cleanup(func() {
@@ -98,6 +122,9 @@ func shop(b *testing.B, placement [][]string) map[string]func() {
 		}
 		return got
 	}
+	if trivial != "" {
+		return func() { send(http.MethodGet, trivial, "") }
+	}
 	const (
 		account = `"email":"ada@example.com","password":"correct horse battery"`
 		order   = `{"currency":"EUR","items":[{"sku":"a","quantity":1,"unit_price":1}]}`
@@ -105,10 +132,10 @@ func shop(b *testing.B, placement [][]string) map[string]func() {
 	send(http.MethodPost, "/users", `{"name":"Ada",`+account+`}`)
 	require.NoError(b, json.Unmarshal(send(http.MethodPost, "/sessions", `{`+account+`}`), &known))
 	require.NoError(b, json.Unmarshal(send(http.MethodPost, "/orders", order), &known))
-	return map[string]func(){
-		"read":  func() { send(http.MethodGet, "/orders/"+known.ID, "") },
-		"place": func() { send(http.MethodPost, "/orders", order) },
+	if route == "read" {
+		return func() { send(http.MethodGet, "/orders/"+known.ID, "") }
 	}
+	return func() { send(http.MethodPost, "/orders", order) }
 }
 
 func listen(b *testing.B) net.Listener {
@@ -118,8 +145,15 @@ func listen(b *testing.B) net.Listener {
 }
 
 // startNodes does what modulestest.Start does for a test, and returns the API of the last node.
-func startNodes(b *testing.B, placement [][]string) (api *web.API) {
-	all, log := []modules.Module{gatewayfx.Module(), userfx.Module(), orderfx.Module()}, slog.New(slog.DiscardHandler)
+func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
+	var names []string
+	for _, m := range all {
+		names = append(names, m.Name)
+	}
+	placement, log := [][]string{names}, slog.New(slog.DiscardHandler)
+	if split {
+		placement = slices.Collect(slices.Chunk(names, 1))
+	}
 	listeners, where := make(map[string]net.Listener), make(map[string][]string)
 	for _, placed := range placement {
 		ln := listen(b)

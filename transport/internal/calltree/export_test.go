@@ -2,12 +2,13 @@ package calltree
 
 import "time"
 
-// SetRate changes how many requests every route measures, and returns what undoes that. No request may run meanwhile.
-func SetRate(inARow int, thenOneIn time.Duration) (undo func()) {
-	b, i := burst, interval
-	burst, interval = time.Duration(inARow), thenOneIn
-	return func() { burst, interval = b, i }
+// Rate says how many requests every route measures.
+type Rate struct {
+	Burst, Interval, PerCall time.Duration
 }
 
-// Burst and Interval are the rate of a real node.
-var Burst, Interval = int(burst), interval
+// Shipped is the rate of a real node.
+var Shipped = Rate{burst, interval, perCall}
+
+// Set makes r the rate of all routes. No request may run meanwhile.
+func (r Rate) Set() { burst, interval, perCall = r.Burst, r.Interval, r.PerCall }
