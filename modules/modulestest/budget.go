@@ -28,7 +28,7 @@ func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 	ctx, journal := contract.WithJournal(t.Context(), time.Now())
 	journal.Measure()
 	reply := n.do(ctx, t, r)
-	tree := journal.Tree()
+	tree := journal.End()
 	if excess := b.excess(tree); excess != nil {
 		t.Errorf("%s %s exceeds its budget: %s\n%s", r.Method, r.Path, strings.Join(excess, "; "), strings.TrimSpace(outline(tree, "")))
 	}
@@ -43,11 +43,22 @@ func (b Budget) excess(tree contract.Tree) (limits []string) {
 	if depth := tree.Depth(); b.InARow != 0 && depth > b.InARow {
 		limits = append(limits, fmt.Sprintf("InARow is %d, and it made %d in a row", b.InARow, depth))
 	}
-	others := slices.DeleteFunc(tree.Modules(), func(module string) bool { return b.Modules == nil || slices.Contains(b.Modules, module) })
-	if len(others) > 0 {
+	if others := b.otherModules(tree); b.Modules != nil && len(others) > 0 {
 		limits = append(limits, fmt.Sprintf("Modules is %v, and it called %s", b.Modules, strings.Join(others, ", ")))
 	}
 	return limits
+}
+
+// otherModules returns the modules that were called at any level and are not in Modules, sorted by name.
+func (b Budget) otherModules(tree contract.Tree) (others []string) {
+	for _, c := range tree.Calls {
+		if !slices.Contains(b.Modules, c.Module()) {
+			others = append(others, c.Module())
+		}
+		others = append(others, b.otherModules(c.Inside)...)
+	}
+	slices.Sort(others)
+	return slices.Compact(others)
 }
 
 // outline has a line for each call, with the calls inside it indented below. Equal calls share a line, so that a loop takes one.

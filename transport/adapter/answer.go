@@ -115,6 +115,7 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(a.to).Hijack()
 	if err == nil {
 		a.status, a.conn = http.StatusSwitchingProtocols, c
+		a.measured.End()
 	}
 	return c, rw, err
 }

@@ -65,7 +65,7 @@ func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journa
 // JournalOf returns the journal of the request that the work is done for, nil for none.
 func JournalOf(ctx context.Context) *Journal { return scopeOf(ctx).journal }
 
-// Measure makes the journal record a whole [Tree] from now on.
+// Measure makes the journal record a whole [Tree], until [Journal.End].
 func (j *Journal) Measure() {
 	if j != nil {
 		j.measured.Store(true)
@@ -91,7 +91,7 @@ func (j *Journal) Add(started time.Time, b Branch) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.size == most || j.size+size > maxRepeats {
+	if j.size >= most || j.size+size > maxRepeats {
 		if like := j.latest(b.Method); like != nil {
 			like.Again++
 			j.tree.More += 1 + b.Inside.Count()
@@ -99,7 +99,7 @@ func (j *Journal) Add(started time.Time, b Branch) {
 		}
 	}
 	switch {
-	case j.size == most:
+	case j.size >= most:
 		j.tree.More += 1 + b.Inside.Count()
 		return
 	case j.size+size > most:
@@ -121,8 +121,12 @@ func (j *Journal) latest(method string) *Branch {
 	return nil
 }
 
-// Tree returns the calls that have ended up to now. Later calls do not change it.
-func (j *Journal) Tree() Tree {
+// End stops measuring, and returns the calls that have ended. So a stream or a goroutine that keeps the context does not pay for a tree that
+// nobody reads.
+func (j *Journal) End() Tree {
+	if j != nil {
+		j.measured.Store(false)
+	}
 	t := j.snapshot()
 	slices.SortStableFunc(t.Calls, func(a, b Branch) int { return cmp.Compare(a.Start, b.Start) })
 	return t

@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"slices"
 	"strings"
 	"time"
 )
@@ -74,15 +73,6 @@ func (t Tree) Depth() (depth int) {
 		depth = max(depth, chains[i])
 	}
 	return min(depth, t.Count()) // the calls of Again may have had less inside them
-}
-
-// Modules returns the modules that were called at any level, sorted by name.
-func (t Tree) Modules() (modules []string) {
-	for _, b := range t.Calls {
-		modules = append(append(modules, b.Module()), b.Inside.Modules()...)
-	}
-	slices.Sort(modules)
-	return slices.Compact(modules)
 }
 
 // size returns how many branches the tree holds at all levels.

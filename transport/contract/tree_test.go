@@ -50,20 +50,22 @@ func TestMeasuredJournalIsBounded(t *testing.T) {
 	for range 1000 {
 		j.Add(now, branch("user.get", 0, 0, 0))
 	}
-	loop := j.Tree()
+	loop := j.End()
+	j.Measure()
 	j.Add(now, branch("order.list", 0, 0, 0, loop.Calls...))
 	j.Add(now, branch("user.get", 0, 0, 0))
 	require.Equal(t, []int{128, 1000, 1000}, []int{len(loop.Calls), loop.Count(), loop.Depth()}, "later calls do not change a tree")
 	for i := range 200 {
 		j.Add(now, branch("mail.send"+strconv.Itoa(i), 0, 0, 0))
 	}
-	tree := j.Tree()
+	tree := j.End()
 	require.Len(t, tree.Calls, 256)
 	require.Equal(t, contract.Tree{More: 128}, tree.Calls[128].Inside)
 	require.Equal(t, 1000+129+1+200, tree.Count())
-	require.Equal(t, []string{"mail", "order", "user"}, tree.Modules())
+	j.Note(now, contract.Call{Method: "mail.late"})
+	require.Len(t, j.End().Calls, 256, "also after its end")
 	calls, more := j.Calls()
-	require.Equal(t, []int{32, tree.Count() - 32}, []int{len(calls), more})
+	require.Equal(t, []int{32, tree.Count() + 1 - 32}, []int{len(calls), more})
 }
 
 // TestCallsOfATree are listed as they ended, by the request's clock. Half of a crossing lies before the handler.
@@ -79,5 +81,5 @@ func TestCallsOfATree(t *testing.T) {
 	require.Equal(t, []contract.Call{
 		{Method: "user.get", Start: 25, Took: 10}, {Method: "mail.send", Start: 20, Took: 40}, {Method: "order.place", Start: 10, Took: 100},
 	}, calls)
-	require.Equal(t, "order.place", j.Tree().Calls[0].Method, "a tree has them as they began")
+	require.Equal(t, "order.place", j.End().Calls[0].Method, "a tree has them as they began")
 }

@@ -44,7 +44,7 @@ func (c *call[Req, Resp]) note(r *record, place string, started, took time.Durat
 	if place == placeRemote {
 		calltree.Read(&b, r.report)
 	} else if r.measured {
-		b.Inside = r.handler.Tree()
+		b.Inside = r.handler.End()
 	}
 	r.journal.Add(c.d.epoch.Add(started), b)
 }

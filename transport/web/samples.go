@@ -182,5 +182,5 @@ func (s *sampling) keep(httpStatus int) {
 		waited, read := s.exchange.Waited()
 		took = max(took-waited-read, 0)
 	}
-	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.Tree()}, s.brief)
+	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.End()}, s.brief)
 }

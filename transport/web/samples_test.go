@@ -108,6 +108,7 @@ func TestStreamIsMeasuredUntilItBegins(t *testing.T) {
 				return func(*web.Stream) {
 					<-time.After(time.Hour)
 					noteCalls(ctx, 9)
+					require.False(t, contract.JournalOf(ctx).Measured(), "the stream's calls do not pay for the meter")
 				}, nil
 			})
 		}, withRecorder, func(p *web.Params) {

@@ -103,7 +103,7 @@ func FuzzReport(f *testing.F) {
 		_, journal := contract.WithJournal(t.Context(), time.Now())
 		journal.Measure()
 		journal.Add(time.Now(), b)
-		tree := journal.Tree()
+		tree := journal.End()
 		require.Equal(t, 1+b.Inside.Count(), tree.Count())
 		require.True(t, tree.Depth() >= 1 && tree.Depth() <= tree.Count(), "%d calls, %d in a row", tree.Count(), tree.Depth())
 	})

@@ -104,7 +104,7 @@ func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 		journal.Measure()
 		_, err = c.look(ctx, struct{}{})
 		require.NoError(t, err)
-		require.Equal(t, 2, journal.Tree().Count(), "the meter sees the call and the one inside it, each once")
+		require.Equal(t, 2, journal.End().Count(), "the meter sees the call and the one inside it, each once")
 		n.Settled(t)
 	})
 	return l.ran

@@ -3,7 +3,6 @@ package calltree_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -176,7 +175,7 @@ func site(prices client[price]) http.Handler {
 		default:
 			_ = r.Header.Write(w)
 			_ = prices.Do(r.Context(), job{}) // after the response has begun
-			_, _ = io.WriteString(w, "the end")
+			_, _ = fmt.Fprint(w, "still measured: ", contract.JournalOf(r.Context()).Measured())
 		}
 	})
 }

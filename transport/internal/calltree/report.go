@@ -39,17 +39,17 @@ func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Han
 	return ctx, Handler{now, journal}
 }
 
-// Tree returns the calls that the handler has made up to now.
-func (h Handler) Tree() contract.Tree { return h.journal.Tree() }
+// End stops measuring, and returns the calls that the handler has made.
+func (h Handler) End() contract.Tree { return h.journal.End() }
 
-// Report encodes what the owner's node tells the caller: the handler's nanoseconds up to now as a varint, and then its tree as CBOR with
-// the names of the JSON tags, unless that is empty. It returns nil for the zero Handler, and if the report would exceed MaxReport.
+// Report calls End, and encodes what the owner's node tells the caller: the handler's nanoseconds up to now as a varint, and then its tree as
+// CBOR with the names of the JSON tags, unless that is empty. It returns nil for the zero Handler, and if the report would exceed MaxReport.
 func (h Handler) Report() []byte {
 	if h.journal == nil {
 		return nil
 	}
 	report := binary.AppendUvarint(nil, uint64(time.Since(h.began)))
-	tree := h.Tree()
+	tree := h.End()
 	if len(tree.Calls) == 0 {
 		return report
 	}

@@ -26,7 +26,7 @@ func measure(t *testing.T, n *modulestest.Node, path string) (contract.Tree, *ht
 	r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer x")
 	n.API.ServeHTTP(w, r)
-	return journal.Tree(), w
+	return journal.End(), w
 }
 
 func samplesOf(t *testing.T, n *modulestest.Node, route string) web.RouteSamples {
@@ -123,7 +123,6 @@ func checkParallelCalls(t *testing.T, n *modulestest.Node) {
 	for path, count := range map[string]int{"/cart/parallel?n=6": 15, "/cart/deep?n=100": 7} {
 		tree, _ := measure(t, n, path)
 		require.Equal(t, []int{count, 5}, []int{tree.Count(), tree.Depth()}, "%s: %+v", path, tree)
-		require.Equal(t, []string{"cart", "price", "stock"}, tree.Modules())
 	}
 }
 
@@ -146,7 +145,7 @@ func checkLongLoop(t *testing.T, n *modulestest.Node) {
 
 func checkHandler(t *testing.T, n *modulestest.Node) {
 	_, w := measure(t, n, "/site/")
-	require.Contains(t, w.Body.String(), "the end")
+	require.Contains(t, w.Body.String(), "still measured: false")
 	require.NotContains(t, w.Body.String(), "X-Holon-", "the handler does not see that it is measured")
 	for name := range w.Header() {
 		require.NotContains(t, name, "X-Holon-", "nor does the client")
