@@ -3,6 +3,7 @@ package wire_test
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,8 @@ func TestInvalidReportCountsAsNone(t *testing.T) {
 		"uncounted repeats": encode(fields{"again": 1}),
 		"huge count":        encode(fields{"inside": fields{"more": 1 << 62}}),
 		"escape sequence":   encode(fields{"site": "\x1b[2J"}),
+		"reversed text":     encode(fields{"code": "\u202eko"}),
+		"long text":         encode(fields{"method": strings.Repeat("x", 2000)}),
 	} {
 		require.Equal(t, contract.Branch{Call: contract.Call{Took: time.Second}, Served: time.Second, Unseen: true}, readReport(report), name)
 	}

@@ -16,8 +16,10 @@ import (
 const (
 	// MaxReport is in bytes. It fits one frame of the wire, and as base64 the headers of a response.
 	MaxReport = 64 << 10
-	maxCount  = 1 << 30
-	maxTime   = 365 * 24 * time.Hour
+	// maxTexts is for all texts of one call, in bytes. A route keeps thousands of calls, and each may come from a report of its own.
+	maxTexts = 1 << 10
+	maxCount = 1 << 30
+	maxTime  = 365 * 24 * time.Hour
 )
 
 // decoder takes a tree whose 256 calls are all inside each other. The options are valid.
@@ -77,12 +79,13 @@ func Read(b *contract.Branch, report []byte) {
 	b.Served, b.Unseen = time.Duration(min(served, uint64(b.Took))), false
 }
 
-// valid reports whether sums of a tree's numbers cannot overflow, and a terminal can show its texts.
+// valid reports whether sums of a tree's numbers cannot overflow, and its texts are short and printable.
 func valid(t contract.Tree) bool {
 	again := 0
 	for _, b := range t.Calls {
+		texts := b.Method + b.Place + b.Code + b.Site + string(b.Caller)
 		if b.Again < 0 || b.Again > maxCount || b.Start < 0 || b.Start > maxTime || b.Served < 0 || b.Served > b.Took || b.Took > maxTime ||
-			strings.ContainsFunc(b.Method+b.Place+b.Code+b.Site+string(b.Caller), unicode.IsControl) || !valid(b.Inside) {
+			len(texts) > maxTexts || strings.ContainsFunc(texts, func(r rune) bool { return !unicode.IsGraphic(r) }) || !valid(b.Inside) {
 			return false
 		}
 		again += b.Again
