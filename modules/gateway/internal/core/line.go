@@ -1,6 +1,11 @@
 package core
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"holon/transport/contract"
+)
 
 // question is one about an API key, for all who wait for its answer.
 type question struct {
@@ -9,13 +14,15 @@ type question struct {
 	came   chan struct{} // closed when what follows is settled
 	key    *program
 	err    error
+	// calls has the call of the user module.
+	calls contract.Tree
 	// dropped says that nobody was asked, because who stood in line with it has gone.
 	dropped bool
 }
 
 // ask waits for the answer to the question that is pending for a key, or else stands in line with a new one.
 func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*program, error) {
-	line := p.strange
+	began, line := time.Now(), p.strange
 	if known {
 		line = p.known
 	}
@@ -34,9 +41,21 @@ func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*p
 			return nil, unchecked(ctx.Err())
 		case <-q.came:
 			if !q.dropped {
+				q.note(ctx, began)
 				return q.key, q.err
 			}
 		}
+	}
+}
+
+// note adds the call of the user module to the journal of a request that has waited for it since began. So the meter shows that the request
+// needed that module.
+func (q *question) note(ctx context.Context, began time.Time) {
+	now := time.Now()
+	for _, b := range q.calls.Calls {
+		b.Took = min(b.Took, now.Sub(began)) // the request may have joined a call that was under way
+		b.Served, b.Goroutine = min(b.Served, b.Took), 0
+		contract.JournalOf(ctx).Add(now.Add(-b.Took), b)
 	}
 }
 

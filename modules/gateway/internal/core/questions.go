@@ -49,7 +49,10 @@ func (p *Programs) work(ctx context.Context, strange chan *question) {
 		case q = <-strange:
 		}
 		asked := p.now()
-		reply, err := p.put(ctx, q)
+		measured, journal := contract.WithJournal(ctx, time.Now())
+		journal.Measure()
+		reply, err := p.put(measured, q)
+		q.calls = journal.End()
 		p.settle(q, asked, reply, err)
 	}
 }
