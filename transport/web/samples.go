@@ -106,7 +106,7 @@ func (s *samples) keep(module string, one Sample, brief bool) {
 	}
 	s.siblings = s.siblings || hasSiblings(one.Tree)
 	if len(*list) == limit {
-		(*list)[0], *list = Sample{}, (*list)[1:]
+		*list = slices.Delete(*list, 0, 1)
 	}
 	*list, s.kept.Module = append(*list, one), module
 	if calls > s.most || calls == s.most && !brief {
