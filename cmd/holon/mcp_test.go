@@ -85,7 +85,7 @@ func TestAgentLooks(t *testing.T) {
 	require.Contains(t, a.told("why_not_ready", map[string]any{"name": "order"}), "order is ready")
 	require.Contains(t, a.told("why_not_ready", map[string]any{"name": "nothing"}), "NOT READY", "an answer, not a failure")
 
-	require.Contains(t, a.told("meter", map[string]any{"apart": "order", "rtt": "5ms"}), "| order, with a round trip of 5ms")
+	require.Contains(t, a.told("meter", map[string]any{"apart": []string{"order", "user"}, "rtt": "5ms"}), "| order | user, with a round trip of 5ms")
 	refused := a.told("requests", map[string]any{"refused": true, "limit": 5, "route": ""})
 	require.Contains(t, refused, "/orders")
 	fields := strings.Fields(refused)

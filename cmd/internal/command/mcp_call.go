@@ -66,6 +66,9 @@ func (t tool) schema(c *cobra.Command) map[string]any {
 			values, _ = complete(c, nil, "")
 		}
 		properties[name] = property(kind, f.Usage, values)
+		if name == t.list {
+			properties[name] = map[string]any{"type": "array", "items": map[string]any{"type": "string"}, "description": f.Usage}
+		}
 	}
 	out := map[string]any{"type": "object", "properties": properties, "additionalProperties": false}
 	if len(t.needed) > 0 {
@@ -92,6 +95,13 @@ func (t tool) line(arguments json.RawMessage) ([]string, error) {
 			return nil, fmt.Errorf("the arguments are not a JSON object: %w", err)
 		}
 	}
+	var line []string
+	if list, ok := given[t.list].([]any); ok && t.list != "" {
+		for _, value := range list {
+			line = append(line, fmt.Sprintf("--%s=%v", t.list, value))
+		}
+		delete(given, t.list)
+	}
 	values := make(map[string]string)
 	for name, value := range given {
 		switch v := value.(type) {
@@ -112,7 +122,6 @@ func (t tool) line(arguments json.RawMessage) ([]string, error) {
 			return nil, fmt.Errorf("%s needs %s", t.name, strings.Join(t.needed, " and "))
 		}
 	}
-	var line []string
 	for _, name := range t.flags {
 		if value, ok := values[name]; ok {
 			line = append(line, "--"+name+"="+value)

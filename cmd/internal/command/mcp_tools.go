@@ -15,6 +15,8 @@ type tool struct {
 	// args are its arguments, flags those that an agent may set; needed are the names of both that it must.
 	args          []argument
 	flags, needed []string
+	// list is a flag that may repeat. An agent gives it as an array.
+	list string
 	// module is one that the program must have.
 	module string
 	// acts says that it changes something, harmless that nothing is lost or done twice by it.
@@ -61,7 +63,7 @@ var tools = []tool{
 		about: "Show for each route how many calls between modules its latest requests made, which modules it needs, and its time if they ran on other " +
 			"nodes. It names calls in a loop, with file and line, and cycles between modules. Use it after you have changed how modules call each other.",
 		args:  []argument{{name: "route", about: "a route such as GET /orders/{id}, to see its tree of calls; leave it out for all routes"}},
-		flags: []string{"apart", "rtt"},
+		flags: []string{"apart", "rtt"}, list: "apart",
 	},
 	{
 		name: "events", title: "Events and their deliveries", verb: []string{"events", "ls"},
