@@ -25,9 +25,10 @@ func TestForecast(t *testing.T) {
 	require.NoError(t, err)
 	for _, p := range []struct {
 		name, path string
+		routes     int
 		// prepare returns what requests each route once.
 		prepare func(*person) (round func())
-	}{{"shapes", shapesBinary(t), useShapes}, {"holon", binary, useHolon}, {"conduit", conduit, useConduit}} {
+	}{{"shapes", shapesBinary(t), 5, useShapes}, {"holon", binary, 3, useHolon}, {"conduit", conduit, 5, useConduit}} {
 		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
 			t.Run(p.name+"/"+rtt.String(), func(t *testing.T) {
 				whole := startBinary(t, p.path, t.TempDir())
@@ -37,7 +38,7 @@ func TestForecast(t *testing.T) {
 					useWhole()
 					useSplit()
 				}
-				compareForecast(t, meterOf(t, p.path, whole.Admin, "--rtt", rtt.String()), meterOf(t, p.path, node))
+				require.Equal(t, p.routes, compareForecast(t, meterOf(t, p.path, whole.Admin, "--rtt", rtt.String()), meterOf(t, p.path, node)))
 			})
 		}
 	}
@@ -46,7 +47,8 @@ func TestForecast(t *testing.T) {
 // forecastRounds is how many requests of a route the meter keeps.
 const forecastRounds = 64
 
-func compareForecast(t *testing.T, before, after admin.Meter) {
+// compareForecast returns how many routes it has compared.
+func compareForecast(t *testing.T, before, after admin.Meter) int {
 	t.Helper()
 	compared, ms := 0, func(d time.Duration) float64 { return d.Seconds() * 1000 }
 	for _, r := range before.Routes {
@@ -66,7 +68,7 @@ func compareForecast(t *testing.T, before, after admin.Meter) {
 			t.Log(line)
 		}
 	}
-	require.NotZero(t, compared)
+	return compared
 }
 
 // splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
