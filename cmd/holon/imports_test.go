@@ -100,7 +100,7 @@ var rules = []rule{
 	internal("runs", "", "restarts and moves share it"),
 	internal("inside", "", "its faults are middleware, and need only the modules"),
 	internal("handover", "admin exit moves readiness runs settings telemetry text", "the admin API and the node drive it, not the other way round"),
-	internal("adminapi", "admin console folder handover meter ports pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
+	internal("adminapi", "admin console folder handover meter ports program pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
 	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
 }
 

@@ -110,7 +110,7 @@ type MeterLoop struct {
 type MeterCycle struct {
 	// Modules are in the order of the calls. The last calls the first.
 	Modules []string `json:"modules"`
-	// Calls has a call of each of these modules to the next, and Routes the routes that make them.
+	// Calls has a call of each of these modules to the next, and Routes all routes in which one of them calls the next.
 	Calls  []MeterEdge `json:"calls"`
 	Routes []string    `json:"routes"`
 	// Text says all this in a sentence, and Advice what to do.

@@ -1,10 +1,12 @@
 package adminapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,6 +17,8 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/meter"
+	"holon/cmd/internal/program"
+	"holon/modules"
 	"holon/transport/status"
 	"holon/transport/web"
 	"holon/transport/wire"
@@ -23,33 +27,40 @@ import (
 // samplesPath is where a gateway hands its trees of calls to the node that reads the meter.
 const samplesPath = "/meter/samples"
 
-// serveSamples leaves out older requests until the answer fits in a message between nodes.
+// maxSamples is how many bytes fit in a message between nodes, which has them in base64.
+const maxSamples = wire.MaxMessage*3/4 - 1<<10
+
 func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
 	if h.API == nil {
 		web.WriteProblem(w, r, errNoGateway)
 		return
 	}
-	routes := h.API.Samples()
-	body, _ := json.Marshal(routes) // texts and numbers always encode
-	for len(body) > wire.MaxMessage*3/4 && halve(routes) {
-		body, _ = json.Marshal(routes)
-	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(body) // the client hung up: nobody is left to tell
+	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamples)) // the client hung up: nobody is left to tell
 }
 
-// halve drops the older half of each route's requests, and reports whether there were any to drop.
-func halve(routes []web.RouteSamples) (dropped bool) {
+// encodeSamples gives each route an equal share of the room, and leaves out the older requests that exceed it. Small routes go first, and
+// pass on what they do not need.
+func encodeSamples(routes []web.RouteSamples, room int) []byte {
+	size := func(r web.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
+	slices.SortFunc(routes, func(a, b web.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
+	encoded := make([][]byte, len(routes))
 	for i, r := range routes {
-		routes[i].Good, routes[i].Failed = r.Good[len(r.Good)/2:], r.Failed[len(r.Failed)/2:]
-		dropped = dropped || len(r.Good) > 1 || len(r.Failed) > 1
+		for {
+			encoded[i], _ = json.Marshal(r) // texts and numbers always encode
+			if len(encoded[i]) < room/(len(routes)-i) || len(r.Good) <= 1 && len(r.Failed) <= 1 {
+				break
+			}
+			r.Good, r.Failed = r.Good[len(r.Good)/2:], r.Failed[len(r.Failed)/2:]
+		}
+		room -= len(encoded[i]) + 1
 	}
-	return dropped
+	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
 // readMeter analyses the requests of all gateways. One that does not answer is named, and the others are shown.
 func (a *API) readMeter(r *http.Request) (any, error) {
-	plan, route, err := a.meterQuery(r.URL.Query())
+	apart, rtt, route, err := meterQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +80,12 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 	}
 	all.Wait()
 
-	m := meter.Read(slices.Concat(samples...), plan, route != "")
+	measured := slices.Concat(samples...)
+	nodes, err := withCalled(a.Cluster.Settings.Program, measured).Apart(apart)
+	if err != nil {
+		return nil, status.New(status.Invalid, admin.BadForecast, "%v", err)
+	}
+	m := meter.Read(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
 	for i, at := range gateways {
 		if faults[i] != nil {
@@ -84,19 +100,26 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 	return only(m, route)
 }
 
-func (a *API) meterQuery(q url.Values) (plan meter.Plan, route string, err error) {
-	apart, rtt := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
+func meterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
+	apart, typed := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // the only parameter that may repeat
-	if err := admin.ReadQuery(q, map[string]*string{"apart": new(string), "rtt": &rtt, "route": &route}); err != nil {
-		return plan, "", err
+	if err := admin.ReadQuery(q, map[string]*string{"apart": new(string), "rtt": &typed, "route": &route}); err != nil {
+		return nil, 0, "", err
 	}
-	if plan.RTT, err = time.ParseDuration(cmp.Or(rtt, admin.DefaultRTT.String())); err != nil || plan.RTT < 0 || plan.RTT > admin.MaxRTT {
-		return plan, "", status.New(status.Invalid, admin.BadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, rtt)
+	if rtt, err = time.ParseDuration(cmp.Or(typed, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
+		return nil, 0, "", status.New(status.Invalid, admin.BadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, typed)
 	}
-	if plan.Nodes, err = a.Cluster.Settings.Program.Apart(apart); err != nil {
-		return plan, "", status.New(status.Invalid, admin.BadForecast, "%v", err)
+	return apart, rtt, route, nil
+}
+
+// withCalled adds the modules that requests have called on nodes of another release, so that a placement has them too.
+func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
+	for _, name := range meter.Modules(samples) {
+		if !p.Has(name) {
+			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
+		}
 	}
-	return plan, route, nil
+	return p
 }
 
 func (a *API) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
@@ -124,7 +147,7 @@ func only(m admin.Meter, route string) (admin.Meter, error) {
 	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !named(r.Route) })
 	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !named(l.Route) })
 	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, named) })
-	if len(m.Routes) == 0 {
+	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
 		return m, status.New(status.NotFound, "not_measured", "no route %.64q has had a request", route).
 			With(status.DetailHint, "name a route by its pattern, as holon meter lists it")
 	}

@@ -1,6 +1,8 @@
 package adminapi
 
 import (
+	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 
@@ -8,6 +10,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/meter"
+	"holon/cmd/internal/program"
+	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -44,6 +48,8 @@ func TestMeterForecast(t *testing.T) {
 	t.Parallel()
 	remote, unseen, counted := branch("a", "c.get", 0, 30), branch("a", "b.get", 0, 30), branch("a", "b.get", 0, 1)
 	remote.Served, unseen.Unseen, counted.Again = 2*time.Millisecond, true, 6
+	first, last := branch("a", "c.get", 0, 3), branch("a", "c.get", 3, 6)
+	first.Served, last.Served, last.Again = time.Millisecond, time.Millisecond, 8
 	for name, c := range map[string]struct {
 		request   web.Sample
 		crossings time.Duration
@@ -58,6 +64,7 @@ func TestMeterForecast(t *testing.T) {
 		"no longer remote":        {sample(remote), 0, 72},
 		"not reported":            {sample(unseen), 1, 100},
 		"beyond the tree's limit": {sample(counted), 7, 100},
+		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
 		m := meter.Read([]web.RouteSamples{routeOf("/", c.request)}, meter.Plan{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
 		require.Equal(t, c.rest*time.Millisecond+c.crossings*(m.RTT+m.Crossing), m.Routes[0].Forecast, name)
@@ -80,6 +87,16 @@ func TestMeterNeeds(t *testing.T) {
 	require.Equal(t, map[string]string{
 		"a": "always by gateway", "b": "always by a", "rare": "sometimes by a", "tips": "optional by a", "stock": "optional by tips",
 	}, got)
+
+	cached := routeOf("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
+	need := func() string {
+		return meter.Read([]web.RouteSamples{cached}, meter.Plan{}, false).Routes[0].Needs[1].When
+	}
+	cached.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
+	cached.Failed[0].Status = 503
+	require.Equal(t, admin.NeedOptional, need(), "the request may have failed for want of c")
+	cached.Failed = r.Failed
+	require.Equal(t, admin.NeedAlways, need(), "one request did without b, but another could not")
 
 	r.Good, r.Largest = nil, r.Failed[0]
 	failing := meter.Read([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0]
@@ -106,14 +123,46 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	m = meter.Read(append(routes, routeOf("/back", back)), meter.Plan{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
+	m, err := only(m, "/loop")
+	require.NoError(t, err)
+	require.Len(t, m.Cycles, 1, "each route with a call of the ring shows it")
+}
+
+func TestMeterTellsLoopsFromOtherRepeats(t *testing.T) {
+	t.Parallel()
+	var retries, own, through []contract.Branch
+	for i := range time.Duration(5) {
+		retries = append(retries, unavailable(branch("a", "b.get", i, i+1)))
+		own = append(own, branch("a", "a.item", i, i+1))
+		through = append(through, branch("a", "a.item", i, i+1, branch("a", "b.get", 0, 1)))
+	}
+	m := meter.Read([]web.RouteSamples{
+		routeOf("/retries", sample(retries...)), routeOf("/own", sample(own...)), routeOf("/through", sample(through...)),
+	}, meter.Plan{}, false)
+	require.Len(t, m.Loops, 1)
+	require.Equal(t, "in GET /through, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 }
 
 func TestMeterDropsOlderSamples(t *testing.T) {
 	t.Parallel()
-	routes := []web.RouteSamples{routeOf("/", sample(), sample(), sample(branch("a", "b.get", 0, 1)))}
-	for halve(routes) {
-		require.NotEmpty(t, routes[0].Good)
+	large := sample(slices.Repeat([]contract.Branch{branch("a", "b.get", 0, 1)}, 100)...)
+	latest := large
+	latest.Status = 201
+	routes := []web.RouteSamples{
+		routeOf("/large", append(slices.Repeat([]web.Sample{large}, 15), latest)...), routeOf("/small", slices.Repeat([]web.Sample{sample()}, 16)...),
 	}
-	require.Len(t, routes[0].Good, 1)
-	require.Equal(t, 2, routes[0].Good[0].Tree.Count())
+	body := encodeSamples(routes, 80_000)
+	require.Less(t, len(body), 80_000)
+	require.NoError(t, json.Unmarshal(body, &routes))
+	require.Len(t, routes[0].Good, 16, "a small route loses nothing to a large one")
+	require.Len(t, routes[1].Good, 4)
+	require.Equal(t, 201, routes[1].Good[3].Status)
+}
+
+func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
+	t.Parallel()
+	p := program.Program{Modules: []modules.Module{{Name: "gateway"}, {Name: "a"}}}
+	nodes, err := withCalled(p, []web.RouteSamples{routeOf("/", sample(branch("a", "newer.get", 0, 1)))}).Apart(nil)
+	require.NoError(t, err)
+	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

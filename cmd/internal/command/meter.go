@@ -48,9 +48,14 @@ func newMeter(e program.Environment) *cobra.Command {
 			case err != nil:
 				return err
 			case output == "json":
-				return text.PrintJSON(c, m)
+				err = text.PrintJSON(c, m)
+			default:
+				err = writeMeter(c.OutOrStdout(), m, route != "")
 			}
-			return writeMeter(c.OutOrStdout(), m, route != "")
+			if err == nil && len(m.Routes) == 0 && len(m.Missing) > 0 {
+				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show without the gateways that are left out")
+			}
+			return err
 		},
 	}
 	at.addTo(c)
@@ -64,12 +69,11 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	for _, g := range m.Missing {
 		writeMissing(w, []missingNode{{Node: g.Node, Why: g.Why}})
 	}
-	if len(m.Gateways) == 0 {
-		return exit.Errorf("holon members lists the nodes, their state and their release", "no gateway has reported its requests")
-	}
 	if len(m.Routes) == 0 {
-		_, err := fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and ask again")
-		return err
+		if len(m.Missing) == 0 {
+			fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and ask again")
+		}
+		return nil
 	}
 	t := text.NewTable("ROUTE", "REQUESTS", "CALLS", "IN A ROW", "NOW", "FORECAST", "NEEDS")
 	for _, r := range m.Routes {

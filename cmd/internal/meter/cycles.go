@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,20 +13,23 @@ import (
 )
 
 // graph has the calls between modules, by caller and owner.
-type graph map[string]map[string]example
+type graph map[string]map[string]link
 
-// example is the first call that was seen from one module to another.
-type example struct{ method, route string }
+// link has the routes in which one module calls another, and a method that the first of them calls.
+type link struct {
+	method string
+	routes []string
+}
 
 func (g graph) add(route string, samples []web.Sample) {
 	for _, s := range samples {
 		walk(s.Tree, func(b contract.Branch) bool {
 			from, to := string(b.Caller), b.Module()
 			if g[from] == nil {
-				g[from] = make(map[string]example)
+				g[from] = make(map[string]link)
 			}
-			if _, known := g[from][to]; !known && from != to {
-				g[from][to] = example{b.Method, route}
+			if l := g[from][to]; from != to && !slices.Contains(l.routes, route) {
+				g[from][to] = link{cmp.Or(l.method, b.Method), append(l.routes, route)}
 			}
 			return true
 		})
@@ -50,8 +54,8 @@ func (g graph) cycles() []admin.MeterCycle {
 		var steps []string
 		for i, from := range ring {
 			call := g[from][ring[(i+1)%len(ring)]]
-			c.Calls, c.Routes = append(c.Calls, admin.MeterEdge{Caller: from, Method: call.method}), append(c.Routes, call.route)
-			steps = append(steps, fmt.Sprintf("%s calls %s in %s", from, call.method, call.route))
+			c.Calls, c.Routes = append(c.Calls, admin.MeterEdge{Caller: from, Method: call.method}), append(c.Routes, call.routes...)
+			steps = append(steps, fmt.Sprintf("%s calls %s in %s", from, call.method, call.routes[0]))
 		}
 		c.Routes = slices.Compact(slices.Sorted(slices.Values(c.Routes)))
 		c.Text = fmt.Sprintf("%s → %s: %s", strings.Join(ring, " → "), ring[0], strings.Join(steps, ", and "))

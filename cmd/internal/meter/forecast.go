@@ -38,15 +38,16 @@ func (p Plan) added(t contract.Tree) time.Duration {
 		}
 		return now - was
 	}
+	var counted time.Duration // for the calls that did not fit in the tree, and so have no start or end
 	for i, b := range t.Calls {
 		longer := p.added(b.Inside) - (b.Took - b.Served)
 		if p.crosses(b) {
 			longer += p.RTT + crossing
 		}
 		if b.Goroutine == 0 || i > 0 && b.WaitsFor(t.Calls[i-1]) {
-			longer *= time.Duration(1 + b.Again) // the calls that were only counted
+			counted += longer * time.Duration(b.Again)
 		}
 		ends[i] = b.Start + moved(i, b.WaitsFor) + b.Took + longer
 	}
-	return moved(len(t.Calls), func(contract.Branch) bool { return true })
+	return counted + moved(len(t.Calls), func(contract.Branch) bool { return true })
 }

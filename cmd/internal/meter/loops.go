@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,8 +20,10 @@ func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	var search func(contract.Tree)
 	search = func(t contract.Tree) {
 		rows := make(map[admin.MeterEdge][]contract.Branch)
-		for _, b := range t.Calls {
-			rows[edgeOf(b)] = append(rows[edgeOf(b)], b)
+		for _, b := range outward(t) {
+			if !b.Unavailable { // retries are not a loop
+				rows[edgeOf(b)] = append(rows[edgeOf(b)], b)
+			}
 			search(b.Inside)
 		}
 		for edge, calls := range rows {
@@ -51,4 +54,19 @@ func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 		out = append(out, l)
 	}
 	return out
+}
+
+// outward returns the calls of a tree to other modules. A module's call of itself never leaves the node, so the calls inside it take its place.
+func outward(t contract.Tree) (calls []contract.Branch) {
+	for _, b := range t.Calls {
+		if string(b.Caller) != b.Module() {
+			calls = append(calls, b)
+			continue
+		}
+		for _, c := range outward(b.Inside) {
+			c.Start, c.Goroutine, c.Again = b.Start+c.Start, cmp.Or(c.Goroutine, b.Goroutine), b.Again+c.Again
+			calls = append(calls, c)
+		}
+	}
+	return calls
 }

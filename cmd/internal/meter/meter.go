@@ -24,12 +24,30 @@ func Read(samples []web.RouteSamples, p Plan, trees bool) admin.Meter {
 		if trees {
 			route.Tree = lines(nil, r.Largest.Tree, 0, 0, p)
 		}
-		all := slices.Concat(r.Good, r.Failed, []web.Sample{r.Largest})
+		all := kept(r)
 		calls.add(route.Route, all)
 		m.Routes, m.Loops = append(m.Routes, route), append(m.Loops, loops(route.Route, all)...)
 	}
 	m.Cycles = calls.cycles()
 	return m
+}
+
+// Modules returns the modules that the samples have called, sorted by name.
+func Modules(samples []web.RouteSamples) []string {
+	called := make(map[string]bool)
+	for _, r := range samples {
+		for _, s := range kept(r) {
+			walk(s.Tree, func(b contract.Branch) bool {
+				called[b.Module()] = true
+				return true
+			})
+		}
+	}
+	return slices.Sorted(maps.Keys(called))
+}
+
+func kept(r web.RouteSamples) []web.Sample {
+	return slices.Concat(r.Good, r.Failed, []web.Sample{r.Largest})
 }
 
 // merge joins what several gateways have of one route, and sorts the routes.
@@ -83,7 +101,7 @@ func summarize(r web.RouteSamples, p Plan) admin.MeterRoute {
 	if good(r.Largest) {
 		latest = all
 	}
-	out.Needs = needs(latest)
+	out.Needs = needs(latest, r.Failed)
 	return out
 }
 

@@ -2,6 +2,7 @@ package meter
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 
 	"holon/cmd/internal/admin"
@@ -9,9 +10,14 @@ import (
 	"holon/transport/web"
 )
 
-// needs lists the modules that these requests of a route called.
-func needs(samples []web.Sample) []admin.MeterNeed {
+// needs lists the modules that these requests of a route called. A call is not optional if one of the failed requests could not do without it.
+func needs(samples, failed []web.Sample) []admin.MeterNeed {
 	optional := tolerated(samples)
+	for _, s := range failed {
+		for _, edge := range cause(s) {
+			delete(optional, edge)
+		}
+	}
 	by := make(map[string]map[admin.MeterEdge]bool)
 	neededIn := make(map[string]int) // how many requests needed a module
 	for _, s := range samples {
@@ -46,6 +52,26 @@ func needs(samples []web.Sample) []admin.MeterNeed {
 		out = append(out, n)
 	}
 	return out
+}
+
+// cause returns the unavailable call for which a request failed, with those that passed the failure on. If several methods were unavailable,
+// it cannot tell which one mattered, and returns none.
+func cause(s web.Sample) (chain []admin.MeterEdge) {
+	down := func(b contract.Branch) bool { return b.Unavailable }
+	innermost := make(map[admin.MeterEdge]bool)
+	walk(s.Tree, func(b contract.Branch) bool {
+		if down(b) {
+			chain = append(chain, edgeOf(b))
+			if !slices.ContainsFunc(b.Inside.Calls, down) {
+				innermost[edgeOf(b)] = true
+			}
+		}
+		return true
+	})
+	if len(innermost) > 1 || s.Status < http.StatusInternalServerError {
+		return nil
+	}
+	return chain
 }
 
 // tolerated returns the calls without which a request was answered well. A call that succeeded on a retry is not among them.
