@@ -91,11 +91,7 @@ func hasSiblings(t contract.Tree) bool {
 
 func (s *samples) keep(module string, one Sample, brief bool) {
 	calls := one.Tree.Count()
-	charged := calls
-	if brief {
-		charged-- // a single call without its origin is cheap enough for every request
-	}
-	s.sampler.Charge(one.Time, one.Took, charged)
+	s.sampler.Charge(one.Time, one.Took, calls)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, limit := &s.kept.Good, keptGood

@@ -59,8 +59,8 @@ func BenchmarkMeter(b *testing.B) {
 	}
 }
 
-// compare times requests with and without the meter in turn. It reports the mean of the differences, because their median would hide the few
-// requests that are measured. A difference counts for at most one median request, so that other work on the machine changes little.
+// compare times requests with and without the meter in turn. The median of the differences has the least noise, but only their mean sees
+// a minority of measured requests. There a difference counts for at most one median request, so that other work on the machine changes little.
 func compare(b *testing.B, request func(), on calltree.Rate) {
 	timed := func(rate calltree.Rate) time.Duration {
 		rate.Set()
@@ -79,14 +79,16 @@ func compare(b *testing.B, request func(), on calltree.Rate) {
 			without, with = append(without, timed(off)), append(with, timed(on))
 		}
 	}
-	median := slices.Sorted(slices.Values(without))[len(without)/2]
-	var added float64
+	median := func(d []time.Duration) float64 { return float64(slices.Sorted(slices.Values(d))[len(d)/2]) }
+	usual, mean := median(without), 0.0
+	added := make([]time.Duration, len(with))
 	for i := range with {
-		added += float64(min(max(with[i]-without[i], -median), median)) / float64(len(with))
+		added[i] = with[i] - without[i]
+		mean += min(max(float64(added[i]), -usual), usual) / float64(len(with))
 	}
-	b.ReportMetric(float64(median), "ns/op")
-	b.ReportMetric(added, "added-ns/op")
-	b.ReportMetric(100*added/float64(median), "added-%")
+	b.ReportMetric(usual, "ns/op")
+	b.ReportMetric(100*mean/usual, "mean-added-%")
+	b.ReportMetric(100*median(added)/usual, "median-added-%")
 }
 
 // request starts a program and returns one of its requests. "read" (one call) and "place" (two) are orders of holon's own modules.

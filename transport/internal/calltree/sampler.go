@@ -54,7 +54,7 @@ func (s *Sampler) Takes(now time.Time) bool {
 }
 
 // Charge accounts for a measured request. Once the route has had its first burst, it skips as many requests as it takes to pay for the
-// calls. So a quick route with many calls measures few of its requests, and a slow one measures all.
+// calls. So a quick route measures few of its requests, and a slow one measures all.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
 	if s.measured.Add(1) >= int64(burst) {
 		s.resume.Store(int64(began.Sub(epoch) + longestPause))
