@@ -61,7 +61,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 			again.For, again.Log = total, io.Discard
 			return again.make(ctx)
 		}
-		if report.Cause, err = (narrowing{Options: o, try: try, first: report}).cause(ctx, first.faults); err != nil {
+		if report.Cause, err = (narrowing{Options: o, try: try, first: report}).cause(ctx, first.faults); ctx.Err() != nil {
+			report.Cause = &Cause{Text: "unknown, because the search was interrupted"}
+		} else if err != nil {
 			report.Cause = &Cause{Text: "unknown, because a further run could not be made: " + err.Error()}
 		}
 	case len(report.Findings) > 0 || first.met:

@@ -141,7 +141,10 @@ func TestNarrowing(t *testing.T) {
 		{with("kill:order", "kill:user"), "kill:order,kill:payment,kill:user", "crash"},
 		{with("kill:order", "repeat:user.orders"), "", "it needs several"},
 		{with("cut:order/user"), "", "it needs several"}, // a fault that has not happened is not tried
-		{func(_ []string, total time.Duration) bool { return total > shortestTrial }, "none", "without any fault"},
+		{func(_ []string, total time.Duration) bool { return total > shortTrial }, "none", "without any fault"},
+		{func(faults []string, total time.Duration) bool { // a short run misses it
+			return total == longTrial && slices.Contains(faults, "reorder:user.orders")
+		}, "reorder:user.orders", "in two of two runs"},
 		{func([]string, time.Duration) bool { tried++; return tried == 3 }, flagOf(chosen(t, "reorder")), "only one of two runs"}, // by chance
 	} {
 		n := narrowing{Options: Options{Program: shop, Log: io.Discard, Seed: 7, For: time.Minute, Check: "test -e 'a b'"}, first: failing}
