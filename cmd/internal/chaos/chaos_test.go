@@ -205,7 +205,7 @@ func TestJudge(t *testing.T) {
 		require.Equal(t, 2, slices.Concat(r.Calm, r.Faults[0].Failed, r.Faults[1].Failed)[0].Count, name)
 	}
 
-	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second}}, Repeat: "shop chaos --seed 7"}
+	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second, Requests: 30}}, Repeat: "shop chaos --seed 7"}
 	meter := admin.Meter{
 		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
 		Cycles: []admin.MeterCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
@@ -214,10 +214,10 @@ func TestJudge(t *testing.T) {
 	var printed strings.Builder
 	require.NoError(t, r.Print(&printed))
 	require.Equal(t, `
-AT    FAULT           FOR   FAILED  ROUTE         ANSWER                  CALL
-0.0s  restart:order   0.0s  0       -             -                       -
-2.0s  kill:user       5.0s  2       POST /orders  503 module_unavailable  order → user.get
--     between faults  -     1       POST /orders  429 exhausted           -
+AT    FAULT           FOR   REQUESTS  FAILED  ROUTE         ANSWER                  CALL
+0.0s  restart:order   0.0s  0         0       -             -                       -
+2.0s  kill:user       5.0s  30        2       POST /orders  503 module_unavailable  order → user.get
+-     between faults  -     -         1       POST /orders  429 exhausted           -
 
 2 findings:
   loop: order calls user.get 9 times. Get all in one call.

@@ -17,12 +17,12 @@ func (r Report) Print(w io.Writer) error {
 	var b strings.Builder
 	section := func(lines ...string) { b.WriteString("\n" + strings.Join(lines, "\n") + "\n") }
 	if len(r.Faults)+len(r.Calm) > 0 {
-		table := text.NewTable("AT", "FAULT", "FOR", "FAILED", "ROUTE", "ANSWER", "CALL")
+		table := text.NewTable("AT", "FAULT", "FOR", "REQUESTS", "FAILED", "ROUTE", "ANSWER", "CALL")
 		for _, o := range r.Faults {
-			failureRows(table, []string{seconds(o.At), o.Fault, seconds(o.Lasted)}, o.Failed)
+			failureRows(table, []string{seconds(o.At), o.Fault, seconds(o.Lasted), fmt.Sprint(o.Requests)}, o.Failed)
 		}
 		if len(r.Calm) > 0 {
-			failureRows(table, []string{text.Dash, "between faults", text.Dash}, r.Calm)
+			failureRows(table, []string{text.Dash, "between faults", text.Dash, text.Dash}, r.Calm)
 		}
 		section(table.Lines()...)
 	}

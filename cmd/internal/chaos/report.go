@@ -36,7 +36,9 @@ type Outage struct {
 	// At counts from the start of the command. Lasted includes the time that the nodes took to recover.
 	At     time.Duration `json:"at_ns"`
 	Lasted time.Duration `json:"lasted_ns"`
-	Failed []Failure     `json:"failed"`
+	// Requests is how many the gateway answered in that time.
+	Requests uint64    `json:"requests"`
+	Failed   []Failure `json:"failed"`
 }
 
 // Failure counts the requests of a route that failed in the same way.

@@ -70,29 +70,37 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 // outages are the faults that happen one at a time.
 func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInside) }
 
-// noteTraffic returns a function that sets met if the gateway has answered a request since this call, or a module has announced an event.
-func (r *run) noteTraffic(ctx context.Context) (since func()) {
-	if r.met {
-		return func() {}
+// traffic is how many requests the gateway has answered, and the id of the newest event.
+type traffic struct {
+	requests uint64
+	event    string
+}
+
+func (r *run) traffic(ctx context.Context) (t traffic, _ error) {
+	var meter admin.Meter
+	var events admin.EventList
+	err := errors.Join(r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events))
+	for _, route := range meter.Routes {
+		t.requests += route.Requests
 	}
-	look := func() (requests uint64, newest string) {
-		var meter admin.Meter
-		var events admin.EventList
-		// A gateway that does not answer fails the run elsewhere.
-		_, _ = r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events)
-		for _, route := range meter.Routes {
-			requests += route.Requests
-		}
-		if len(events.Items) > 0 {
-			newest = events.Items[0].ID
-		}
-		return requests, newest
+	if len(events.Items) > 0 {
+		t.event = events.Items[0].ID
 	}
-	requests, newest := look()
-	return func() {
-		more, newer := look()
-		r.met = more != requests || newer != newest
+	return t, err
+}
+
+// meet runs work, and returns how many requests were answered meanwhile. It sets met if there was any traffic.
+func (r *run) meet(ctx context.Context, work func() error) (requests uint64, _ error) {
+	before, err := r.traffic(ctx)
+	if err == nil {
+		err = work()
 	}
+	if err != nil {
+		return 0, err
+	}
+	after, err := r.traffic(ctx)
+	r.met = r.met || after != before
+	return after.requests - before.requests, err
 }
 
 // watching collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
@@ -132,7 +140,6 @@ func (r *run) exercise(ctx context.Context, report *Report) error {
 	defer abort(nil)
 	open, shut := context.WithCancel(ctx) // the end of the load ends the faults, and the end of the faults ends the load
 	var injecting sync.WaitGroup
-	since := r.noteTraffic(ctx)
 	r.began = time.Now()
 	injecting.Go(func() {
 		defer shut()
@@ -140,14 +147,15 @@ func (r *run) exercise(ctx context.Context, report *Report) error {
 			abort(err)
 		}
 	})
-	err = l.drive(ctx, open, report)
+	if drive := func() error { return l.drive(ctx, open, report) }; len(r.outages()) > 0 {
+		err = drive()
+	} else {
+		_, err = r.meet(ctx, drive)
+	}
 	shut()
 	injecting.Wait()
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(context.Cause(ctx), err)
-	}
-	if len(r.outages()) == 0 {
-		since()
 	}
 	r.say("waiting for events, then checking")
 	if err := settleEvents(ctx, r.targets(), report); err != nil {
@@ -167,18 +175,20 @@ func (r *run) inject(ctx, open context.Context, done *[]Outage) error {
 			return nil
 		}
 		left -= s.calm + s.lasts
-		since := r.noteTraffic(ctx)
-		o := Outage{Fault: s.String(), At: time.Since(r.began), Failed: []Failure{}}
-		r.say(o.Fault)
-		err := r.strike(ctx, open, s)
-		if err == nil {
-			err = awaitNodes(ctx, r.targets())
-		}
-		o.Lasted = time.Since(r.began) - o.At
+		o := Outage{Fault: s.String(), Failed: []Failure{}}
+		requests, err := r.meet(ctx, func() error {
+			o.At = time.Since(r.began)
+			defer func() { o.Lasted = time.Since(r.began) - o.At }()
+			r.say(o.Fault)
+			if err := r.strike(ctx, open, s); err != nil {
+				return err
+			}
+			return awaitNodes(ctx, r.targets())
+		})
+		o.Requests = requests
 		if *done = append(*done, o); err != nil {
 			return err
 		}
-		since()
 	}
 	if r.For == 0 {
 		<-open.Done()
