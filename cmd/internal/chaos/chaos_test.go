@@ -207,10 +207,13 @@ func TestJudge(t *testing.T) {
 
 	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second, Requests: 30}}, Repeat: "shop chaos --seed 7"}
 	meter := admin.Meter{
-		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
+		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Caller: "order", Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
 		Cycles: []admin.MeterCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
 	}
-	judge{meter: meter, began: began}.write(&r, []failed{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
+	var together Report
+	judge{nodes: placement{{"gateway"}, {"order", "user"}}, meter: meter}.write(&together, nil)
+	require.Empty(t, together.Findings, "a loop or a cycle within one node does no harm")
+	judge{nodes: apart, meter: meter, began: began}.write(&r, []failed{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
 	var printed strings.Builder
 	require.NoError(t, r.Print(&printed))
 	require.Equal(t, `

@@ -123,10 +123,14 @@ func (j judge) write(r *Report, all []failed) {
 		}
 	}
 	for _, loop := range j.meter.Loops {
-		r.add(callLoop, loop.Method, "%s. %s", loop.Text, loop.Advice)
+		if j.nodes.splits(loop.Caller, moduleOf(loop.Method)) {
+			r.add(callLoop, loop.Method, "%s. %s", loop.Text, loop.Advice)
+		}
 	}
 	for _, cycle := range j.meter.Cycles {
-		r.add(callCycle, strings.Join(cycle.Modules, ","), "%s. %s", cycle.Text, cycle.Advice)
+		if j.nodes.splits(cycle.Modules...) {
+			r.add(callCycle, strings.Join(cycle.Modules, ","), "%s. %s", cycle.Text, cycle.Advice)
+		}
 	}
 }
 

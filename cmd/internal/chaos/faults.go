@@ -46,6 +46,11 @@ func (p placement) index(module string) int {
 	return slices.IndexFunc(p, func(node []string) bool { return slices.Contains(node, module) })
 }
 
+// splits reports whether these modules are on more than one node.
+func (p placement) splits(modules ...string) bool {
+	return slices.ContainsFunc(modules, func(m string) bool { return p.index(m) != p.index(modules[0]) })
+}
+
 // nodeOf returns the name of a module's node, or "" for an unknown module.
 func (p placement) nodeOf(module string) string {
 	switch at := p.index(module); at {
