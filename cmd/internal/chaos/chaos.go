@@ -93,7 +93,7 @@ func prepare(o Options) (r *run, err error) {
 		return nil, misuse(errors.New("this program has no gateway module, and chaos needs it to send requests and to record failures"))
 	case len(o.Command) > 0:
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
-			return nil, misuse(fmt.Errorf("cannot run the command: %w; for a line of shell, write -- sh -c 'LINE'", err))
+			return nil, misuse(fmt.Errorf("cannot run the command: %w; write ./NAME for a file in this folder, and sh -c 'LINE' for a line of shell", err))
 		}
 	case !o.Program.Has("user") || !o.Program.Has("order"):
 		return nil, needsCommand("they need the modules user and order")

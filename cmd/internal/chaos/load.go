@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/demo"
+	"holon/cmd/internal/exit"
 	"holon/cmd/internal/fleet"
 )
 
@@ -38,37 +39,49 @@ func newCommands(o Options, f *fleet.Fleet) (*commands, error) {
 func (c *commands) drive(ctx, open context.Context, r *Report) error {
 	for r.Rounds == 0 || c.For > 0 && open.Err() == nil {
 		r.Rounds++
-		if how, err := c.run(ctx, c.Command, r.Rounds); how != "" || err != nil {
-			if err == nil {
-				r.add(commandFailed, "", "the command failed in round %d (%s)", r.Rounds, how)
-			}
+		failure, err := c.run(ctx, c.Command, r.Rounds)
+		switch {
+		case failure != nil && c.For > 0:
+			r.add(commandFailed, "", "the command failed in round %d (%s)", r.Rounds, failure)
+		case failure != nil:
+			r.add(commandFailed, "", "the command failed (%s)", failure)
+		}
+		if failure != nil || err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// The exit codes of a shell for a command that it cannot run or find.
+const notExecutable, notFound = 126, 127
+
 func (c *commands) check(ctx context.Context, r *Report) error {
 	if c.Check == "" {
 		return nil
 	}
-	how, err := c.run(ctx, []string{"/bin/sh", "-c", c.Check}, r.Rounds)
-	if how != "" {
-		r.add(checkFailed, "", "the check failed (%s)", how)
+	failure, err := c.run(ctx, []string{"/bin/sh", "-c", c.Check}, r.Rounds)
+	switch {
+	case failure == nil:
+	case len(r.Findings) == 0 && (failure.ExitCode() == notExecutable || failure.ExitCode() == notFound):
+		return &exit.Error{Code: exit.Unavailable, Text: fmt.Sprintf("the shell could not run the check (%s)", failure),
+			Next: "write --check ./NAME for a file in this folder, and make it executable"}
+	default:
+		r.add(checkFailed, "", "the check failed (%s)", failure)
 	}
 	return err
 }
 
-// run returns the exit status of a command that failed.
-func (c *commands) run(ctx context.Context, argv []string, round int) (how string, _ error) {
+// run returns the failure of a command that has run, or an error.
+func (c *commands) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.Run(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {
-		return "", ctx.Err()
+		return nil, ctx.Err()
 	}
 	if failure, ok := errors.AsType[*exec.ExitError](err); ok {
-		return failure.String(), nil
+		return failure, nil
 	}
-	return "", err
+	return nil, err
 }
 
 // customersRate is how many requests the customers make in a second.
