@@ -79,7 +79,9 @@ type traffic struct {
 func (r *run) traffic(ctx context.Context) (t traffic, _ error) {
 	var meter admin.Meter
 	var events admin.EventList
-	err := errors.Join(r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events))
+	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
+		return errors.Join(r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events))
+	})
 	for _, route := range meter.Routes {
 		t.requests += route.Requests
 	}

@@ -32,14 +32,19 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// awaitNodes returns when all nodes are ready and see each other.
-func awaitNodes(ctx context.Context, nodes []admin.Target) error {
+// retry calls try until it succeeds, or recoverWithin has passed.
+func retry(ctx context.Context, try func() error) error {
 	for began := time.Now(); ; {
-		err := unready(ctx, nodes)
+		err := try()
 		if err == nil || time.Since(began) > recoverWithin || !sleep(ctx, pollEvery) {
 			return err
 		}
 	}
+}
+
+// awaitNodes returns when all nodes are ready and see each other.
+func awaitNodes(ctx context.Context, nodes []admin.Target) error {
+	return retry(ctx, func() error { return unready(ctx, nodes) })
 }
 
 func unready(ctx context.Context, nodes []admin.Target) error {
