@@ -74,7 +74,8 @@ func TestMeter(t *testing.T) {
 	require.Regexp(t, `(?m)^front\.show +gateway .* remote +local .*\n  back\.get +front .*\n    deep\.look +back .* remote +remote `, out)
 	require.NotContains(t, out, "loop")
 	require.Contains(t, verb(exit.OK, "/parallel"), "back.get ×4 (parallel)")
-	require.Contains(t, verb(exit.Failed, "/nowhere"), `no route "/nowhere" has had a request`)
+	require.Contains(t, verb(exit.Failed, "/nowhere"), "name a route that has had a request: GET /lanes, GET /long,")
+	require.Contains(t, verb(exit.Usage, "--apart", "back", "deep"), "with commas")
 	require.Contains(t, verb(exit.Usage, "--apart", "bak"), "the modules are back, deep, front, gateway")
 	require.Contains(t, verb(exit.Usage, "--rtt", "-1ms"), "from 0s to 10s")
 }

@@ -138,18 +138,28 @@ func (a *API) samplesOf(ctx context.Context, node string) (samples []web.RouteSa
 	return samples, nil
 }
 
+// maxNamed is how many routes the error for an unknown one lists.
+const maxNamed = 12
+
 // only keeps what is about a route: "METHOD PATTERN", or a pattern with all its methods.
 func only(m admin.Meter, route string) (admin.Meter, error) {
 	named := func(name string) bool {
 		_, pattern, _ := strings.Cut(name, " ")
 		return strings.EqualFold(name, route) || pattern == route
 	}
+	var known []string
+	for _, r := range m.Routes {
+		known = append(known, r.Route)
+	}
+	if len(known) > maxNamed {
+		known = append(known[:maxNamed], "…")
+	}
 	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !named(r.Route) })
 	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !named(l.Route) })
 	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, named) })
 	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
-		return m, status.New(status.NotFound, "not_measured", "no route %.64q has had a request", route).
-			With(status.DetailHint, "name a route by its pattern, as holon meter lists it")
+		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
+			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "none has had one yet"))
 	}
 	return m, nil
 }

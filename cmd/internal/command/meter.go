@@ -33,6 +33,9 @@ func newMeter(e program.Environment) *cobra.Command {
 		Args:    cobra.MaximumNArgs(2), // a route without quotes is two
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
+			if len(apart) > 0 && len(args) > 0 && e.Program.Has(args[0]) { // also the pattern of a module that is an http.Handler
+				return exit.Misuse(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
+			}
 			n, err := at.find(c, e, true)
 			if err != nil {
 				return err
