@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -82,15 +83,15 @@ var market = sync.OnceValues(func() (string, error) {
 	return goBuild(".", "holon-market", "-overlay", put)
 })
 
-// withMarket has a process be the binary with the market.
-func withMarket(t *testing.T) func(*exec.Cmd) {
+// withMarket returns the binary with the market.
+func withMarket(t *testing.T) string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join("..", "..", "modules", "market")); err == nil {
 		t.Skip("there is a module of that name")
 	}
 	path, err := market()
 	require.NoError(t, err)
-	return func(c *exec.Cmd) { c.Path, c.Args[0] = path, path }
+	return path
 }
 
 // TestModuleTestAsShown runs the test of a module that docs/modules.md shows.
@@ -122,44 +123,43 @@ func marketVerb(t *testing.T, args ...string) (int, string) {
 func TestAdaptedPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	change := withMarket(t)
+	program := withMarket(t)
 	var mu sync.Mutex
 	stories := make(map[string][]string)
 	room := make(chan struct{}, 3)
 	var wg sync.WaitGroup
 	for _, groups := range groupings([]string{"gateway", "order", "registry", "user"}) {
 		for _, own := range []bool{false, true} {
-			with := make([][]string, len(groups))
-			for i, g := range groups {
-				with[i] = append([]string{}, g...)
-				for _, name := range g {
-					if name == "gateway" && !own {
-						with[i] = append(with[i], "market")
-					}
-				}
+			gateway := slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "gateway") })
+			var with []string
+			for _, g := range groups {
+				with = append(with, strings.Join(g, ","))
 			}
 			if own {
-				with = append(with, []string{"market"})
+				with = append(with, "market")
+			} else {
+				with[gateway] += ",market"
 			}
+			name := strings.Join(with, " ")
 			wg.Go(func() {
 				room <- struct{}{}
 				defer func() { <-room }()
-				t.Run(nameOf(with), func(t *testing.T) {
-					p, base := startProcessesWith(t, change, with)
-					s := shop(t, base)
-					for _, node := range p.all {
+				t.Run(name, func(t *testing.T) {
+					nodes := startGroups(t, program, with)
+					s := shop(t, nodes[gateway].URL)
+					for _, node := range nodes {
 						node.kill()
 					}
 					mu.Lock()
 					defer mu.Unlock()
-					stories[nameOf(with)] = s
+					stories[name] = s
 				})
 			})
 		}
 	}
 	wg.Wait()
 	require.Len(t, stories, 30)
-	want := stories["gateway+order+registry+user+market"]
+	want := stories["gateway,order,registry,user,market"]
 	require.NotEmpty(t, want)
 	for name, s := range stories {
 		require.Equal(t, want, s, name)
@@ -223,9 +223,9 @@ func TestAdaptedRollingStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	change := withMarket(t)
-	p, base := startProcessesWith(t, change, [][]string{{"gateway", "order", "registry", "user"}, {"market"}, {"market"}})
-	ada := &person{t: t, url: base}
+	program := withMarket(t)
+	nodes := startGroups(t, program, []string{"gateway,order,registry,user", "market", "market"})
+	ada := &person{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	var asked, failed atomic.Int64
 	var first atomic.Value
@@ -252,20 +252,18 @@ func TestAdaptedRollingStop(t *testing.T) {
 			}
 		})
 	}
-	gossip := p.all[0].gossip()
+	gossip := nodes[0].gossip()
 	for i := 1; i <= 2; i++ {
-		code, out := marketVerb(t, "drain", p.all[i].name, "--exit", "--data-dir", p.all[i].dir)
+		code, out := marketVerb(t, "drain", nodes[i].name, "--exit", "--data-dir", nodes[i].dir)
 		require.Zero(t, code, out)
-		p.all[i] = launchWith(t, p.all[i].dir, change, "--name", p.all[i].name, "-m", "market", "--join", gossip, "--admin-addr", "127.0.0.1:0")
-		p.all[i].await()
+		nodes[i] = startBinary(t, program, nodes[i].dir, "--name", nodes[i].name, "-m", "market", "--join", gossip)
 	}
-	code, out := marketVerb(t, "drain", p.all[1].name, "--exit", "--data-dir", p.all[1].dir)
+	code, out := marketVerb(t, "drain", nodes[1].name, "--exit", "--data-dir", nodes[1].dir)
 	require.Zero(t, code, out)
 	// Now the only one goes and comes back.
-	code, out = marketVerb(t, "drain", p.all[2].name, "--exit", "--data-dir", p.all[2].dir)
+	code, out = marketVerb(t, "drain", nodes[2].name, "--exit", "--data-dir", nodes[2].dir)
 	require.Zero(t, code, out)
-	again := launchWith(t, p.all[2].dir, change, "--name", p.all[2].name, "-m", "market", "--join", gossip, "--admin-addr", "127.0.0.1:0")
-	again.await()
+	startBinary(t, program, nodes[2].dir, "--name", nodes[2].name, "-m", "market", "--join", gossip)
 	before := asked.Load()
 	require.Eventually(t, func() bool { return asked.Load() > before+100 }, 10*time.Second, 10*time.Millisecond)
 	close(stop)
@@ -280,8 +278,8 @@ func TestAdaptedIll(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	p, base := startProcessesWith(t, withMarket(t), [][]string{{"gateway", "market", "registry", "user", "order"}, {"market"}})
-	ada := &person{t: t, url: base}
+	nodes := startGroups(t, withMarket(t), []string{"gateway,market,registry,user,order", "market"})
+	ada := &person{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	put := func(stock int) {
 		a, err := ada.try("PUT", "/market/items/nail", fmt.Sprintf(`{"stock":%d}`, stock))
@@ -293,7 +291,7 @@ func TestAdaptedIll(t *testing.T) {
 		require.NoError(t, err)
 		return a.code
 	}
-	dir, one := p.all[0].dir, p.all[0].name
+	dir, one := nodes[0].dir, nodes[0].name
 	put(1)
 	a, err := ada.try("POST", "/market/ill?is=true", "")
 	require.NoError(t, err)
@@ -314,7 +312,7 @@ func TestAdaptedIll(t *testing.T) {
 	require.Contains(t, out, "is taken by module market, which is a handler, /market/{rest...}")
 	require.Contains(t, out, "last: it fails its checks or drains")
 
-	p.all[1].kill() // one that may work is better than none
+	nodes[1].kill() // one that may work is better than none
 	require.Eventually(t, func() bool {
 		a, err := ada.try("POST", "/market/ill?is=false", "")
 		return err == nil && a.code == http.StatusOK && get() == http.StatusOK

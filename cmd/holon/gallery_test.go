@@ -9,6 +9,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -95,15 +96,10 @@ func TestGallery(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("holon-gallery")
 	require.NoError(t, err)
-	change := func(c *exec.Cmd) { c.Path, c.Args[0] = path, path }
-	for _, groups := range [][][]string{
-		{{"gateway", "order", "registry", "user", "gallery", "office"}},
-		{{"gateway", "order", "registry", "user"}, {"gallery", "office"}},
-	} {
-		t.Run(nameOf(groups), func(t *testing.T) {
+	for _, groups := range []string{"gateway,order,registry,user,gallery,office", "gateway,order,registry,user gallery,office"} {
+		t.Run(groups, func(t *testing.T) {
 			t.Parallel()
-			_, base := startProcessesWith(t, change, groups)
-			visit(t, newBrowser(t, base))
+			visit(t, newBrowser(t, startGroups(t, path, strings.Fields(groups))[0].URL))
 		})
 	}
 }

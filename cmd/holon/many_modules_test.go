@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,10 +36,8 @@ func TestManyModules(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("holon-of-many")
 	require.NoError(t, err)
-	p, base := startProcessesWith(t, func(c *exec.Cmd) { c.Path, c.Args[0] = path, path },
-		[][]string{{"gateway", "order", "registry", "user"}, modules.Names(many())})
-	require.Len(t, p.all, 2)
-	client := &person{t: t, url: base}
+	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(modules.Names(many()), ",")})
+	client := &person{t: t, url: nodes[0].URL}
 	for _, name := range modules.Names(many()) {
 		require.Eventually(t, func() bool {
 			a, err := client.try("GET", "/"+name+"/", "")

@@ -41,20 +41,6 @@ func (p *process) series() map[string]float64 {
 	return all
 }
 
-// startGroups starts a node for each list of modules, all in one data dir.
-func startGroups(t *testing.T, path string, groups []string, args ...string) (nodes []*process) {
-	t.Helper()
-	dir := t.TempDir()
-	for i, modules := range groups {
-		own := append([]string{"--name", fmt.Sprint("n", i+1), "-m", modules}, args...)
-		if i > 0 {
-			own = append(own, "--join", nodes[0].gossip())
-		}
-		nodes = append(nodes, startBinary(t, path, dir, own...))
-	}
-	return nodes
-}
-
 // TestIdleNodeHasFewSeries probes and scrapes nodes that have no clients: for some seconds, or for minutes in a proof.
 func TestIdleNodeHasFewSeries(t *testing.T) {
 	testenv.SkipIfShort(t)

@@ -113,17 +113,6 @@ type story struct {
 	events  map[string]int
 }
 
-// town is where a journey goes.
-type town interface {
-	// settled waits until no event waits.
-	settled()
-	announced() map[string]int
-	promote(email string)
-	dataDir() string
-}
-
-func (f *fleet) dataDir() string { return f.dir }
-
 func (f *fleet) promote(email string) {
 	f.t.Helper()
 	var out lockedBuffer
@@ -132,7 +121,7 @@ func (f *fleet) promote(email string) {
 }
 
 // travel registers, signs in, orders, cancels, pages, deletes, and errs in every way that the document knows.
-func travel(t *testing.T, to town, base string) story {
+func travel(t *testing.T, to *fleet, base string) story {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}}
 	t.Cleanup(client.CloseIdleConnections)
@@ -150,7 +139,7 @@ func travel(t *testing.T, to town, base string) story {
 	c.repeats(p)
 	c.pages(p)
 	c.badRequests(p)
-	c.links(to.dataDir())
+	c.links(to.dir)
 	c.completeBut(408, 429, 500, 503, 504, 507, 499)
 	s.events = to.announced()
 	return s

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -63,6 +64,20 @@ func startBinary(t testing.TB, path, dir string, args ...string) *process {
 		append([]string{"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}, args...)...)
 	p.await()
 	return p
+}
+
+// startGroups starts a node for each list of modules, all in one data dir.
+func startGroups(t *testing.T, path string, groups []string, args ...string) (nodes []*process) {
+	t.Helper()
+	dir := t.TempDir()
+	for i, modules := range groups {
+		own := append([]string{"--name", fmt.Sprint("n", i+1), "-m", modules}, args...)
+		if i > 0 {
+			own = append(own, "--join", nodes[0].gossip())
+		}
+		nodes = append(nodes, startBinary(t, path, dir, own...))
+	}
+	return nodes
 }
 
 // launch runs the binary and waits for nothing.
@@ -198,11 +213,16 @@ func (p *process) wait() int {
 }
 
 // nodeAddr is where other nodes call it.
-func (p *process) nodeAddr() string {
+func (p *process) nodeAddr() string { return p.address("node") }
+
+// gossip is where others join it.
+func (p *process) gossip() string { return p.address("gossip") }
+
+func (p *process) address(port string) string {
 	p.t.Helper()
 	var s admin.NodeStatus
 	require.NoError(p.t, admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &s))
-	return s.Addresses["node"]
+	return s.Addresses[port]
 }
 
 // told counts the lines of the log that have a text.

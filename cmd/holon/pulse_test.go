@@ -147,16 +147,13 @@ func TestPulseOfAHandler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	for place, groups := range map[string][][]string{
-		"local":  {{"gateway", "user", "market"}},
-		"remote": {{"gateway", "user"}, {"market"}},
-	} {
+	for place, groups := range map[string][]string{"local": {"gateway,user,market"}, "remote": {"gateway,user", "market"}} {
 		t.Run(place, func(t *testing.T) {
-			p, base := startProcessesWith(t, withMarket(t), groups)
-			ada := &person{t: t, url: base}
+			gateway := startGroups(t, withMarket(t), groups)[0]
+			ada := &person{t: t, url: gateway.URL}
 			ada.register("ada@example.com")
 			to := fmt.Sprintf("n%d/market", len(groups))
-			now := p.all[0].awaits("no requests to the market", func(now admin.Pulse) bool {
+			now := gateway.awaits("no requests to the market", func(now admin.Pulse) bool {
 				ada.ask(200, "GET", "/market/items", "")
 				return lineIn(now, "n1/gateway", to).PerSecond > 0
 			})

@@ -25,11 +25,11 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	}
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	p, base := startProcessesWith(t, withMarket(t), [][]string{{"gateway", "order", "registry", "user"}, {"market"}})
-	ada, to := &person{t: t, url: base}, t.TempDir()
+	nodes := startGroups(t, withMarket(t), []string{"gateway,order,registry,user", "market"})
+	ada, to := &person{t: t, url: nodes[0].URL}, t.TempDir()
 	ada.register("ada@example.com")
 	cluster := func(args ...string) {
-		code, out := marketVerb(t, append([]string{"cluster", "--data-dir", p.all[0].dir}, args...)...)
+		code, out := marketVerb(t, append([]string{"cluster", "--data-dir", nodes[0].dir}, args...)...)
 		require.Zero(t, code, out)
 	}
 	cluster("bundle", "--group", "edge=gateway", "--to", to)
@@ -38,7 +38,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	door, err := trust.NewDoor(source, false)
 	require.NoError(t, err)
 	var market admin.NodeStatus
-	require.NoError(t, admin.Target{Admin: p.all[1].Admin}.Look(t.Context(), "/status", &market))
+	require.NoError(t, admin.Target{Admin: nodes[1].Admin}.Look(t.Context(), "/status", &market))
 	c, err := adapter.Dial(door.Dial(new(net.Dialer).DialContext), time.Minute)(t.Context(), "tcp", market.Addresses["node"])
 	require.NoError(t, err)
 	defer func() { _ = c.Close() }() // the node has closed it

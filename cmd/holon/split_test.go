@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
 	"holon/modules/modulestest/testenv"
 )
@@ -49,11 +48,7 @@ func (s *split) stop() {
 	}
 }
 
-func (s *split) gossip() string {
-	var now admin.NodeStatus
-	require.NoError(s.t, admin.Target{Name: "g", Admin: s.gateway.Admin}.Look(s.t.Context(), "/status", &now))
-	return now.Addresses["gossip"]
-}
+func (s *split) gossip() string { return s.gateway.gossip() }
 
 // TestSplitOut stops a monolith and starts three nodes in its folder: they find its data.
 func TestSplitOut(t *testing.T) {
