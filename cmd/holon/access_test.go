@@ -151,10 +151,10 @@ func TestWhoMayDoWhat(t *testing.T) {
 				case strings.HasPrefix(op.path, "/users/{id}"):
 					id := adaID
 					if op.id == "delete-user" { // of an account that may go
-						id, _ = c.join("gone-" + name + "@example.com")
 						if caller.self {
 							continue // it is not theirs
 						}
+						id, _ = c.join("gone-" + name + "@example.com")
 					}
 					r.path = strings.Replace(r.path, "u1", id, 1)
 				case strings.HasPrefix(r.path, "/orders/"):

@@ -118,17 +118,21 @@ func marketVerb(t *testing.T, args ...string) (int, string) {
 	return c.ProcessState.ExitCode(), string(out)
 }
 
-// TestAdaptedPlacements asks an unmodified application in all ways to group holon's modules, beside the gateway and on a node
-// of its own: its answers are the same.
+// TestAdaptedPlacements asks an unmodified application in three ways to group holon's modules, or in all for make prove, beside the gateway
+// and on a node of its own: its answers are the same.
 func TestAdaptedPlacements(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	program := withMarket(t)
 	var mu sync.Mutex
 	stories := make(map[string][]string)
 	room := make(chan struct{}, 3)
 	var wg sync.WaitGroup
-	for _, groups := range groupings([]string{"gateway", "order", "registry", "user"}) {
+	all := groupings([]string{"gateway", "order", "registry", "user"})
+	if !testenv.Proving() { // all together, all apart, and a gateway that joins last
+		all = [][][]string{all[len(all)-1], all[0], {{"order"}, {"registry"}, {"gateway", "user"}}}
+	}
+	for _, groups := range all {
 		for _, own := range []bool{false, true} {
 			gateway := slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "gateway") })
 			var with []string
@@ -158,7 +162,7 @@ func TestAdaptedPlacements(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	require.Len(t, stories, 30)
+	require.Len(t, stories, 2*len(all))
 	want := stories["gateway,order,registry,user,market"]
 	require.NotEmpty(t, want)
 	for name, s := range stories {

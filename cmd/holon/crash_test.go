@@ -45,7 +45,7 @@ func TestCrashes(t *testing.T) {
 	total := 0
 	answered.Range(func(key, id any) bool {
 		total++
-		require.NotContains(t, owners, id, "two keys, one order")
+		require.Empty(t, owners[id.(string)], "two keys, one order") // NotContains would walk the whole map
 		owners[id.(string)] = key.(string)
 		return true
 	})
@@ -56,7 +56,7 @@ func TestCrashes(t *testing.T) {
 		for id, o := range p.exact(ids[i]) {
 			require.False(t, stored[id])
 			stored[id] = true
-			require.Contains(t, owners, id, "every request was repeated until it was answered, so this one is double")
+			require.NotEmpty(t, owners[id], "every request was repeated until it was answered, so this one is double")
 			if o.Status == "cancelled" {
 				cancelled++
 			}

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +23,8 @@ type crowd struct {
 	done sync.WaitGroup
 	// leave has the clients finish what they are at, and waits for them.
 	leave func()
+	// slow has each client pause before an order, which leaves the CPU to other tests.
+	slow atomic.Bool
 
 	mu sync.Mutex
 	// status is each order's as it was acknowledged, by id; keys are those of the orders.
@@ -68,6 +71,9 @@ func (c *crowd) client(n int) {
 		case <-c.stop:
 			return
 		default:
+		}
+		if c.slow.Load() {
+			<-time.After(100 * time.Millisecond)
 		}
 		key := fmt.Sprintf("client%d-%d", n, i)
 		id, ok := c.untilDone(201, "/orders", oneBook, key)

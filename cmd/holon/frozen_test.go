@@ -42,7 +42,8 @@ func TestFrozenNodeComesBack(t *testing.T) {
 }
 
 func freeze(t *testing.T, module string, frozen time.Duration) {
-	const clients, busy = 8, 4 * time.Second // of ordering before the node wakes
+	const clients = 8
+	busy := window(time.Second, 4*time.Second) // of ordering before the node wakes
 	s := startSplit(t, t.TempDir())
 	old := map[string]*process{"order": s.order, "user": s.user}[module]
 	ada := &person{t: t, url: s.gateway.URL}
@@ -84,7 +85,7 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	}
 	there := ada.exact(id)
 	answered.Range(func(key, order any) bool {
-		require.Contains(t, there, order, "the order of %s was answered and is gone", key)
+		require.NotZero(t, there[order.(string)], "the order of %s was answered and is gone", key) // Contains would walk the whole map
 		return true
 	})
 	t.Logf("%d orders answered while and after %s was back after %s: all there", countOf(answered), module, frozen)

@@ -126,27 +126,41 @@ func (m *machine) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// sees waits until a node's view holds just these nodes, all ready.
+// sees waits until holon members shows just these nodes in a node's view, all ready.
 func (m *machine) sees(folder, node string, want ...string) {
 	var last string
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-		c := exec.Command(binary, "members", "-o", "json", "--config", "none", "--node", node)
-		c.Dir, c.Env = folder, cleanEnv()
-		out, err := c.Output()
+	right := func(out []byte, err error) bool {
 		var list admin.MemberList
-		if last = fmt.Sprintf("%s %v", out, err); err == nil && json.Unmarshal(out, &list) == nil {
-			var ready []string
-			for _, n := range list.Nodes {
-				if n.State == "ready" {
-					ready = append(ready, n.Node)
-				}
-			}
-			slices.Sort(ready)
-			if slices.Equal(ready, want) && len(list.Nodes) == len(want) {
-				return
+		if last = fmt.Sprintf("%s %v", out, err); err != nil || json.Unmarshal(out, &list) != nil {
+			return false
+		}
+		var ready []string
+		for _, n := range list.Nodes {
+			if n.State == "ready" {
+				ready = append(ready, n.Node)
 			}
 		}
-		<-time.After(20 * time.Millisecond)
+		slices.Sort(ready)
+		return slices.Equal(ready, want) && len(list.Nodes) == len(want)
+	}
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
+		c := exec.Command(binary, "members", "-o", "json", "--config", "none", "--node", node)
+		c.Dir, c.Env = folder, cleanEnv()
+		if right(membersOf(folder, node)) && right(c.Output()) { // a process for every try would take most of a core
+			return
+		}
 	}
 	m.fail("%s never saw %s, but %s", node, strings.Join(want, ", "), last)
+}
+
+// membersOf asks the admin port of a node that runs in a folder, in the network of this thread.
+func membersOf(folder, node string) (raw []byte, err error) {
+	var r admin.Record
+	if raw, err = os.ReadFile(filepath.Join(folder, "holon-data", admin.NodesDir, node, admin.RecordFile)); err == nil {
+		err = json.Unmarshal(raw, &r)
+	}
+	if err == nil {
+		_, raw, err = onThisThread(r.Admin, "GET", "/members", "", "")
+	}
+	return raw, err
 }

@@ -52,8 +52,8 @@ func TestProgramOfItsOwn(t *testing.T) {
 	for _, migrations := range []string{"modules/gift-card/internal/store/migrations", "modules/time_window/migrations"} {
 		addServerFolder(t, filepath.Join(shop, migrations))
 	}
-	in(shop, "go", "test", "./...")
-	in(shop, "go", "build", "-o", "shop", ".")
+	in(shop, "go", "test", "-vet=off", "./...") // vet would analyse all dependencies; make lint vets the patterns
+	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
 
 	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path = filepath.Join(shop, "shop") }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
 	node.await()

@@ -114,6 +114,7 @@ func TestPulseOfAKilledNode(t *testing.T) {
 	s := startSplit(t, t.TempDir())
 	c := newCrowd(t, s.gateway)
 	c.lossy = true
+	c.slow.Store(true)
 	s.gateway.awaits("no orders", func(now admin.Pulse) bool { return lineIn(now, "g/gateway", "order/order").PerSecond > 0 })
 	s.order.kill()
 

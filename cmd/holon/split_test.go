@@ -129,6 +129,7 @@ func TestKilledNodes(t *testing.T) {
 	} {
 		c.awaitOrders(100)
 		(*victim.process).kill()
+		c.slow.Store(true)
 		began := time.Now()
 		a, err := c.try("GET", victim.gone, "")
 		if err == nil && a.code == http.StatusGatewayTimeout { // sent before the gateway had read the end of the connection
@@ -152,6 +153,7 @@ func TestKilledNodes(t *testing.T) {
 			a, err := c.try("GET", victim.gone, "")
 			return err == nil && a.code == 200
 		}, time.Second, time.Millisecond)
+		c.slow.Store(false)
 		t.Logf("%s is routed %s after it was seen ready", victim.name, time.Since(ready).Round(time.Millisecond))
 	}
 	c.awaitOrders(100)
