@@ -23,11 +23,12 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command starts a child that it does not end.
-// It returns the standard output, and the gateway as the command was told it.
+// startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command leaves a temporary file, and a child
+// that ignores SIGTERM. It returns the standard output, and the gateway as the command was told it.
 func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demonstration, *lockedBuffer, *person) {
 	t.Helper()
-	const command = `sleep 600 & echo "at $CHAOS_URL with $$ $!"; echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
+	const command = `(trap '' TERM; exec sleep 600) & touch "$TMPDIR/left"; echo "at $CHAOS_URL with $$ $!"
+		echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
 	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
 	stdout := &lockedBuffer{}
 	d.cmd = exec.Command(binary, slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
@@ -63,8 +64,8 @@ func TestChaos(t *testing.T) {
 
 	// The check gets as far as exit 3 only if it finds the command's file, and the event on these nodes.
 	check := `grep -q 7 "$CHAOS_DIR/seed" && '` + binary + `' events ls | grep -q user.created && exit 3`
-	d, stdout, ada := startChaos(t, dir, []string{"HOLON_DATABASE=" + database, "DATABASE_URL=" + database, "HOLON_BACKUP_TO=" + backups},
-		"--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
+	env := []string{"HOLON_DATABASE=" + database, "DATABASE_URL=" + database, "HOLON_BACKUP_TO=" + backups, "HOLON_ADMIN=not an address"}
+	d, stdout, ada := startChaos(t, dir, env, "--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
 	for _, code := range []int{201, 503} {
 		require.Eventually(t, func() bool {
 			a, err := ada.try("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")

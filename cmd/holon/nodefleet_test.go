@@ -1,14 +1,8 @@
 package main
 
 import (
-	"bufio"
-	"context"
-	"io"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -105,7 +99,6 @@ func TestFleetFaults(t *testing.T) {
 	require.NoDirExists(t, f.Dir)
 }
 
-// TestFleetOnADatabase also runs commands beside the node, to save a start.
 func TestFleetOnADatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -120,36 +113,8 @@ func TestFleetOnADatabase(t *testing.T) {
 		return names
 	}
 	file := settingsFile(t, "database: "+strconv.Quote(address)+"\ndatabase_prefix: shop_\n")
-	f, end := startNodeFleet(t, nodefleet.Options{Env: []string{"HOLON_ADMIN=not an address"}}, nodefleet.Sources{File: file, Use: []string{"database"}}, "none")
+	_, end := startNodeFleet(t, nodefleet.Options{}, nodefleet.Sources{File: file, Use: []string{"database"}}, "none")
 	require.Regexp(t, `^shop_chaos_\w{8}_order shop_chaos_\w{8}_user shop_user$`, schemas())
-
-	var out strings.Builder
-	require.NoError(t, f.Run(t.Context(), []string{binary, "members"}, nil, &out, &out), &out)
-	require.Contains(t, out.String(), "edge")
-	var failed *exec.ExitError
-	require.ErrorAs(t, f.Run(t.Context(), []string{"sh", "-c", "exit $CODE"}, []string{"CODE=3"}, nil, nil), &failed)
-	require.Equal(t, 3, failed.ExitCode())
-
-	// The command's child ignores SIGTERM, and holds the pipe open for as long as it lives.
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	read, write, err := os.Pipe()
-	require.NoError(t, err)
-	defer read.Close()
-	var running sync.WaitGroup
-	running.Go(func() {
-		defer write.Close()
-		_ = f.Run(ctx, []string{"sh", "-c", `(trap '' TERM; echo "$TMPDIR"; exec sleep 600) & wait`}, nil, write, nil)
-	})
-	tmp, err := bufio.NewReader(read).ReadString('\n')
-	require.NoError(t, err)
-	require.Contains(t, tmp, f.Dir)
-	cancel()
-	running.Wait()
-	require.NoError(t, read.SetReadDeadline(time.Now().Add(time.Minute)))
-	_, err = io.ReadAll(read)
-	require.NoError(t, err, "the child is left")
-
 	require.NoError(t, end())
 	require.Equal(t, "shop_user", schemas())
 }
