@@ -31,7 +31,7 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demon
 		echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
 	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
 	stdout := &lockedBuffer{}
-	d.cmd = exec.Command(binary, slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
+	d.cmd = exec.Command("holon-as-listed", slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
 	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = dir, append(append(cleanEnv(), env...), "TMPDIR="+d.tmp), stdout, d.output
 	require.NoError(t, d.cmd.Start())
 	go func() {
