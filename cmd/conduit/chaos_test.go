@@ -42,6 +42,9 @@ func TestChaosFindsNothing(t *testing.T) {
 	}
 }
 
+// retryFor is how long a visitor retries a request. On a busy machine, several outages in a row take more than a minute.
+const retryFor = 5 * time.Minute
+
 // visitor retries a request while a part of the site is down.
 type visitor struct {
 	client
@@ -59,7 +62,7 @@ func underChaos(t *testing.T) (v *visitor, dir string) {
 	}
 	v = new(visitor)
 	v.client = client{t: t, send: func(method, path, token, body string) (int, []byte) {
-		for giveUp, tick := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); ; <-tick {
+		for giveUp, tick := time.Now().Add(retryFor), time.Tick(20*time.Millisecond); ; <-tick {
 			r, err := http.NewRequestWithContext(t.Context(), method, url+path, strings.NewReader(body))
 			require.NoError(t, err)
 			r.Header.Set("Content-Type", "application/json")

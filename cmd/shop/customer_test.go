@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// retryFor is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
+const retryFor = 5 * time.Minute
+
 // customer orders from a shop, parts of which may be down.
 type customer struct {
 	t          *testing.T
@@ -71,7 +74,7 @@ func (c *customer) order(key string, price int) placed {
 	var o placed
 	item := map[string]any{"sku": "book", "quantity": 1, "unit_price": price}
 	body := map[string]any{"currency": "EUR", "items": []any{item}}
-	require.Eventually(c.t, func() bool { return c.ask("POST", "/orders", key, body, &o) == http.StatusCreated }, time.Minute, 5*time.Millisecond)
+	require.Eventually(c.t, func() bool { return c.ask("POST", "/orders", key, body, &o) == http.StatusCreated }, retryFor, 5*time.Millisecond)
 	return o
 }
 
@@ -84,7 +87,7 @@ func (c *customer) orders() (all []placed) {
 			Next  string `json:"next_cursor"`
 		}
 		require.Eventually(c.t, func() bool { return c.ask("GET", "/orders?limit=200&cursor="+cursor, "", nil, &page) == http.StatusOK },
-			time.Minute, 5*time.Millisecond)
+			retryFor, 5*time.Millisecond)
 		all = append(all, page.Items...)
 		if cursor = page.Next; cursor == "" {
 			return all

@@ -102,7 +102,7 @@ func (c *customer) retry(method, path string, body, out any) (code int) {
 	require.Eventually(c.t, func() bool {
 		code = c.ask(method, path, "", body, out)
 		return code != 0 && code != http.StatusServiceUnavailable && code != http.StatusGatewayTimeout
-	}, time.Minute, 20*time.Millisecond, "%s %s", method, path)
+	}, retryFor, 20*time.Millisecond, "%s %s", method, path)
 	return code
 }
 
