@@ -1,4 +1,6 @@
-package inside_test
+// These tests of package inside are here because each package with tests costs a link.
+
+package chaos_test
 
 import (
 	"context"
