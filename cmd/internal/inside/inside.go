@@ -35,6 +35,8 @@ const (
 	// Events are delayed only in the first part of each period, so that a busy key or a subscriber with one job at a time can catch up.
 	period, delaying          = 3 * time.Second, time.Second
 	shortestDelay, delayRange = 200 * time.Millisecond, 400 * time.Millisecond
+	// firstDelay is added for the first event of each topic, so that a short run on a slow machine reorders rare events too.
+	firstDelay = 1500 * time.Millisecond
 	// quick is the longest call that is repeated. A long poll would run out of time.
 	quick = 250 * time.Millisecond
 )
@@ -98,18 +100,21 @@ func only(subscribers []string, middleware message.HandlerMiddleware) message.Ha
 	}
 }
 
-// delay holds back every second event on average. The relay sends the next event of a key only after this one, so their order stays.
+// delay holds back some events. The relay sends the next event of a key only after this one, so their order stays.
 func delay(seed uint64) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		var mu sync.Mutex
 		var began time.Time
-		dice := rand.New(rand.NewPCG(seed, 0))
+		dice, seen := rand.New(rand.NewPCG(seed, 0)), make(map[string]bool)
 		return func(m *message.Message) ([]*message.Message, error) {
 			mu.Lock()
 			if time.Since(began) > period {
 				began = time.Now()
 			}
 			held, pause := time.Since(began) < delaying && dice.IntN(2) == 0, shortestDelay+time.Duration(dice.Int64N(int64(delayRange)))
+			if topic := m.Metadata.Get("type"); !seen[topic] {
+				seen[topic], held, pause = true, true, pause+firstDelay
+			}
 			mu.Unlock()
 			if held {
 				select {
