@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -36,6 +38,14 @@ type account struct {
 	Orders map[string]string
 }
 
+func (a account) save(t *testing.T, file string) {
+	t.Helper()
+	text, err := json.Marshal(a)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, text, 0o600))
+}
+
+// accountsIn joins the files of each customer.
 func accountsIn(t *testing.T, dir string) (all []account) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
@@ -45,29 +55,43 @@ func accountsIn(t *testing.T, dir string) (all []account) {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(text, &a))
-		all = append(all, a)
+		if at := slices.IndexFunc(all, func(b account) bool { return b.Token == a.Token }); at >= 0 {
+			maps.Copy(all[at].Orders, a.Orders)
+		} else {
+			all = append(all, a)
+		}
 	}
 	return all
 }
 
-// TestLoad has a new customer sign up and buy. Meanwhile the first customer looks at earlier orders.
+// TestLoad has a new customer sign up and buy. Meanwhile the first customer browses and buys, also while a sign-up waits for an outage to end.
 func TestLoad(t *testing.T) {
 	url, dir := underChaos(t)
+	name := os.Getenv("CHAOS_ROUND")
 	round, done := context.WithCancel(t.Context())
-	var browsing sync.WaitGroup
-	defer browsing.Wait()
+	var regular sync.WaitGroup
+	defer regular.Wait()
 	defer done()
 	if earlier := accountsIn(t, dir); len(earlier) > 0 {
-		browsing.Go(func() {
+		token := earlier[0].Token
+		regular.Go(func() {
 			t.Run("browse", func(t *testing.T) {
 				for tick := time.Tick(200 * time.Millisecond); round.Err() == nil; <-tick {
-					browse(&customer{t: t, url: url, token: earlier[0].Token})
+					browse(&customer{t: t, url: url, token: token})
 				}
+			})
+		})
+		regular.Go(func() {
+			t.Run("buy", func(t *testing.T) {
+				c, bought := &customer{t: t, url: url, token: token}, make(map[string]string)
+				for tick := time.Tick(200 * time.Millisecond); round.Err() == nil; <-tick {
+					bought[c.order(fmt.Sprint(name, "-", len(bought)), 100).ID] = "confirmed"
+				}
+				account{token, bought}.save(t, filepath.Join(dir, name+"b.json"))
 			})
 		})
 	}
 
-	name := os.Getenv("CHAOS_ROUND")
 	me := &customer{t: t, url: url}
 	var session struct {
 		Token string `json:"access_token"`
@@ -87,9 +111,7 @@ func TestLoad(t *testing.T) {
 	regretted := me.order("regretted", 100).ID
 	mine.Orders[regretted] = ""
 	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.retry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // it may be too late
-	text, err := json.Marshal(mine)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, name+".json"), text, 0o600))
+	mine.save(t, filepath.Join(dir, name+".json"))
 }
 
 func browse(c *customer) {
@@ -126,7 +148,7 @@ func TestBooks(t *testing.T) {
 	}
 	teller := &customer{t: t, url: os.Getenv("BANK_URL")}
 	var wrong string
-	for giveUp, tick := time.Now().Add(3*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(giveUp); <-tick {
+	for giveUp, tick := time.Now().Add(5*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(giveUp); <-tick {
 		var payments map[string]bank.Payment
 		require.Equal(t, http.StatusOK, teller.ask("GET", "/payments", "", nil, &payments))
 		if wrong = wronglyCharged(orders, payments); wrong == "" {
