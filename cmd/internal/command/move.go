@@ -224,7 +224,11 @@ func beginningOf(p admin.MovePlan) string {
 
 // moveCommand returns the command line of an order, with the flags by which this command has found its node.
 func moveCommand(c *cobra.Command, o admin.MoveOrder) string {
-	line := "holon move " + o.Module + " --to " + text.Quoted(o.To) + when(o.From != "", " --from "+text.Quoted(o.From)) + when(o.Force, " --force")
+	return "holon move " + o.Module + " --to " + text.Quoted(o.To) + when(o.From != "", " --from "+text.Quoted(o.From)) + when(o.Force, " --force") + foundBy(c)
+}
+
+// foundBy returns the flags by which a command has found its node, each after a space.
+func foundBy(c *cobra.Command) (line string) {
 	for _, name := range []string{"data-dir", "config", "admin"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
 			line += " --" + name + " " + text.Quoted(f.Value.String())

@@ -32,10 +32,10 @@ func planMove(nodes *router, order admin.MoveOrder, output text.Format) error {
 	if output == "json" {
 		return text.PrintJSON(nodes.c, report)
 	}
-	return writePlan(nodes.c.OutOrStdout(), report, moveCommand(nodes.c, order))
+	return writePlan(nodes.c.OutOrStdout(), report, moveCommand(nodes.c, order), foundBy(nodes.c))
 }
 
-func writePlan(w io.Writer, r moveReport, command string) error {
+func writePlan(w io.Writer, r moveReport, command, flags string) error {
 	t := text.NewTable()
 	switch r.Kind {
 	case admin.MoveNothing:
@@ -76,7 +76,7 @@ func writePlan(w io.Writer, r moveReport, command string) error {
 		if err := t.Print(w); err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "forecast each route's time with: holon meter --apart %s --rtt 1ms\n", r.Module)
+		fmt.Fprintf(w, "forecast each route's time with: holon meter --apart %s --rtt 1ms%s\n", r.Module, flags)
 	}
 	_, err := fmt.Fprintf(w, "\nnothing has changed\n  → %s\n", command)
 	return err

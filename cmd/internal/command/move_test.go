@@ -43,7 +43,7 @@ func TestPlanOfAMove(t *testing.T) {
 		{Kind: admin.LineEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},
 	})
 	var out strings.Builder
-	require.NoError(t, writePlan(&out, r, "holon move order --to b"))
+	require.NoError(t, writePlan(&out, r, "holon move order --to b", " --admin 127.0.0.1:1"))
 	require.Equal(t, `order would move from node a to node b
   data   3 MiB, copied while order serves
   room   2 GiB on node b, beside data.min_free
@@ -55,7 +55,7 @@ gateway → order         calls   20/s   crosses the network
 order → user            calls   -      no longer crosses the network
 order ⇢ user.orders     events  9.5/s  no longer crosses the network
 user ⇢ order.customers  events  -      no longer crosses the network
-forecast each route's time with: holon meter --apart order --rtt 1ms
+forecast each route's time with: holon meter --apart order --rtt 1ms --admin 127.0.0.1:1
 
 nothing has changed
   → holon move order --to b
