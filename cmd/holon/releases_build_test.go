@@ -49,7 +49,8 @@ func buildCommit(commit string) (string, error) {
 			return "", err
 		}
 	}
-	return goBuild(main, "holon-"+commit)
+	// Without optimisation, holon's own packages compile in two thirds of the time. Its dependencies come from the build cache.
+	return goBuild(main, "holon-"+commit, "-gcflags", "holon/...=-N -l -dwarf=false")
 }
 
 const mainWithReminder = `package main
