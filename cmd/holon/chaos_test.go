@@ -96,6 +96,21 @@ func TestChaos(t *testing.T) {
 	d.nothingLeft()
 }
 
+func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
+	d, _, ada := startChaos(t, dir, nil, "--faults", "none", "--check", "echo check has begun; until [ -e asked ]; do sleep 0.05; done")
+	d.says("check has begun")
+	_, err := ada.try("GET", "/users/1", "")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "asked"), nil, 0o600))
+	require.Equal(t, exit.Unavailable, d.wait(), "%s", d.output)
+	require.Contains(t, d.output.String(), "the run proves nothing")
+}
+
 func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
