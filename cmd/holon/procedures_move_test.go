@@ -3,13 +3,16 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestMovePageOnOneMachine follows docs/move.md there and back while customers order.
@@ -47,5 +50,29 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 	o.enter(exit.Failed, force[0])
 	o.loss.stop = during(func() { o.nodes["b"].stop() })
 	require.Contains(t, o.enter(exit.OK, force[0]), "order runs on node a now")
+	o.check()
+}
+
+// TestSplitPage follows docs/split.md from the meter over chaos, with the page's two scripts, to the move.
+func TestSplitPage(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	needs(t, "curl", "jq")
+	o := newOperator(t)
+	if !testenv.Proving() {
+		o.means("--for 2m", "--for 2s --faults restart")
+	}
+	// The customers come later, so that they do not order all through the run of chaos.
+	blocks := procedure(t, "split.md", "2. Make it fail")
+	for i, name := range []string{"load.sh", "check.sh"} {
+		require.NoError(t, os.WriteFile(filepath.Join(o.home, name), []byte(strings.Join(blocks[i+1], "\n")+"\n"), 0o700))
+	}
+	require.Regexp(t, `(?s)[1-9]\d* orders confirmed.*restart:order.*no findings`, o.enter(exit.OK, blocks[0][0]))
+
+	o.run("--name a")
+	o.open()
+	require.Regexp(t, `(?m)^POST /orders .* order\b`, o.follow(procedure(t, "split.md", "1. Measure the calls")[0]))
+	require.Contains(t, o.follow(procedure(t, "split.md", "3. Move the module")[0]), "order runs on node b")
 	o.check()
 }

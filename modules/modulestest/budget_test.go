@@ -3,7 +3,6 @@ package modulestest_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -112,7 +111,7 @@ func TestBudgetExceeded(t *testing.T) {
 		})
 		return
 	}
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", fmt.Sprint("-test.short=", testing.Short()))
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), inChild+"=1")
 	out, err := child.CombinedOutput()
 	require.Error(t, err, "%s", out)
@@ -130,10 +129,6 @@ func TestBudgetExceeded(t *testing.T) {
             gateway calls cart.total at HERE
               cart calls price.get at HERE, 300 times
 `
-	modes := len(modulestest.Modes())
-	if testing.Short() {
-		modes = 1
-	}
 	got := regexp.MustCompile(`\S*budget_test\.go:\d+`).ReplaceAllString(string(out), "HERE")
-	require.Equal(t, modes, strings.Count(got, want), "%s", out)
+	require.Equal(t, len(modulestest.Modes()), strings.Count(got, want), "%s", out)
 }

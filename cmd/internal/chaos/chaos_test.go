@@ -46,13 +46,13 @@ func chosen(t *testing.T, values ...string) []fault {
 func TestChoose(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
-		"none":                  "none",
-		"kill":                  "kill:order,kill:payment,kill:user",
-		"freeze:user,freeze":    "freeze:user,freeze:order,freeze:payment",
-		"cut:order":             "cut:gateway/order,cut:order/payment,cut:order/user",
-		"delay:user/gateway":    "delay:gateway/user",
-		"repeat:payment":        "repeat:payment.charges,repeat:payment.limits",
-		" reorder:user.orders ": "reorder:user.orders",
+		"none":                           "none",
+		"kill":                           "kill:order,kill:payment,kill:user",
+		"freeze:user,freeze":             "freeze:user,freeze:order,freeze:payment",
+		"cut:order":                      "cut:gateway/order,cut:order/payment,cut:order/user",
+		"delay:user/gateway":             "delay:gateway/user",
+		"repeat:payment":                 "repeat:payment.charges,repeat:payment.limits",
+		"kill:user, reorder:user.orders": "kill:user,reorder:user.orders",
 	} {
 		require.Equal(t, want, flagOf(chosen(t, strings.Split(values, ",")...)), values)
 	}
