@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const customersFor = time.Minute
 type Options struct {
 	Program program.Program
 	Env     []string
+	// Binary is how the user has named the program, such as ./bin/shop. Empty means the program's name.
+	Binary string
 	// Log gets the progress and the output of the commands. Several goroutines write to it.
 	Log io.Writer
 
@@ -52,7 +55,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, unmade(err)
 	}
-	report.Repeat = o.commandLine()
+	report.Repeat, report.Unproved = o.commandLine(), len(report.Findings) == 0 && !first.met
 	switch {
 	case len(symptoms(report)) > 0 && o.Narrow:
 		fmt.Fprintln(o.Log, "the run has failed; looking for the cause on fresh nodes (--narrow=false skips this)")
@@ -66,7 +69,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		} else if err != nil {
 			report.Cause = &Cause{Text: "unknown, because a further run could not be made: " + err.Error()}
 		}
-	case len(report.Findings) > 0 || first.met:
+	case !report.Unproved:
 	case len(first.outages()) > 0:
 		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request came during a fault, so the run proves nothing",
 			Next: "have the command send its requests to $CHAOS_URL, and repeat it for longer, as with --for 30s"}
@@ -133,7 +136,7 @@ func unmade(err error) error {
 
 // commandLine is what a user types for these options.
 func (o Options) commandLine() string {
-	words := []string{o.Program.Name, "chaos", "--seed", fmt.Sprint(o.Seed)}
+	words := []string{text.Quoted(cmp.Or(o.Binary, o.Program.Name)), "chaos", "--seed", fmt.Sprint(o.Seed)}
 	flag := func(name string, values ...string) {
 		for _, value := range values {
 			if value != "" && value != "0s" {

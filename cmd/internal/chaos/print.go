@@ -38,6 +38,8 @@ func (r Report) Print(w io.Writer) error {
 	findings := []string{"no findings"}
 	if len(r.Findings) > 0 {
 		findings[0] = text.Counted(len(r.Findings), "finding:", "findings:")
+	} else if r.Unproved {
+		findings[0] = "no result"
 	}
 	for _, f := range r.Findings {
 		findings = append(findings, "  "+f.Kind+": "+strings.ReplaceAll(f.Text, "\n", "\n    "))

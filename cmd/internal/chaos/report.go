@@ -20,6 +20,8 @@ type Report struct {
 	Calm   []Failure `json:"calm"`
 	// Incomplete says that requests failed faster than they could be collected.
 	Incomplete bool `json:"incomplete"`
+	// Unproved says that there are no findings, but also that no request or event met a fault.
+	Unproved bool `json:"unproved"`
 	// Untried are the faults of the plan for which the run was too short.
 	Untried  []string  `json:"untried"`
 	Findings []Finding `json:"findings"`

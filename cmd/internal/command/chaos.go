@@ -3,6 +3,8 @@ package command
 import (
 	"context"
 	"math/rand/v2"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +20,9 @@ const maxDrawnSeed = 1_000_000
 
 func newChaos(e program.Environment) *cobra.Command {
 	o := chaos.Options{Program: e.Program, Env: e.Env, Log: e.Err}
+	if !strings.Contains(os.Args[0], "go-build") { // nobody can type the path of what go run has built
+		o.Binary = os.Args[0]
+	}
 	var format text.Format
 	c := &cobra.Command{
 		Use: "chaos [flags] [-- COMMAND]", Short: "run your tests against the program split over processes, while nodes and links fail",
