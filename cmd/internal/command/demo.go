@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -106,30 +103,6 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, lasts time.Durat
 }
 
 var errUnfinished = exit.Errorf("", "the customers could not finish what they began within %s", finishWithin)
-
-// heed has signals end the demo: those of a person or a service manager let it finish, a second one and the end of the terminal do not.
-func heed(shut, end func()) (stop func()) {
-	signals, done := make(chan os.Signal, 1), make(chan struct{})
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for again := false; ; again = true {
-			select {
-			case <-done:
-				return
-			case sig := <-signals:
-				if shut(); again || sig == syscall.SIGHUP || sig == syscall.SIGPIPE {
-					end()
-				}
-			}
-		}
-	}()
-	return func() {
-		close(done)
-		<-ended
-	}
-}
 
 // keysOf are the keys that are pressed. The goroutine waits for the next one until the process ends: reading a terminal cannot be given up.
 func keysOf(in io.Reader) <-chan byte {
