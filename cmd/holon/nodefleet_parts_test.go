@@ -102,15 +102,16 @@ user:
 	require.Equal(t, []string{"user.mail.smtp"}, s.LeftOut, "a default in the program's code")
 }
 
-// echoLink returns a connection over links to a server that sends everything back, and a function that sets the link as a fleet does.
-func echoLink(t testing.TB) (c net.Conn, links *nodefleet.Links, set func(rtt time.Duration, cut bool)) {
+// echoLink returns a connection over links to a server that sends everything back, and a function that sets the link as a fleet does. The
+// server also writes what it gets to seen.
+func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links, set func(rtt time.Duration, cut bool)) {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if c, err := ln.Accept(); err == nil {
-			_, _ = io.Copy(c, c)
+			_, _ = io.Copy(c, io.TeeReader(c, seen))
 			_ = c.Close()
 		}
 	})
@@ -127,9 +128,21 @@ func echoLink(t testing.TB) (c net.Conn, links *nodefleet.Links, set func(rtt ti
 	}
 }
 
+// arrivals gets the time of a write, unless it is full.
+type arrivals chan time.Time
+
+func (a arrivals) Write(b []byte) (int, error) {
+	select {
+	case a <- time.Now():
+	default:
+	}
+	return len(b), nil
+}
+
 func TestFleetLinks(t *testing.T) {
 	t.Parallel()
-	c, links, set := echoLink(t)
+	arrived := make(arrivals, 1)
+	c, links, set := echoLink(t, arrived)
 	sent, got := make([]byte, 256<<10), make([]byte, 256<<10)
 	_, _ = rand.Read(sent)
 
@@ -147,13 +160,20 @@ func TestFleetLinks(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 
 	const rtt = 20 * time.Millisecond
-	began := time.Now()
 	set(rtt, false)
 	require.NoError(t, c.SetReadDeadline(time.Time{}))
 	_, err = io.ReadFull(c, got)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(sent, got), "what was held arrives whole and in order")
+
+	<-arrived
+	began := time.Now()
+	_, err = c.Write(sent[:1])
+	require.NoError(t, err)
+	_, err = c.Read(got)
+	require.NoError(t, err)
 	require.GreaterOrEqual(t, time.Since(began), rtt)
+	require.GreaterOrEqual(t, (<-arrived).Sub(began), rtt/2, "an event must not arrive at once")
 
 	require.NoError(t, c.Close())
 	_, err = c.Read(got)
@@ -165,7 +185,7 @@ func BenchmarkFleetLinks(b *testing.B) {
 	for _, rtt := range []time.Duration{0, time.Millisecond, 5 * time.Millisecond} {
 		for _, size := range []int{1, 8 << 20} {
 			b.Run(fmt.Sprintf("%s/%dB", rtt, size), func(b *testing.B) {
-				c, _, set := echoLink(b)
+				c, _, set := echoLink(b, io.Discard)
 				set(rtt, false)
 				buffer := make([]byte, size)
 				b.SetBytes(int64(size))

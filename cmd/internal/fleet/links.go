@@ -19,6 +19,8 @@ const (
 	// inFlight is how many reads a link holds in one direction, and maxRead the size of the largest.
 	inFlight = 1024
 	maxRead  = 32 << 10
+	// shortestLeg is the shortest delay on the way out. Below it, a second timer would mostly add its error to the round trip.
+	shortestLeg = 5 * time.Millisecond
 )
 
 // Links is the side of Delay and Cut inside a node, and implements program.Links. The node that dials a connection delays and holds both
@@ -106,12 +108,17 @@ func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn,
 	if l.open.Err() != nil {
 		return nil, errors.Join(net.ErrClosed, socket.Close())
 	}
-	clock, err := newAlarm()
+	out, err := newAlarm()
 	if err != nil {
 		return nil, errors.Join(err, socket.Close())
 	}
+	back, err := newAlarm()
+	if err != nil {
+		out.close()
+		return nil, errors.Join(err, socket.Close())
+	}
 	outer, inner := net.Pipe()
-	l.running.Go(func() { l.relay(addr, inner, socket, clock) })
+	l.running.Go(func() { l.relay(addr, inner, socket, out, back) })
 	return &conn{Conn: outer, socket: socket}, nil
 }
 
@@ -121,18 +128,27 @@ type piece struct {
 	read  time.Time
 }
 
-// relay ends when one side has closed and its last bytes are passed on. It adds the whole round-trip time to what arrives: a second timer
-// would only add its error.
-func (l *Links) relay(addr string, inner, socket net.Conn, clock alarm) {
+// wayOut and wayBack share a round-trip time between the two directions of a connection.
+func wayOut(rtt time.Duration) time.Duration {
+	if rtt/2 < shortestLeg {
+		return 0
+	}
+	return rtt / 2
+}
+
+func wayBack(rtt time.Duration) time.Duration { return rtt - wayOut(rtt) }
+
+// relay ends when one side has closed and its last bytes are passed on.
+func (l *Links) relay(addr string, inner, socket net.Conn, out, back alarm) {
 	ctx, end := context.WithCancel(l.open)
 	var running sync.WaitGroup
-	pass := func(from, to net.Conn, delays bool) {
+	pass := func(from, to net.Conn, clock alarm, delay func(rtt time.Duration) time.Duration) {
 		defer end()
 		pieces := make(chan piece, inFlight) // reading ahead keeps the delay of one piece from adding to that of the next
 		running.Go(func() { readAhead(ctx, from, pieces) })
 		for p := range pieces {
 			rtt, ok := l.await(ctx, addr)
-			if left := rtt - time.Since(p.read); ok && delays && left > 0 {
+			if left := delay(rtt) - time.Since(p.read); ok && left > 0 {
 				ok = clock.sleep(left) == nil
 			}
 			if !ok {
@@ -142,11 +158,12 @@ func (l *Links) relay(addr string, inner, socket net.Conn, clock alarm) {
 		}
 		l.await(ctx, addr) // a cut hides a close too
 	}
-	running.Go(func() { pass(inner, socket, false) })
-	running.Go(func() { pass(socket, inner, true) })
+	running.Go(func() { pass(inner, socket, out, wayOut) })
+	running.Go(func() { pass(socket, inner, back, wayBack) })
 	<-ctx.Done()
 	_, _ = inner.Close(), socket.Close() // the reads end with an error
-	clock.close()
+	out.close()
+	back.close()
 	running.Wait()
 }
 
