@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
@@ -24,6 +25,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/status"
 )
 
 type sale struct {
@@ -47,8 +49,9 @@ type client struct {
 
 // till is a module that notes what it runs.
 type till struct {
-	mu  sync.Mutex
-	ran map[string][]sale
+	mu     sync.Mutex
+	ran    map[string][]sale
+	looked atomic.Bool
 }
 
 func (l *till) note(name string) func(context.Context, sale) error {
@@ -77,7 +80,11 @@ func (l *till) module() modules.Module {
 				return []rpc.Handler{
 					rpc.Handle(look, func(ctx context.Context, none struct{}) (struct{}, error) {
 						contract.JournalOf(ctx).Note(time.Now(), contract.Call{Method: "stock.count"})
-						return none, l.note(look.Name)(ctx, sale{})
+						err := l.note(look.Name)(ctx, sale{})
+						if l.looked.Swap(true) { // as a delete does, which is idempotent all the same
+							err = status.New(status.NotFound, "", "it is gone")
+						}
+						return none, err
 					}),
 					rpc.Handle(sell, func(ctx context.Context, s sale) (struct{}, error) {
 						return struct{}{}, storage.Transact(ctx, storage.SQL(db), func(ctx context.Context) error { return outbox.Announce(ctx, sold.Fact(s)) })

@@ -127,7 +127,8 @@ func delay(seed uint64) message.HandlerMiddleware {
 	}
 }
 
-// repeatCalls calls methods again after they have succeeded, as if the reply had been lost. The caller gets the second reply.
+// repeatCalls calls methods again after they have succeeded, as if the reply had been lost. The caller gets the second reply,
+// unless it is a harmless error.
 func repeatCalls(methods []string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
@@ -138,7 +139,7 @@ func repeatCalls(methods []string) endpoint.Middleware {
 			}
 			unmetered, _ := contract.WithJournal(ctx, began) // or the meter would count the method's own calls twice
 			second, err := next(unmetered, request)
-			if err != nil && slices.Contains(outages, status.CodeOf(err)) {
+			if err != nil && slices.Contains(harmless, status.CodeOf(err)) {
 				return first, nil
 			}
 			return second, err
@@ -146,5 +147,5 @@ func repeatCalls(methods []string) endpoint.Middleware {
 	}
 }
 
-// outages are errors that another fault or a limit has caused, and not the repetition.
-var outages = []status.Code{status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
+// harmless are errors of a second call that show no further effect: the first has deleted the thing, or another fault or a limit has struck.
+var harmless = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
