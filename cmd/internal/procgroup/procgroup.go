@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"time"
 )
@@ -56,5 +58,15 @@ func (g *Group) Kill() error { return syscall.Kill(-g.guard.Process.Pid, syscall
 func (g *Group) Close() error {
 	_ = g.Kill()       // it may be empty already
 	_ = g.guard.Wait() // it was killed
+	if os.RemoveAll(g.Dir) == nil {
+		return nil
+	}
+	// A command may have left read-only folders, as Go's module cache has.
+	_ = filepath.WalkDir(g.Dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			_ = os.Chmod(path, 0o700) //nolint:gosec // it is a folder; RemoveAll reports what stays
+		}
+		return nil
+	})
 	return os.RemoveAll(g.Dir)
 }
