@@ -76,7 +76,7 @@ user:
 		{"name: [", nodefleet.Sources{}, "no valid YAML"},
 		{"", nodefleet.Sources{Set: []string{"delivery.timeout=soon"}}, "delivery.timeout must be"},
 		{"", nodefleet.Sources{Set: []string{"delivery.timeot=1s"}}, "did you mean delivery.timeout?"},
-		{"", nodefleet.Sources{Set: []string{"join=b.invalid"}}, "each node gets its own join"},
+		{"", nodefleet.Sources{Set: []string{"join=b.invalid"}}, "--set join: chaos chooses"},
 		{"", nodefleet.Sources{Set: []string{"strict"}}, "key=value"},
 		{"", nodefleet.Sources{Defaults: map[string]string{"delivery.timeout": "soon"}, Set: []string{"delivery.timeout=1s", "user.guesses=-1"}}, "user.guesses must"},
 	} {

@@ -5,7 +5,6 @@ package fleet
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -55,8 +54,7 @@ type Fleet struct {
 	options Options
 	binary  string
 	group   *procgroup.Group
-	// prefix begins the names of the fleet's schemas, if the settings name a database.
-	prefix string
+	schemas schemas
 	// waiting are the goroutines that wait for processes.
 	waiting sync.WaitGroup
 
@@ -79,7 +77,7 @@ func New(o Options) (f *Fleet, err error) {
 			return nil, err
 		}
 	}
-	f = &Fleet{options: o, faults: make(map[[2]*Node]link), prefix: o.Settings.prefix + "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
+	f = &Fleet{options: o, faults: make(map[[2]*Node]link), schemas: newSchemas(o.Program, o.Settings.database)}
 	if f.binary, err = os.Executable(); err != nil {
 		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
 	}
@@ -119,6 +117,9 @@ func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
 
 // Start returns when all nodes are ready. The first one founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
+	if err := f.schemas.check(ctx); err != nil {
+		return err
+	}
 	if err := f.Nodes[0].Start(ctx); err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (f *Fleet) Close() error {
 		n.Kill()
 	}
 	f.waiting.Wait()
-	return errors.Join(f.group.Close(), f.options.Settings.dropSchemas(f.options.Program, f.prefix))
+	return errors.Join(f.group.Close(), f.schemas.drop())
 }
 
 // Node returns the node of this name, or else the one that has this module, or else nil.
@@ -166,8 +167,9 @@ func (f *Fleet) Crashes() []Crash {
 	return slices.Clone(f.crashes)
 }
 
-// Run runs a command in the caller's folder, with further variables. holon's verbs in it find the fleet's nodes and no others. When ctx ends,
-// the command and its children get SIGTERM, and a second later SIGKILL. No child outlives Run, unless it has left the process group.
+// Run runs a command in the caller's folder, with further variables. holon's verbs in it have the fleet's settings, and find its nodes and no
+// others. When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives Run, unless it has left the
+// process group.
 func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.Writer) error {
 	g, err := procgroup.New(f.Dir, "command-")
 	if err != nil {
@@ -175,13 +177,19 @@ func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.W
 	}
 	defer func() { _ = g.Close() }() // its folder goes with the fleet's
 	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	c.Env = slices.Concat(without(f.options.Env, "HOLON_"), []string{"HOLON_CONFIG=none", "HOLON_DATA_DIR=" + f.Nodes[0].dataDir, "TMPDIR=" + f.tmp()}, env)
+	c.Env = slices.Concat(without(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
 	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
 	g.Adopt(c)
 	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // which only says that a child was left
 		return err
 	}
 	return nil
+}
+
+// environment returns the variables that give a process the fleet's settings and a node's data dir.
+func (f *Fleet) environment(n *Node) []string {
+	return append(f.options.Settings.environment(f.schemas.prefix),
+		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tmp())
 }
 
 // tmp is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.

@@ -92,7 +92,7 @@ func (n *Node) launch() (*process, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := &process{Cmd: exec.CommandContext(context.Background(), f.binary, n.args()...), ended: make(chan struct{})} // Close ends it
-	p.Dir, p.Env, p.Stdout, p.Stderr = f.Dir, append(f.options.Settings.environment(f.options.Env, f.prefix), "TMPDIR="+f.tmp()), log, log
+	p.Dir, p.Env, p.Stdout, p.Stderr = f.Dir, append(without(f.options.Env, inherited...), f.environment(n)...), log, log
 	f.group.Adopt(p.Cmd)
 	if p.stdin, err = p.StdinPipe(); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (n *Node) launch() (*process, error) {
 func (n *Node) args() []string {
 	o := n.fleet.options
 	args := slices.Concat([]string{NodeCommand, fmt.Sprint("--links=", o.Links)}, o.Args,
-		[]string{"--", "--config=" + configFile, "--data-dir=" + n.dataDir, "--name=" + n.Name, "--modules=" + strings.Join(n.Modules, ",")})
+		[]string{"--", "--name=" + n.Name, "--modules=" + strings.Join(n.Modules, ",")})
 	for _, port := range []string{"admin", "node", "gossip"} {
 		args = append(args, "--"+port+"-addr="+cmp.Or(n.addresses[port], anyPort))
 	}

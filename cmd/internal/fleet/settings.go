@@ -1,16 +1,12 @@
 package fleet
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
@@ -30,8 +26,6 @@ const (
 	// configFile is the nodes' copy of Sources.File in the fleet's folder.
 	configFile = "holon.yaml"
 	anyPort    = "127.0.0.1:0"
-	// dropWithin is how long the database server has to drop a fleet's schemas.
-	dropWithin = 30 * time.Second
 )
 
 var (
@@ -43,12 +37,12 @@ var (
 	}
 	// usable has the keys that each value of --use lets through.
 	usable = map[string][]string{
-		"database": {"database", "database_modules", "database_connections", "database_timeout", "database_prefix"},
+		"database": {"database", "database_modules", "database_connections", "database_timeout"},
 		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"user.mail.smtp", "user.mail.username", "user.mail.password"},
 	}
 	// decided are the settings that make the nodes a cluster of their own.
 	decided = []string{"name", "modules", "join", "listen", "advertise", "data.dir", "admin.addr", "health.addr", "node.addr", "node.advertise_port",
-		"gossip.addr", "gossip.advertise_port"}
+		"gossip.addr", "gossip.advertise_port", "database_prefix", "platform_variables"}
 	// inherited are the variables that holon reads: its own, and those of OpenTelemetry, hosting platforms and systemd.
 	inherited = []string{"HOLON_", "OTEL_", "DATABASE_URL=", "PORT=", "NOTIFY_SOCKET=", "LISTEN_FDS=", "LISTEN_FDNAMES=", "LISTEN_PID=",
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
@@ -77,9 +71,8 @@ type Settings struct {
 	variables map[string]string
 	// http is where the gateway listens at first, and scheme that of its URL.
 	http, scheme string
-	// database is nil if the modules have files. prefix is the setting database_prefix.
+	// database is nil if the modules have files.
 	database *postgres.Config
-	prefix   string
 }
 
 // LoadSettings reads and checks the settings.
@@ -91,7 +84,8 @@ func LoadSettings(p program.Program, from Sources) (*Settings, error) {
 		}
 		used = append(used, usable[part]...)
 	}
-	s := &Settings{variables: map[string]string{"HOLON_LOG_FORMAT": "text", "HOLON_HTTP_ADDR": anyPort}, scheme: "http"}
+	s := &Settings{scheme: "http"}
+	s.variables = map[string]string{"HOLON_LOG_FORMAT": "text", "HOLON_HTTP_ADDR": anyPort, "HOLON_PLATFORM_VARIABLES": "false"}
 	if from.File != "" && from.File != "none" {
 		if err := s.read(p, from.File, used); err != nil {
 			return nil, err
@@ -126,7 +120,7 @@ func (s *Settings) set(p program.Program, from Sources) error {
 		case !ok:
 			return misuse("--set takes key=value, such as delivery.timeout=5s") // the text may be a secret
 		case slices.Contains(decided, key):
-			return misuse("--set %s: each node gets its own %[1]s; leave it out", key)
+			return misuse("--set %s: chaos chooses this setting itself; leave it out", key)
 		}
 		s.variables[variableOf(key)], keys = value, append(keys, key)
 	}
@@ -156,7 +150,7 @@ func (s *Settings) set(p program.Program, from Sources) error {
 	if err != nil {
 		return err
 	}
-	s.http, s.prefix = loaded.Config.HTTP.Addr, loaded.Config.DatabasePrefix
+	s.http = loaded.Config.HTTP.Addr
 	if loaded.Config.Database != "" {
 		database, err := postgres.Parse(loaded.Config.Database)
 		if err != nil {
@@ -178,7 +172,7 @@ func (s *Settings) load(p program.Program, original string) (*settings.Settings,
 	if err := os.WriteFile(path, s.file, 0o600); err != nil {
 		return nil, err
 	}
-	loaded, err := settings.LoadFrom(p, configs.Sources{File: path, Env: s.environment(nil, ""), Flags: map[string]string{"data.dir": dir}})
+	loaded, err := settings.LoadFrom(p, configs.Sources{File: path, Env: s.environment(""), Flags: map[string]string{"data.dir": dir}})
 	if err != nil {
 		err = &exit.Error{Code: exit.Config, Text: strings.ReplaceAll(err.Error(), path, original)}
 	}
@@ -193,37 +187,15 @@ func (s *Settings) Notice() string {
 	return "the nodes do not get these settings: " + strings.Join(s.LeftOut, ", ") + " (see --use and --set)"
 }
 
-// environment returns that of a node whose schemas begin with prefix.
-func (s *Settings) environment(callers []string, prefix string) []string {
-	variables := maps.Clone(s.variables)
+// environment returns the variables of a fleet whose schemas begin with prefix.
+func (s *Settings) environment(prefix string) (env []string) {
 	if s.database != nil {
-		variables["HOLON_DATABASE_PREFIX"] = prefix
+		env = append(env, "HOLON_DATABASE_PREFIX="+prefix)
 	}
-	env := without(callers, inherited...)
-	for name, value := range variables {
+	for name, value := range s.variables {
 		env = append(env, name+"="+value)
 	}
 	return env
-}
-
-// dropSchemas drops those of a fleet whose nodes have ended.
-func (s *Settings) dropSchemas(p program.Program, prefix string) error {
-	if s.database == nil {
-		return nil
-	}
-	var schemas []string
-	for _, module := range p.Names() {
-		schemas = append(schemas, pgx.Identifier{prefix + module}.Sanitize())
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), dropWithin) // also after Ctrl-C
-	defer cancel()
-	db := s.database.Open(postgres.Role{Name: p.Name + " chaos", Patient: true}, 1)
-	defer func() { _ = db.Close() }() // the statement has committed
-	statement := "DROP SCHEMA IF EXISTS " + strings.Join(schemas, ", ") + " CASCADE"
-	if _, err := db.ExecContext(ctx, statement); err != nil {
-		return exit.Errorf("run this there: "+statement, "drop this run's schemas on %s: %v", s.database.Where(), err)
-	}
-	return nil
 }
 
 func variableOf(key string) string {

@@ -31,7 +31,7 @@ func (p Program) Apart(flags []string) (nodes [][]string, err error) {
 			case name == "gateway":
 				return nil, fmt.Errorf("--apart %q: name the modules that leave the gateway's node, not the gateway; all others stay with it", flag)
 			case at < 0:
-				return nil, fmt.Errorf("--apart names the module %s twice; give each module one node", name)
+				return nil, fmt.Errorf("--apart names the module %s twice; replicas are not supported, so give each module one node", name)
 			}
 			node, rest = append(node, name), slices.Delete(rest, at, at+1)
 		}
