@@ -60,7 +60,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	case len(symptoms(report)) > 0 && o.Narrow:
 		fmt.Fprintln(o.Log, "the run has failed; looking for the cause on fresh nodes (--narrow=false skips this)")
 		try := func(ctx context.Context, faults []fault, total time.Duration) (Report, error) {
-			again := run{Options: o, nodes: first.nodes, settings: first.settings, faults: faults}
+			again := run{Options: o, nodes: first.nodes, settings: first.settings, faults: faults, warnings: o.Log}
 			again.For, again.Log = total, io.Discard
 			return again.make(ctx)
 		}
@@ -103,7 +103,7 @@ func prepare(o Options) (r *run, err error) {
 	case o.For == 0:
 		o.For = customersFor
 	}
-	r = &run{Options: o}
+	r = &run{Options: o, warnings: o.Log}
 	if r.nodes, err = o.Program.Apart(o.Apart); err != nil {
 		return nil, misuse(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +22,8 @@ type run struct {
 	nodes    placement
 	settings *fleet.Settings
 	faults   []fault
+	// warnings is the Log of the first run. It is told what a run leaves behind, also after Ctrl-C.
+	warnings io.Writer
 
 	fleet *fleet.Fleet
 	began time.Time
@@ -38,7 +41,11 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 	if err != nil {
 		return report, err
 	}
-	defer func() { err = errors.Join(err, r.fleet.Close()) }()
+	defer func() {
+		if left := r.fleet.Close(); left != nil {
+			fmt.Fprintln(r.warnings, "chaos could not clean up:", left)
+		}
+	}()
 	if err := r.fleet.Start(ctx); err != nil {
 		return report, err
 	}
