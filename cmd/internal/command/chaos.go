@@ -4,7 +4,9 @@ import (
 	"context"
 	"math/rand/v2"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -64,6 +66,8 @@ func runChaos(c *cobra.Command, o chaos.Options, format text.Format) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	defer heed(cancel, cancel)()
+	// The command inherits this. It runs in the background, where a question on the terminal would stop it for ever; now the read fails.
+	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	report, err := chaos.Run(ctx, o)
 	if report != nil {
 		show := func() error { return report.Print(c.OutOrStdout()) }
