@@ -139,18 +139,6 @@ func (f *Fleet) Close() error {
 	return errors.Join(f.group.Close(), f.schemas.drop())
 }
 
-// Node returns the node of this name, or else the one that has this module, or else nil.
-func (f *Fleet) Node(name string) *Node {
-	at := slices.IndexFunc(f.Nodes, func(n *Node) bool { return n.Name == name })
-	if at < 0 {
-		at = slices.IndexFunc(f.Nodes, func(n *Node) bool { return slices.Contains(n.Modules, name) })
-	}
-	if at < 0 {
-		return nil
-	}
-	return f.Nodes[at]
-}
-
 // URL is the address of the gateway's API.
 func (f *Fleet) URL() string { return f.options.Settings.scheme + "://" + f.Nodes[0].Address("http") }
 
