@@ -134,6 +134,7 @@ func TestDemo(t *testing.T) {
 	d := piped(t)
 	first := d.nodes()
 	require.Len(t, first, 3)
+	require.NoError(t, d.cmd.Process.Signal(syscall.SIGPIPE)) // as from a write to a killed node: the demo goes on
 	d.press("k")
 	d.says("node order has ended (signal: killed)")
 	d.press("r")
