@@ -83,7 +83,7 @@ func TestChaos(t *testing.T) {
 			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
 		})
 	}), "%s", stdout)
-	require.True(t, strings.HasPrefix(report.Repeat, binary+" chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.Repeat)
+	require.True(t, strings.HasPrefix(report.Repeat, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.Repeat)
 
 	require.Regexp(t, "do not get these settings: .*database", d.output.String())
 	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))

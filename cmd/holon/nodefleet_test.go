@@ -48,7 +48,7 @@ func TestFleetFaults(t *testing.T) {
 	t.Parallel()
 	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
 	f, end := startNodeFleet(t, nodefleet.Options{Links: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.Sources{File: file}, "user,order")
-	edge, other := f.Node("gateway"), f.Node("user")
+	edge, other := f.Nodes[0], f.Nodes[1]
 	require.Equal(t, []string{"edge", "order-user"}, []string{edge.Name, other.Name})
 	sees := func(n *nodefleet.Node) bool {
 		var l admin.MemberList
@@ -109,12 +109,12 @@ func TestFleetOnADatabase(t *testing.T) {
 	_, err = db.Exec(t.Context(), `CREATE SCHEMA "shop_user"`)
 	require.NoError(t, err)
 	schemas := func() (names string) {
-		require.NoError(t, db.QueryRow(t.Context(), `SELECT string_agg(nspname, ' ' ORDER BY nspname) FROM pg_namespace WHERE nspname LIKE 'shop%'`).Scan(&names))
+		require.NoError(t, db.QueryRow(t.Context(), `SELECT string_agg(nspname, ' ' ORDER BY nspname) FROM pg_namespace WHERE nspname ~ '^(shop|chaos)_'`).Scan(&names))
 		return names
 	}
 	file := settingsFile(t, "database: "+strconv.Quote(address)+"\ndatabase_prefix: shop_\n")
 	_, end := startNodeFleet(t, nodefleet.Options{}, nodefleet.Sources{File: file, Use: []string{"database"}}, "none")
-	require.Regexp(t, `^shop_chaos_\w{8}_order shop_chaos_\w{8}_user shop_user$`, schemas())
+	require.Regexp(t, `^chaos_\w{8}_order chaos_\w{8}_user shop_user$`, schemas())
 	require.NoError(t, end())
 	require.Equal(t, "shop_user", schemas())
 }
