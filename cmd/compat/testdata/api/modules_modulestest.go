@@ -17,6 +17,12 @@ func AlsoOnPostgres() Option
 
 func As(t *testing.T, subject string, roles ...string) context.Context
 
+type Budget struct {
+	Calls   int
+	InARow  int
+	Modules []string
+}
+
 func Client[S any](n *Node, module string, caller contract.Caller) S
 
 func Delivery(change func(*events.Settings)) Option
@@ -56,6 +62,7 @@ type Node struct {
 }
 
 func (*Node) Do(t *testing.T, r Request) Reply
+func (*Node) DoWithin(t *testing.T, b Budget, r Request) Reply
 func (*Node) Events() *events.Office
 func (*Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any)
 func (*Node) Restart(t *testing.T, module string)

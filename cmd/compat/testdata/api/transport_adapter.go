@@ -38,6 +38,8 @@ const Gateway = ".holon-"
 
 func Introduce(h http.Header, who contract.Principal)
 
+func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header))
+
 func New(p Params) *Adapter
 
 func NewPort(a *Adapter, self string, conns int, log *slog.Logger) *Port

@@ -8,12 +8,27 @@ type AnyTopic interface {
 	Info() TopicInfo
 }
 
+type Branch struct {
+	Call
+	Site        string
+	Goroutine   uint64
+	Served      time.Duration
+	Unavailable bool
+	Unseen      bool
+	Again       int
+	Inside      Tree
+}
+
+func (Branch) Module() string
+func (Branch) WaitsFor(earlier Branch) bool
+
 type Call struct {
 	Method string
 	Place  string
 	Start  time.Duration
 	Took   time.Duration
 	Code   string
+	Caller Caller
 }
 
 type Caller string
@@ -75,9 +90,13 @@ type Journal struct {
 	_ [0]func() // no ==
 }
 
+func (*Journal) Add(started time.Time, b Branch)
 func (*Journal) Calls() (calls []Call, more int)
 func (*Journal) Code() string
+func (*Journal) End() Tree
 func (*Journal) Fail(code string)
+func (*Journal) Measure()
+func (*Journal) Measured() bool
 func (*Journal) Note(started time.Time, c Call)
 
 func JournalOf(ctx context.Context) *Journal
@@ -163,6 +182,14 @@ type TopicInfo struct {
 func (TopicInfo) Module() string
 
 func TransactionOf(ctx context.Context) any
+
+type Tree struct {
+	Calls []Branch
+	More  int
+}
+
+func (Tree) Count() int
+func (Tree) Depth() (depth int)
 
 func Unseen(r rune) bool
 

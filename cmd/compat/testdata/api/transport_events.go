@@ -481,6 +481,8 @@ type RefusedError struct {
 
 func (*RefusedError) Error() string
 
+func Repeat(next message.HandlerFunc) message.HandlerFunc
+
 type Reply struct {
 	Run     string
 	Known   string

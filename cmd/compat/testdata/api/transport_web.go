@@ -23,6 +23,7 @@ func (*API) Forget(p *Passage)
 func (*API) GoOutside(o Outside)
 func (*API) LetIn(c *CORS)
 func (*API) Routes() []RouteInfo
+func (*API) Samples() []RouteSamples
 func (*API) Scheme() string
 func (*API) ServeHTTP(rw http.ResponseWriter, r *http.Request)
 func (*API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
@@ -218,6 +219,7 @@ type Passage struct {
 	Vital    bool
 	Token    bool
 	Module   bool
+	Owner    string
 	CORS     *CORS
 	Handler  http.Handler
 	_        [0]func() // no ==
@@ -313,6 +315,23 @@ type RouteInfo struct {
 	Yields bool
 	Knows  bool
 	Roles  string
+}
+
+type RouteSamples struct {
+	Method   string
+	Route    string
+	Module   string
+	Requests uint64
+	Good     []Sample
+	Failed   []Sample
+	Largest  Sample
+}
+
+type Sample struct {
+	Time   time.Time
+	Status int
+	Took   time.Duration
+	Tree   contract.Tree
 }
 
 func SchemeOf(ctx context.Context) string

@@ -122,6 +122,9 @@ type Request struct {
 	Body       []byte
 	Peer       *trust.Peer
 	Repeatable bool
+	Measured   bool
+	Report     []byte
+	Brief      bool
 }
 
 type Server struct {
