@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,6 +40,10 @@ func TestMeter(t *testing.T) {
 	require.NoError(t, admin.Target{Admin: first.Admin}.Look(t.Context(), "/status", &status))
 	asked := startBinary(t, path, dir, "-m", "front,deep", "--name", "n2", "--join", status.Addresses["gossip"])
 	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
+	require.Eventually(t, func() bool {
+		var m admin.Meter
+		return admin.Target{Admin: asked.Admin}.Look(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
+	}, time.Minute, 10*time.Millisecond, "gossip tells n2 that n3 is ready")
 	verb := func(code int, args ...string) string {
 		t.Helper()
 		c := exec.CommandContext(t.Context(), path, append([]string{"meter", "--config", "none", "--admin", asked.Admin}, args...)...)
