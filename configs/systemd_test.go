@@ -75,7 +75,8 @@ func TestServiceKnowsTheExitCodesAndTimesOfHolon(t *testing.T) {
 
 	var final []string
 	for _, code := range constants(t, "exit/exit.go", `(?m)^\t[A-Z]\w+ += (\d+)$`) {
-		if code != "0" && code != "1" {
+		ofChaos := code == "69" || code == "130" // no node ends with these
+		if code != "0" && code != "1" && !ofChaos {
 			final = append(final, code)
 		}
 	}
