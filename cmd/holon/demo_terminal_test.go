@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strconv"
 	"syscall"
 	"testing"
@@ -20,6 +21,9 @@ import (
 // onTerminal is a demo at a terminal of its own.
 func onTerminal(t *testing.T) *demonstration {
 	t.Helper()
+	if signal.Ignored(syscall.SIGHUP) { // as under nohup; a child inherits that, but not a handler
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
 	require.NoError(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))

@@ -117,7 +117,7 @@ func (d *demonstration) noNodes() {
 // nothingLeft holds that the demo has left neither a process nor a file.
 func (d *demonstration) nothingLeft() {
 	d.t.Helper()
-	<-d.done
+	d.wait()
 	for pid := range d.pids {
 		require.False(d.t, admin.Runs(pid), "process %d is left", pid)
 	}
