@@ -33,7 +33,7 @@ COUNT    ?= 1
 
 # Many tests wait, so more of them run at once than there are cores. make lint runs vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
-TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 15m
+TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m
 # The race detector would spend most of its time in SQLite's translated C and in the arithmetic of passwords and signatures. It
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
