@@ -21,9 +21,11 @@ import (
 // onTerminal is a demo at a terminal of its own.
 func onTerminal(t *testing.T) *demonstration {
 	t.Helper()
-	if signal.Ignored(syscall.SIGHUP) { // as under nohup; a child inherits that, but not a handler
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
+	// Under nohup the demo would inherit that SIGHUP is ignored, unless this process has a handler. signal.Ignored cannot tell: it is
+	// false once a node has run in this process.
+	hangUps := make(chan os.Signal, 1)
+	signal.Notify(hangUps, syscall.SIGHUP)
+	defer signal.Stop(hangUps)
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
 	require.NoError(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
