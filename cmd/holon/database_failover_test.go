@@ -157,11 +157,13 @@ func TestWritesArriveLate(t *testing.T) {
 	inDeployments(t, []deployment{{}, {pooled: true}}, func(t *testing.T, d deployment) {
 		database := directDatabase(t)
 		second := d.through(t, database)
-		holding := postgrestest.StartLink(t, second, 2*time.Millisecond)
+		holding := postgrestest.StartLink(t, second, 5*time.Millisecond) // orders queue up, and share a transaction
 		first := postgrestest.StartLink(t, holding.Address, 0)
-		s := startSharing(t, d, twoNodes, joinHosts(t, first.Address, second), database)
+		spare := postgrestest.StartLink(t, second, 0)
+		openSpare := spare.Silence() // or one slow connect would move a node there for good
+		s := startSharing(t, d, twoNodes, joinHosts(t, first.Address, spare.Address), database)
 		silenced := make(chan func(), 1)
-		silence := sync.OnceFunc(func() { silenced <- holding.Silence() })
+		silence := sync.OnceFunc(func() { silenced <- holding.Silence(); openSpare() })
 		first.CutIf(func(response []byte) bool { // this response still arrives, and the commit that follows it does not
 			if bytes.Count(response, []byte("INSERT 0 1\x00")) >= 4 && !bytes.Contains(response, []byte("COMMIT")) {
 				silence()
