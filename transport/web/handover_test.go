@@ -178,7 +178,8 @@ func handOver(t *testing.T, transport *http.Transport) {
 				case <-pace.C:
 				}
 				// A body that is only a reader cannot be sent again.
-				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+addr+"/books", io.MultiReader(strings.NewReader(`{"title":"x"}`)))
+				body := strings.NewReader(`{"title":"x"}`)
+				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+addr+"/books", io.MultiReader(body))
 				if err == nil {
 					r.Header.Set("Content-Type", "application/json")
 					var answer *http.Response
@@ -190,7 +191,7 @@ func handOver(t *testing.T, transport *http.Transport) {
 						}
 					}
 				}
-				if err != nil {
+				if err != nil && !neverSent(err, body) {
 					t.Errorf("lost: %v", err)
 				}
 				asked.Add(1)
@@ -207,4 +208,10 @@ func handOver(t *testing.T, transport *http.Transport) {
 	clients.Wait()
 	transport.CloseIdleConnections()
 	require.NoError(t, s.Shutdown(t.Context()))
+}
+
+// neverSent reports whether Go's client has given up by itself. If a GOAWAY arrives after it has chosen the connection and before it
+// writes, it closes the unread body, and then cannot use another connection. No server can prevent that.
+func neverSent(err error, body *strings.Reader) bool {
+	return strings.Contains(err.Error(), "cannot rewind body") && int64(body.Len()) == body.Size()
 }
