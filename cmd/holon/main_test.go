@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -38,6 +39,18 @@ func goBuild(dir, name string, flags ...string) (string, error) {
 		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
 	}
 	return file, nil
+}
+
+// cores has a place for each test that may keep a cluster under load at the same time.
+var cores = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// takeCore waits for a place in cores, and keeps it until the test ends. Go runs parallel subtests after all other tests, so those
+// with a load would otherwise all run together, and their nodes would miss deadlines. Call it after t.Parallel, in a test without
+// parallel subtests: they might never get their turn.
+func takeCore(t *testing.T) {
+	t.Helper()
+	cores <- struct{}{}
+	t.Cleanup(func() { <-cores })
 }
 
 func TestMain(m *testing.M) {

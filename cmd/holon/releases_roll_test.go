@@ -60,6 +60,7 @@ func TestRollingUpgrade(t *testing.T) {
 // roll takes three nodes with these groups of modules from one binary to another, and back, by the commands of the manual. The first
 // is the gateway. If the last runs reminder, timers are set along the way.
 func roll(t *testing.T, old, today string, groups []string, database string) {
+	takeCore(t)
 	upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
 	backUp, install, restart := upgrade[0], upgrade[1], upgrade[2]
 	o := newOperator(t)

@@ -29,6 +29,7 @@ func TestReplicas(t *testing.T) {
 	for file, peak := range peaks {
 		t.Run(strings.ReplaceAll(file, "/", " "), func(t *testing.T) {
 			t.Parallel()
+			takeCore(t)
 			inOwnNetwork(t, func() { scaleUnderLoad(t, deploy(t, binary, filepath.Join(shippedDeploy, file)), peak) })
 		})
 	}

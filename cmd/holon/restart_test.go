@@ -37,6 +37,7 @@ func TestModuleRestartsUnderLoad(t *testing.T) {
 		}
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
+			takeCore(t)
 			var flags, urls []string
 			if row.server {
 				flags = []string{"--database", directDatabase(t)}
