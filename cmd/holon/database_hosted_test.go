@@ -38,7 +38,7 @@ func startAtOnce(t *testing.T, database string) (nodes []*process) {
 		nodes = append(nodes, launch(t, dir, "--name", fmt.Sprint("n", i+1), "--database", database, flag, seed, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"))
 	}
 	for _, n := range nodes {
-		n.awaitWithin(slowStart)
+		n.await()
 	}
 	return nodes
 }

@@ -124,7 +124,7 @@ func (m *monitored) start(name, modules string, env ...string) *process {
 		args = append(args, "--join", m.nodes[0].gossip())
 	}
 	n := launchWith(m.t, m.dir, func(c *exec.Cmd) { c.Path, c.Args[0], c.Env = m.program, m.program, append(c.Env, env...) }, args...)
-	n.awaitWithin(slowStart)
+	n.await()
 	m.nodes = append(m.nodes, n)
 	return n
 }

@@ -124,13 +124,8 @@ func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") })
 }
 
-// await returns when the node says that it is ready.
+// await returns when the node says that it is ready. On a busy machine its migrations can take much of a minute.
 func (p *process) await() {
-	p.t.Helper()
-	p.awaitWithin(20 * time.Second)
-}
-
-func (p *process) awaitWithin(limit time.Duration) {
 	p.t.Helper()
 	var r admin.Record
 	require.Eventually(p.t, func() bool {
@@ -145,7 +140,7 @@ func (p *process) awaitWithin(limit time.Duration) {
 		}
 		p.Admin, p.URL = r.Admin, "http://"+s.Addresses["http"]
 		return true
-	}, limit, limit/2000, "not ready: %s", p.output)
+	}, time.Minute, 10*time.Millisecond, "not ready: %s", p.output)
 }
 
 // settled returns when every event has had its effect. A parked one fails the test.
