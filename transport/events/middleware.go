@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -142,22 +143,30 @@ func (w *wrappedEvent) attempt(m *message.Message) error {
 	e := *w.event
 	e.Data = m.Payload
 	var own error
-	// slow says that a middleware ended the context while the event's own code ran, and not while it waited for the store.
+	// slow says that a middleware ended the context while the event's own code ran, and that no more than half of the attempt's time
+	// went to waiting for the store.
 	var slow bool
+	began := time.Now()
+	queued := began
 	ended := func() bool { return ctx.Err() != nil && w.job.Err() == nil }
 	h := w.handler
 	h.handle = func(tx context.Context, e *Event) error {
 		if ended() {
 			return errWaited
 		}
-		defer func() { slow = ended() }()
+		waited := time.Since(queued)
+		tooSlow := func() bool { return ended() && 2*waited <= time.Since(began) }
+		defer func() { slow = tooSlow() }()
 		own = bounded(ctx, tx, ended, func(tx context.Context) error { return w.handler.handle(tx, e) })
+		if own != nil && ended() && !tooSlow() {
+			own = errWaited
+		}
 		return own
 	}
 	if h.prepare != nil {
 		h.prepare = func(ctx context.Context, e *Event) error {
 			own = w.handler.prepare(ctx, e)
-			slow = ended()
+			slow, queued = ended(), time.Now()
 			return own
 		}
 	}

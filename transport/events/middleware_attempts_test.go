@@ -124,6 +124,25 @@ func TestTimeoutSparesTheNeighbours(t *testing.T) {
 	})
 }
 
+// TestTimeoutSparesALateStart has an event begin its work when its neighbours have used up most of its time.
+func TestTimeoutSparesALateStart(t *testing.T) {
+	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		h.settings.Retry = nil
+		h.wrap(t, on(func(ctx context.Context, s sale) error {
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-time.After(400 * time.Millisecond):
+				return h.post(ctx, s)
+			}
+		}), middleware.Timeout(time.Second))
+		h.sell(t, sale{Key: "a", Version: 1}, sale{Key: "b", Version: 1}, sale{Key: "c", Version: 1})
+		pass(time.Minute)
+		require.Empty(t, h.entries(t, events.Parked))
+		require.Len(t, h.postings(t), 3)
+	})
+}
+
 // TestEndedPreparationIsAnAttempt must not have the event come again for ever, whatever the preparation makes of its context.
 func TestEndedPreparationIsAnAttempt(t *testing.T) {
 	t.Parallel()
