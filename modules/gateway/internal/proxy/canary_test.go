@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -61,6 +62,15 @@ func (f canaryFront) version(name, version string) balance.VersionState {
 
 // pulls sends requests until 2.0.0 is pulled or has had 40, which is over twice what a broken version needs, and reports whether it is pulled.
 func (f canaryFront) pulls(name string, send func()) bool {
+	// An instance gets no requests until the gateway has reached it once, and a guard compares nothing meanwhile.
+	require.Eventually(f.t, func() bool {
+		for _, s := range f.door.Services() {
+			if slices.ContainsFunc(s.Instances, func(i proxy.Instance) bool { return i.Away }) {
+				return false
+			}
+		}
+		return true
+	}, 10*time.Second, time.Millisecond)
 	for range 200 {
 		if v := f.version(name, "2.0.0"); v.Why != "" || v.Requests >= 40 {
 			break
@@ -95,10 +105,12 @@ func TestCanaryFailuresOfARoute(t *testing.T) {
 				r.Timeout = 50 * time.Millisecond
 			}
 			f := newCanaryFront(t, nil, r)
-			if c.serve == nil {
-				bad.Close()
-			}
-			require.Equal(t, c.want, f.pulls("api", func() { f.ask("GET", "/x", "") }))
+			require.Equal(t, c.want, f.pulls("api", func() {
+				if c.serve == nil {
+					bad.Close()
+				}
+				f.ask("GET", "/x", "")
+			}))
 		})
 	}
 }
