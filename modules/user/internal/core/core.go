@@ -122,7 +122,7 @@ func New(store Store, facts Announcer, s Settings, now func() time.Time) (*Core,
 	s.SessionTTL, s.SessionIdle = cmp.Or(s.SessionTTL, DefaultSessionTTL), cmp.Or(s.SessionIdle, DefaultSessionIdle)
 	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
 	s.Mails = cmp.Or[Mails](s.Mails, noMails{})
-	h, err := newHasher(s.Hashes, now)
+	h, err := newHasher(s.Hashes, newHashMemory(), now)
 	if err != nil {
 		return nil, err
 	}

@@ -8,8 +8,8 @@ import (
 // Hasher opens the hasher to its tests.
 type Hasher = hasher
 
-// NewHasher is newHasher.
-func NewHasher(atOnce int) (*Hasher, error) { return newHasher(atOnce, time.Now) }
+// NewHasher returns a hasher with the cost of a released binary.
+func NewHasher(atOnce int) (*Hasher, error) { return newHasher(atOnce, hashMemory, time.Now) }
 
 // Compare is compare.
 var Compare = compare

@@ -22,6 +22,18 @@ const (
 	hashLength = 32
 )
 
+// cheapHashes makes new hashes use almost no memory and time if it is not empty. No code assigns it, so no flag, setting or
+// environment variable can: the Makefile sets it with the linker's -X, and only for test binaries.
+var cheapHashes string
+
+// newHashMemory returns the memory, in KiB, that a new hash takes.
+func newHashMemory() uint32 {
+	if cheapHashes != "" {
+		return 8 // the least that argon2 allows
+	}
+	return hashMemory
+}
+
 // waiting is how many may wait for a hash per one being made; more are told to come back, because by the time it is
 // their turn their deadline has passed.
 const waiting = 32
@@ -29,13 +41,14 @@ const waiting = 32
 // hasher bounds how many hashes are made at once: each takes memory and a core, and signing in must not starve
 // everything else.
 type hasher struct {
-	turns *turns
+	turns  *turns
+	memory uint32 // KiB for each new hash
 	// nobody is the hash of no password, checked in place of an unknown account's. It is random: making one would be a third of all the
 	// work of a start.
 	nobody string
 }
 
-func newHasher(atOnce int, now func() time.Time) (*hasher, error) {
+func newHasher(atOnce int, memory uint32, now func() time.Time) (*hasher, error) {
 	if atOnce < 1 {
 		return nil, fmt.Errorf("hashes at once must be 1 or more, not %d", atOnce)
 	}
@@ -43,9 +56,9 @@ func newHasher(atOnce int, now func() time.Time) (*hasher, error) {
 	if _, err := rand.Read(random); err != nil {
 		return nil, fmt.Errorf("make a salt: %w", err)
 	}
-	return &hasher{
-		turns: newTurns(atOnce, atOnce*waiting, now), nobody: written(random[:hashSalt], random[hashSalt:]),
-	}, nil
+	h := &hasher{turns: newTurns(atOnce, atOnce*waiting, now), memory: memory}
+	h.nobody = h.encode(random[:hashSalt], random[hashSalt:])
+	return h, nil
 }
 
 // Hashes returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
@@ -53,7 +66,7 @@ func (c *Core) Hashes() (used, limit int) { return c.hasher.turns.use() }
 
 // hash returns the password's hash in the PHC string format. who is the one who wants it.
 func (h *hasher) hash(ctx context.Context, password string, who asker) (phc string, err error) {
-	err = h.bounded(ctx, func() { phc, err = hashNow(password) }, who)
+	err = h.bounded(ctx, func() { phc, err = h.hashNow(password) }, who)
 	return phc, err
 }
 
@@ -77,17 +90,17 @@ func (h *hasher) bounded(ctx context.Context, work func(), who asker) error {
 	return nil
 }
 
-func hashNow(password string) (string, error) {
+func (h *hasher) hashNow(password string) (string, error) {
 	salt := make([]byte, hashSalt)
 	if _, err := rand.Read(salt); err != nil {
 		return "", fmt.Errorf("make a salt: %w", err)
 	}
-	return written(salt, argon2.IDKey([]byte(password), salt, hashTime, hashMemory, hashLanes, hashLength)), nil
+	return h.encode(salt, argon2.IDKey([]byte(password), salt, hashTime, h.memory, hashLanes, hashLength)), nil
 }
 
-// written returns a hash of today's cost in the PHC string format.
-func written(salt, sum []byte) string {
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, hashMemory, hashTime, hashLanes,
+// encode returns a hash with the hasher's cost in the PHC string format.
+func (h *hasher) encode(salt, sum []byte) string {
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashTime, hashLanes,
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
 }
 
