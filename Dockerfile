@@ -1,5 +1,5 @@
 # The image of `make image`, for who has an engine and no Go toolchain: docker build -t holon .
-# A static binary on nothing. The data dir is a volume; the process is nobody. cmd/image/image.go says the same.
+# A static binary on nothing. The data dir is a volume; the process is nobody. cmd/release/image/image.go says the same.
 FROM golang:1.26 AS build
 ARG VERSION=0.1.0-dev
 WORKDIR /src

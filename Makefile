@@ -45,7 +45,7 @@ RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
 NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
 TEST_NESTED = HOLON_TEST_BINARY="$(CURDIR)/bin/holon" go test -vet=off -count=1 ./...
 # The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
-INTEROP     := modules/broker/interop
+INTEROP     := cmd/interop/broker
 FUZZED      = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
 
@@ -94,7 +94,7 @@ skipped:
 	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
 
 nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, HTTP/2 and gRPC, brokers, the peers of benchmarks
-	printf '%s\n' $(filter-out cmd/compat $(INTEROP),$(NESTED)) | xargs -n 1 -P 2 sh -c 'cd "$$0" && $(TEST_NESTED)'
+	for dir in $(NESTED); do (cd $$dir && $(TEST_NESTED:./...=) $$(go list ./... | grep -Ev '/(compat|interop/broker)$$')) || exit 1; done
 	cd $(INTEROP) && $(TEST) -parallel $$((2 * $(JOBS))) -count=1 ./...
 
 # Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
@@ -108,7 +108,7 @@ prove: ## run the tests that have a longer form for as long as the promise that 
 	GOBIN="$(CURDIR)/bin/tools" go install $(LITESTREAM)
 	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
 	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
-	cd modules/gateway/interop && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
+	cd cmd/interop/http2 && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
 	for dir in cmd/shop cmd/conduit; do (cd $$dir && HOLON_TEST_LONG=1 go test -v -count=1 -run '^TestChaos' -timeout 1h .) || exit 1; done
 
 lint: ## gofmt, go vet, go mod tidy, golangci-lint
@@ -134,8 +134,8 @@ fuzz: ## run every fuzz target for FUZZTIME
 
 bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
-	cd transport/rpc/peers && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
-	cd cmd/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
+	cd cmd/release/bench/rpc && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
+	cd cmd/release/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 	cd $(INTEROP) && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 
 generate: ## write generated code and files anew
@@ -149,13 +149,13 @@ generated: ## fail when generated code is not what its source gives
 	go run ./cmd/generate -check ./...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
-	cd cmd/internal/console/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
+	cd cmd/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
 compat: build ## hold the Go API, the OpenAPI document and a program of the first release against what is here
-	cd cmd/compat && $(TEST_NESTED)
+	cd cmd/release/compat && $(TEST_NESTED)
 
 keep: ## write down what has been added to both APIs, so that later releases keep it
-	cd cmd/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
+	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
 
 # compiled fills the build cache for make race and make fuzz.
 compiled:
@@ -178,7 +178,7 @@ check: build ## everything a change must pass, with the time of each step (FUZZT
 ARCH     ?= $(shell go env GOARCH)
 REVISION ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-RELEASE = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) go run -C cmd/image . -version '$(VERSION)' -revision '$(REVISION)'
+RELEASE = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) go run -C cmd/release/image . -version '$(VERSION)' -revision '$(REVISION)'
 
 linux-%:
 	GOOS=linux GOARCH=$* $(BUILD) -o bin/$@/holon ./cmd/holon
@@ -205,7 +205,7 @@ package-%: build linux-%
 	chmod -R u=rwX,go=rX $(TREE) && find $(TREE) -exec touch -d @$(SOURCE_DATE_EPOCH) {} +
 	for format in deb rpm; do \
 	  TREE=$(TREE) PACKAGE_VERSION=$(PACKAGE_VERSION) PACKAGE_ARCH=$* SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
-	    $(NFPM) package -f cmd/package/nfpm.yaml -p $$format -t bin/packages || exit 1; \
+	    $(NFPM) package -f cmd/release/package/nfpm.yaml -p $$format -t bin/packages || exit 1; \
 	done
 	tar -c --sort=name --owner=0 --group=0 --numeric-owner -C bin/packages $(notdir $(TREE)) | gzip -9n > $(TREE).tar.gz
 	rm -rf $(TREE)

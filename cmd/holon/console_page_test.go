@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestConsoleFiles holds what stands around the page. What it does is tested in a browser, in cmd/internal/console/browser.
+// TestConsoleFiles holds what stands around the page. What it does is tested in a browser, in cmd/interop/browser.
 func TestConsoleFiles(t *testing.T) {
 	t.Parallel()
 	node := start(t, t.TempDir())

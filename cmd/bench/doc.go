@@ -1,5 +1,0 @@
-// Package bench holds no code but benchmarks: the real binary on a PostgreSQL server, beside itself on files and beside the
-// program in ./peer. It is a module of its own, so that holon does not depend on River. It runs on Linux.
-//
-// docs/performance.md describes the method and the environment variables.
-package bench

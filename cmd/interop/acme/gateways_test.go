@@ -1,0 +1,113 @@
+package acme_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const host = "shop.example.com"
+
+// TestGateways: of two gateways behind one name the first orders, and the issuer finds its proof at the second. When the first has
+// died, the second replaces a revoked certificate with the same account.
+func TestGateways(t *testing.T) {
+	t.Parallel()
+	name := startName(t)
+	i := startIssuer(t, 90*24*60*60, name.port(), false)
+	data, config := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `
+ca_file: %s
+gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, directory: "%s"}}
+`, i.file, host, i.directory), 0o600))
+	one := run(t, "--config", config, "--data-dir", data, "--name", "gw-1")
+	two := run(t, "--config", config, "--data-dir", data, "--name", "gw-2", "--modules", "gateway", "--join", one.at.Gossip)
+	name.to <- two.at.HTTP
+
+	// shown is nil while a gateway has no certificate.
+	shown := func(n *node, host string) *x509.Certificate {
+		c, err := tls.Dial("tcp", n.at.HTTP, &tls.Config{ServerName: host, RootCAs: i.roots})
+		if err != nil {
+			return nil
+		}
+		defer c.Close()
+		return c.ConnectionState().PeerCertificates[0]
+	}
+	var first *x509.Certificate
+	require.Eventually(t, func() bool {
+		first = shown(one, host)
+		return first != nil && first.Equal(shown(two, host))
+	}, time.Minute, 100*time.Millisecond)
+	require.Nil(t, shown(two, "other.example.com"))
+
+	one.kill()
+	i.revoke(first)
+	require.Eventually(t, func() bool {
+		two.hangUp() // or ten seconds pass between its rounds
+		next := shown(two, host)
+		return next != nil && !next.Equal(first)
+	}, 2*time.Minute, 250*time.Millisecond)
+	require.Equal(t, 1, i.count("sign-me-up 201"), "accounts")
+}
+
+// name is where a host name leads: to port 443 of one of the gateways, as it were.
+type name struct {
+	net.Listener
+	// to has that address. Until there is one, whoever comes waits.
+	to chan string
+}
+
+func startName(t *testing.T) *name {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	n := &name{Listener: ln, to: make(chan string, 1)}
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go n.lead(c)
+		}
+	}()
+	t.Cleanup(func() { _ = ln.Close() })
+	return n
+}
+
+func (n *name) port() int { return n.Addr().(*net.TCPAddr).Port }
+
+func (n *name) lead(from net.Conn) {
+	defer from.Close()
+	at := <-n.to
+	n.to <- at
+	to, err := net.Dial("tcp", at)
+	if err != nil {
+		return
+	}
+	defer to.Close()
+	go func() {
+		_, _ = io.Copy(from, to)
+		_ = from.Close()
+	}()
+	_, _ = io.Copy(to, from)
+}
+
+// TestSlowJoin: a new gateway orders nothing while it looks for its cluster, which may have the certificate.
+func TestSlowJoin(t *testing.T) {
+	t.Parallel()
+	seed, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	s := newSite(t, false)
+	s.start("", "--modules", "gateway", "--join", seed.Addr().String())
+	require.Never(t, func() bool { return s.issuer.count("order-plz 201") > 0 }, 2*time.Second, 100*time.Millisecond)
+	require.NoError(t, seed.Close())
+	s.certificate(nil)
+}

@@ -1,0 +1,107 @@
+package acme_test
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/letsencrypt/pebble/v2/ca"
+	"github.com/letsencrypt/pebble/v2/core"
+	"github.com/letsencrypt/pebble/v2/db"
+	"github.com/letsencrypt/pebble/v2/va"
+	"github.com/letsencrypt/pebble/v2/wfe"
+	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
+)
+
+// issuer is a Pebble that finds every host on this machine.
+type issuer struct {
+	// directory is its address, and file has the authority that it proves itself by.
+	directory, file string
+	// roots are those of the certificates that it gives.
+	roots *x509.CertPool
+	store *db.MemoryStore
+
+	mu sync.Mutex
+	// responses counts them by the first part of the path and the status, such as "order-plz 201".
+	responses map[string]int
+	// change may alter each response.
+	change func(*http.Request, *httptest.ResponseRecorder)
+}
+
+func (i *issuer) count(what string) int {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.responses[what]
+}
+
+func (i *issuer) changes(change func(*http.Request, *httptest.ResponseRecorder)) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.change = change
+}
+
+func (i *issuer) revoke(c *x509.Certificate) {
+	i.store.RevokeCertificate(&core.RevokedCertificate{Certificate: i.store.GetCertificateBySerial(c.SerialNumber)})
+}
+
+// watch counts and changes the responses of Pebble.
+func (i *issuer) watch(pebble http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		what, response := strings.Split(r.URL.Path, "/")[1], httptest.NewRecorder()
+		pebble.ServeHTTP(response, r)
+		i.mu.Lock()
+		if i.change != nil {
+			i.change(r, response)
+		}
+		i.responses[fmt.Sprint(what, " ", response.Code)]++
+		i.mu.Unlock()
+		maps.Copy(w.Header(), response.Header())
+		w.WriteHeader(response.Code)
+		_, _ = response.Body.WriteTo(w) // a gateway that was killed
+	})
+}
+
+// startIssuer starts one whose certificates last for so many seconds, and that looks for proofs at a port.
+func startIssuer(t *testing.T, lasts uint64, port int, binding bool) *issuer {
+	t.Helper()
+	quiet := log.New(io.Discard, "", 0)
+	store := db.NewMemoryStore()
+	authority := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {ValidityPeriod: lasts}})
+	front := wfe.New(quiet, store, va.New(quiet, 0, port, true, startNames(t), store), authority, []string{"issuer.example"}, true, binding, 0, 0)
+	i := &issuer{file: filepath.Join(t.TempDir(), "issuer.pem"), roots: x509.NewCertPool(), store: store, responses: make(map[string]int)}
+	server := httptest.NewTLSServer(i.watch(front.Handler()))
+	t.Cleanup(server.Close)
+	i.directory = server.URL + wfe.DirectoryPath
+	require.NoError(t, os.WriteFile(i.file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	i.roots.AddCert(authority.GetRootCert(0).Cert)
+	return i
+}
+
+// startNames starts a name server that says 127.0.0.1 whatever it is asked, and returns its address.
+func startNames(t *testing.T) string {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	server := &dns.Server{Listener: ln, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
+		reply := new(dns.Msg).SetReply(q)
+		if q.Question[0].Qtype == dns.TypeA {
+			reply.Answer = append(reply.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(127, 0, 0, 1)})
+		}
+		_ = w.WriteMsg(reply) // who has gone asks again
+	})}
+	go func() { _ = server.ActivateAndServe() }() // until the test has ended
+	t.Cleanup(func() { _ = ln.Close() })
+	return ln.Addr().String()
+}

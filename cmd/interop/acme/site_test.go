@@ -1,0 +1,179 @@
+package acme_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// site is one data dir, in which one container after another runs.
+type site struct {
+	t      *testing.T
+	name   *name
+	issuer *issuer
+	data   string
+	// node is the one that runs, and the last of so many.
+	node   *node
+	starts int
+}
+
+func newSite(t *testing.T, binding bool) *site {
+	t.Helper()
+	name := startName(t)
+	return &site{t: t, name: name, issuer: startIssuer(t, 90*24*60*60, name.port(), binding), data: t.TempDir()}
+}
+
+// start kills the node, and starts one under a new name with further settings of gateway.acme.
+func (s *site) start(settings string, flags ...string) {
+	s.t.Helper()
+	if s.node != nil {
+		s.node.kill()
+		<-s.name.to
+	}
+	config := filepath.Join(s.t.TempDir(), "holon.yaml")
+	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, "ca_file: %s\ngateway: {acme: {hosts: [%s], accept_terms: true, directory: %q, %s}}\n",
+		s.issuer.file, host, s.issuer.directory, settings), 0o600))
+	s.starts++
+	s.node = run(s.t, append(flags, "--config", config, "--data-dir", s.data, "--name", "container-"+strconv.Itoa(s.starts))...)
+	s.name.to <- s.node.at.HTTP
+}
+
+// certificate waits for one that is from the issuer, and is not the old one.
+func (s *site) certificate(old *x509.Certificate) (shown *x509.Certificate) {
+	s.t.Helper()
+	require.Eventually(s.t, func() bool {
+		c, err := tls.Dial("tcp", s.node.at.HTTP, &tls.Config{ServerName: host, RootCAs: s.issuer.roots})
+		if err != nil {
+			return false
+		}
+		defer c.Close()
+		shown = c.ConnectionState().PeerCertificates[0]
+		return !shown.Equal(old)
+	}, time.Minute, 50*time.Millisecond)
+	return shown
+}
+
+func (s *site) command(args ...string) string {
+	s.t.Helper()
+	out, err := exec.CommandContext(s.t.Context(), built, append(args, "--data-dir", s.data)...).CombinedOutput()
+	require.NoError(s.t, err, string(out))
+	return string(out)
+}
+
+// TestContainers have one account and one certificate, also after a restore, until it is revoked or the issuer is another.
+func TestContainers(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, false)
+	s.start("")
+	first := s.certificate(nil)
+	backup := filepath.Join(t.TempDir(), "backup")
+	s.command("backup", "--to", backup)
+	s.start("")
+	require.Equal(t, first, s.certificate(nil))
+	s.node.kill()
+	s.command("restore", "--from", backup, "--replace")
+	s.start("")
+	require.Equal(t, first, s.certificate(nil))
+	s.node.logs("the issuer has set the time to renew")
+	require.NotZero(t, s.issuer.count("draft-ietf-acme-ari-03 200"))
+	require.Equal(t, 1, s.issuer.count("order-plz 201"))
+
+	s.issuer.revoke(first)
+	s.start("")
+	s.node.hangUp() // or six hours pass
+	s.certificate(first)
+	require.Equal(t, 2, s.issuer.count("order-plz 201"))
+	require.Equal(t, 1, s.issuer.count("sign-me-up 201"))
+
+	s.issuer = startIssuer(t, 3600, s.name.port(), false)
+	s.issuer.changes(func(_ *http.Request, w *httptest.ResponseRecorder) {
+		w.Body = bytes.NewBuffer(bytes.ReplaceAll(w.Body.Bytes(), []byte(`"renewalInfo"`), []byte(`"unknown"`)))
+	})
+	s.start("")
+	s.certificate(nil)
+	require.Eventually(t, func() bool { return s.issuer.count("dir 200") >= 2 }, time.Minute, 20*time.Millisecond)
+	require.Zero(t, s.issuer.count("draft-ietf-acme-ari-03 200"), "this issuer has no renewal information")
+}
+
+// TestBinding: the error names the settings. The backoff outlasts a restart, and a reload ends it.
+func TestBinding(t *testing.T) {
+	t.Parallel()
+	const key = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
+	s := newSite(t, true)
+	require.NoError(t, s.issuer.store.AddExternalAccountKeyByID("kid-1", key))
+	s.start("")
+	s.node.logs("set gateway.acme.eab_key_id and gateway.acme.eab_hmac_key")
+
+	s.start("eab_key_id: kid-1, eab_hmac_key: d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmc")
+	s.node.logs("the next order of a certificate waits")
+	s.command("routes", "reload")
+	s.node.logs("are from this issuer, and still valid")
+
+	file := filepath.Join(t.TempDir(), "key")
+	require.NoError(t, os.WriteFile(file, []byte(key+"\n"), 0o600))
+	s.start("eab_key_id: kid-1, eab_hmac_key_file: " + file)
+	s.node.hangUp()
+	first := s.certificate(nil)
+
+	s.issuer.revoke(first)
+	s.start("email: ops@example.com") // the account is bound now
+	s.node.hangUp()
+	s.certificate(first)
+}
+
+// TestRateLimited: nothing makes a gateway order before the issuer's Retry-After.
+func TestRateLimited(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, false)
+	s.issuer.changes(rateLimit)
+	s.start("")
+	s.node.logs("no new certificate")
+	s.start("")
+	s.node.logs("the next order of a certificate waits")
+	s.command("routes", "reload")
+	s.node.logs("as soon as the issuer allows")
+	require.Regexp(t, "rateLimited.* the next attempt is at ", s.command("describe"))
+	require.Equal(t, 1, s.issuer.count("order-plz 429"))
+}
+
+func rateLimit(_ *http.Request, w *httptest.ResponseRecorder) {
+	if w.Code == http.StatusCreated && bytes.Contains(w.Body.Bytes(), []byte(`"finalize"`)) {
+		w.Code, w.Body = http.StatusTooManyRequests, bytes.NewBufferString(`{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many"}`)
+		w.Header().Set("Retry-After", "43200")
+	}
+}
+
+// TestBrowser types the host without a scheme, and ends up with HTTP/2.
+func TestBrowser(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, false)
+	s.start("", "--http-redirect-addr", "127.0.0.1:0")
+	s.certificate(nil)
+	ports := map[string]string{host + ":80": s.node.at.Redirect, host + ":443": s.node.at.HTTP, "other.example.com:80": s.node.at.Redirect}
+	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{RootCAs: s.issuer.roots},
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, ports[address])
+		}}
+	defer transport.CloseIdleConnections()
+	for address, want := range map[string]string{"http://" + host + "/health": "HTTP/2.0 200", "http://other.example.com/health": "HTTP/1.1 421"} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
+		require.NoError(t, err)
+		response, err := (&http.Client{Transport: transport}).Do(r)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.Equal(t, want, fmt.Sprint(response.Proto, " ", response.StatusCode))
+	}
+}

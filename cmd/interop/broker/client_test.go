@@ -1,0 +1,207 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/configs"
+	"holon/modules/broker"
+	"holon/transport/events"
+)
+
+// clientTimeout ends a test that hangs.
+const clientTimeout = time.Minute
+
+// kindClient uses a Kind as a node does, without a node.
+type kindClient broker.Kind
+
+var clientEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.New(slog.DiscardHandler)}
+
+// load fills settings from their group in YAML, such as `rabbitmq: {queue: q}`.
+func (k kindClient) load(t *testing.T, into any, group string) error {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(group), 0o600))
+	_, err := configs.Load(configs.Sources{File: file}, []string{k.Name}, configs.Section{Key: k.Name, Into: into})
+	return err
+}
+
+func (k kindClient) sender(t *testing.T, group string) sending {
+	t.Helper()
+	settings := k.Target()
+	require.NoError(t, k.load(t, settings, group))
+	sender, err := settings.Open(clientEnv)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, sender.Close()) })
+	return sending{sender}
+}
+
+// sending is a Sender with checks.
+type sending struct{ broker.Sender }
+
+// results returns the result of each event, and fails the test if Send runs into the deadline.
+func (s sending) results(t *testing.T, batch ...broker.Event) []error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), clientTimeout)
+	defer cancel()
+	err := s.Send(ctx, batch)
+	require.NoError(t, ctx.Err())
+	if partial, ok := errors.AsType[*events.PartialError](err); ok {
+		require.Len(t, partial.Errs, len(batch))
+		return partial.Errs
+	}
+	return slices.Repeat([]error{err}, len(batch))
+}
+
+func (s sending) delivers(t *testing.T, batch ...broker.Event) {
+	t.Helper()
+	require.NoError(t, errors.Join(s.results(t, batch...)...))
+}
+
+// deliversSoon retries as the relay does.
+func (s sending) deliversSoon(t *testing.T, batch ...broker.Event) {
+	t.Helper()
+	require.Eventually(t, func() bool { return s.Send(t.Context(), batch) == nil }, clientTimeout, 10*time.Millisecond)
+}
+
+func (s sending) waits(t *testing.T, reason string, batch ...broker.Event) {
+	t.Helper()
+	for _, err := range s.results(t, batch...) {
+		requireBrokerBlamed(t, err, reason)
+	}
+}
+
+// requireBrokerBlamed wants the reason within the part of the error that operators are shown.
+func requireBrokerBlamed(t *testing.T, err error, reason string) {
+	t.Helper()
+	require.Error(t, err)
+	require.Contains(t, fmt.Sprintf("%.200s", err), reason)
+	require.NotErrorAs(t, err, new(*events.RefusedError))
+}
+
+// numberedEvents returns n events with the ids prefix0, prefix1 and so on, each with its id as its key.
+func numberedEvents(prefix string, n int) (all []broker.Event) {
+	for i := range n {
+		id := fmt.Sprint(prefix, i)
+		all = append(all, broker.Event{Data: fmt.Appendf(nil, `{"n":%d}`, i), Attributes: map[string]string{
+			"specversion": "1.0", "id": id, "source": "shop/order", "type": "order.created", "subject": id, "partitionkey": id,
+			"time": "2026-01-02T03:04:05Z", "datacontenttype": "application/json",
+			"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+		}})
+	}
+	return all
+}
+
+func idsOfEvents(all []broker.Event) (ids []string) {
+	for _, e := range all {
+		ids = append(ids, e.ID())
+	}
+	return ids
+}
+
+// receiving is a running Receive and its sink.
+type receiving struct {
+	connected, ended chan struct{}
+	cancel           context.CancelFunc
+	err              error
+	// permits, unless nil, makes each Store wait for a value.
+	permits <-chan struct{}
+
+	mu      sync.Mutex
+	batches [][]broker.Message
+}
+
+func (k kindClient) receive(t *testing.T, group string, permits <-chan struct{}) *receiving {
+	t.Helper()
+	settings := k.Source()
+	require.NoError(t, k.load(t, settings, group))
+	receiver, err := settings.Open(clientEnv)
+	require.NoError(t, err)
+	require.False(t, receiver.Shared())
+	ctx, cancel := context.WithCancel(t.Context())
+	r := &receiving{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, permits: permits}
+	go func() {
+		defer close(r.ended)
+		r.err = receiver.Receive(ctx, r)
+	}()
+	t.Cleanup(r.stop)
+	return r
+}
+
+func (r *receiving) Connected() { close(r.connected) }
+
+func (r *receiving) Store(ctx context.Context, batch []broker.Message) error {
+	r.mu.Lock()
+	r.batches = append(r.batches, slices.Clone(batch))
+	r.mu.Unlock()
+	if r.permits == nil {
+		return nil
+	}
+	select {
+	case <-r.permits:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *receiving) stop() {
+	r.cancel()
+	<-r.ended
+}
+
+// outcome waits until the receiver is connected or has failed.
+func (r *receiving) outcome() error {
+	select {
+	case <-r.connected:
+		return nil
+	case <-r.ended:
+		return r.err
+	}
+}
+
+// failure waits until Receive returns by itself.
+func (r *receiving) failure(t *testing.T) error {
+	t.Helper()
+	select {
+	case <-r.ended:
+	case <-time.After(clientTimeout):
+		require.FailNow(t, "Receive has not returned")
+	}
+	return r.err
+}
+
+// offered returns the batches that Store has been called with.
+func (r *receiving) offered() [][]broker.Message {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.batches)
+}
+
+// messages waits until Store has been called with at least n messages, and returns them all.
+func (r *receiving) messages(t *testing.T, n int) []broker.Message {
+	t.Helper()
+	require.Eventually(t, func() bool { return len(slices.Concat(r.offered()...)) >= n }, clientTimeout, 2*time.Millisecond)
+	return slices.Concat(r.offered()...)
+}
+
+// events is messages for those that must be good.
+func (r *receiving) events(t *testing.T, n int) (all []broker.Event) {
+	t.Helper()
+	for _, m := range r.messages(t, n) {
+		e, err := m.Event()
+		require.NoError(t, err)
+		all = append(all, e)
+	}
+	return all
+}

@@ -1,0 +1,257 @@
+package broker_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+)
+
+// cluster is the program on one node with files, or on several with PostgreSQL. Each node runs all modules.
+type cluster struct {
+	// test outlives the subtests that start nodes again.
+	test     testing.TB
+	dir      string
+	database string
+	nodes    []*programNode
+	client   *http.Client
+	turn     atomic.Int64
+}
+
+// programNode keeps its ports when it is started again.
+type programNode struct {
+	name, http, admin, node, gossip string
+	process                         *exec.Cmd
+}
+
+// newCluster starts no node yet. An empty database means files.
+func newCluster(t testing.TB, database string, nodes int) *cluster {
+	c := &cluster{test: t, dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
+	t.Cleanup(c.client.CloseIdleConnections)
+	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
+	for i := range nodes {
+		c.nodes = append(c.nodes, &programNode{name: fmt.Sprint("n", i), http: address(), admin: address(), node: address(), gossip: address()})
+	}
+	return c
+}
+
+// start writes the configuration file, and returns when all nodes are ready.
+func (c *cluster) start(t testing.TB, settings string) {
+	settings += fmt.Sprintf("data: {dir: %q}\ndatabase: %q\nlog: {level: warn}\n", filepath.Join(c.dir, "data"), c.database)
+	require.NoError(t, os.WriteFile(filepath.Join(c.dir, "holon.yaml"), []byte(settings), 0o600))
+	c.command(t, "config", "validate")
+	for _, n := range c.nodes {
+		c.run(t, n)
+	}
+}
+
+// run starts a node, which joins those that have been started before.
+func (c *cluster) run(t testing.TB, n *programNode) {
+	var join []string
+	for _, other := range c.nodes {
+		if other != n && other.process != nil {
+			join = append(join, other.gossip)
+		}
+	}
+	n.process = c.program(t, "run", "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin, "--node-addr", n.node,
+		"--gossip-addr", n.gossip, "--join", strings.Join(join, ","))
+	startCommand(c.test, "node "+n.name, n.process)
+	await(t, "node "+n.name+" to be ready", func() error { return c.get(t.Context(), n.admin+"/readyz", nil) })
+}
+
+func (c *cluster) program(t testing.TB, args ...string) *exec.Cmd {
+	cmd := childCommand(t, "program")
+	cmd.Args, cmd.Dir = append(cmd.Args, args...), c.dir
+	return cmd
+}
+
+// any returns the nodes in turn.
+func (c *cluster) any() *programNode { return c.nodes[int(c.turn.Add(1))%len(c.nodes)] }
+
+// command runs a command of the program, as an operator would.
+func (c *cluster) command(t testing.TB, args ...string) []byte {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := c.program(t, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	require.NoError(t, err, "%v: %s", args, &stderr)
+	return out
+}
+
+// eventsReport is what the commands of the group events print as JSON.
+type eventsReport struct {
+	Count   int
+	Backlog []backlogRow
+	Items   []deliveryRow
+}
+
+type backlogRow struct {
+	Subscriber   string
+	Open, Parked int
+}
+
+type deliveryRow struct {
+	ID, Key, State, Reason, Cause string
+	Version                       int64
+	Attempts                      int
+}
+
+func (c *cluster) events(t testing.TB, args ...string) (r eventsReport) {
+	t.Helper()
+	out := c.command(t, append(append([]string{"events"}, args...), "--node", c.any().name, "-o", "json")...)
+	require.NoError(t, json.Unmarshal(out, &r), "%s", out)
+	return r
+}
+
+// deliveries returns what events ls lists, newest first. It is cheap enough for polling.
+func (c *cluster) deliveries(t testing.TB, filter url.Values) []deliveryRow {
+	t.Helper()
+	var r eventsReport
+	require.NoError(t, c.get(t.Context(), c.any().admin+"/events?"+filter.Encode(), &r))
+	return r.Items
+}
+
+// open returns the number of a subscriber's open deliveries.
+func (c *cluster) open(t testing.TB, subscriber string) (n int) {
+	t.Helper()
+	var backlog struct{ Items []backlogRow }
+	require.NoError(t, c.get(t.Context(), c.any().admin+"/events/backlog", &backlog))
+	for _, b := range backlog.Items {
+		if b.Subscriber == subscriber {
+			n += b.Open
+		}
+	}
+	return n
+}
+
+// awaitNone returns when a count has gone down to 0.
+func awaitNone(t testing.TB, what string, count func() int) {
+	t.Helper()
+	await(t, "the last of the "+what, func() error {
+		n := count()
+		return unless(n == 0, "%d are left", n)
+	})
+}
+
+// metric returns the sum of the series that have the name and a label with the value, over all nodes.
+func (c *cluster) metric(t testing.TB, name, value string) (sum float64) {
+	t.Helper()
+	for _, n := range c.nodes {
+		var page []byte
+		require.NoError(t, c.get(t.Context(), n.admin+"/metrics", &page))
+		for line := range strings.Lines(string(page)) {
+			if series, number, _ := strings.Cut(line, " "); strings.HasPrefix(series+"{", name+"{") && strings.Contains(series, value) {
+				var f float64
+				_, err := fmt.Sscan(number, &f)
+				require.NoError(t, err, line)
+				sum += f
+			}
+		}
+	}
+	return sum
+}
+
+// announce commits the changes in one transaction.
+func (c *cluster) announce(t testing.TB, topic string, changes ...change) {
+	t.Helper()
+	require.NoError(t, c.post(t.Context(), announcement{ID: uuid.NewString(), Topic: topic, Changes: changes}))
+}
+
+func (c *cluster) post(ctx context.Context, a announcement) error {
+	body, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	return c.do(ctx, http.MethodPost, c.any().http+"/till/announce", nil, body, nil)
+}
+
+// effects returns an error unless the payments of the keys with a prefix have had exactly these effects.
+func (c *cluster) effects(ctx context.Context, prefix string, want history) error {
+	var got history
+	if err := c.get(ctx, c.any().http+"/till/effects?prefix="+prefix, &got); err != nil {
+		return err
+	}
+	return want.differs(got)
+}
+
+// count returns the number of effects that a module has recorded for the keys with a prefix.
+func (c *cluster) count(ctx context.Context, module, prefix string) (n int, err error) {
+	err = c.get(ctx, c.any().http+"/"+module+"/count?prefix="+prefix, &n)
+	return n, err
+}
+
+func (c *cluster) get(ctx context.Context, address string, out any) error {
+	return c.do(ctx, http.MethodGet, address, nil, nil, out)
+}
+
+// do returns an error for every status but 2xx. It reads the response into out: as it is for a *[]byte, and otherwise as JSON.
+func (c *cluster) do(ctx context.Context, method, address string, header http.Header, body []byte, out any) error {
+	r, err := http.NewRequestWithContext(ctx, method, "http://"+address, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	if header != nil {
+		r.Header = header
+	}
+	response, err := c.client.Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("%s %s: %s: %s", method, address, response.Status, text)
+	}
+	switch out := out.(type) {
+	case nil:
+		return nil
+	case *[]byte:
+		*out = text
+		return nil
+	default:
+		return json.Unmarshal(text, out)
+	}
+}
+
+// awaitLimit only ends a test that would hang.
+const awaitLimit = 2 * time.Minute
+
+// await calls check until it returns nil, and fails with its last error. The pauses grow, so that a long wait costs little.
+func await(t testing.TB, what string, check func() error) {
+	t.Helper()
+	for began := time.Now(); ; {
+		err := check()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > awaitLimit {
+			require.NoError(t, err, "waited in vain for %s", what)
+		}
+		<-time.After(min(10*time.Millisecond+time.Since(began)/4, 300*time.Millisecond))
+	}
+}
+
+// unless returns an error for await, unless ok.
+func unless(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}

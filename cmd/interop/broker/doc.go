@@ -1,0 +1,2 @@
+// Package broker tests the kinds of broker against servers that it starts, and measures them.
+package broker

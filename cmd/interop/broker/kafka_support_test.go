@@ -1,0 +1,211 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"holon/configs"
+	"holon/modules/broker"
+	"holon/modules/broker/kafka"
+	"holon/transport/events"
+)
+
+// kafkaPatience ends a test that hangs.
+const kafkaPatience = time.Minute
+
+// kafkaCluster starts kfake in this process, with one broker unless the options say otherwise.
+func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, addr string) {
+	t.Helper()
+	cluster, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1), kfake.GroupMinSessionTimeout(time.Millisecond)}, options...)...)
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	return cluster, cluster.ListenAddrs()[0]
+}
+
+// kafkaFile writes a configuration from the members of a YAML flow mapping.
+func kafkaFile(t *testing.T, members string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("kafka: {"+members+"}\n"), 0o600))
+	return file
+}
+
+func kafkaLoad(file string, into any) error {
+	_, err := configs.Load(configs.Sources{File: file}, []string{"kafka"}, configs.Section{Key: "kafka", Into: into})
+	return err
+}
+
+var kafkaEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.New(slog.DiscardHandler)}
+
+func kafkaSender(t *testing.T, addr, members string) broker.Sender {
+	t.Helper()
+	settings := kafka.Kind().Target()
+	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
+	sender, err := settings.Open(kafkaEnv)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, sender.Close()) })
+	return sender
+}
+
+// kafkaEvents returns an event for each key.
+func kafkaEvents(keys ...string) (all []broker.Event) {
+	for i, key := range keys {
+		all = append(all, broker.Event{Data: fmt.Appendf(nil, `{"n":%d}`, i), Attributes: map[string]string{
+			"specversion": "1.0", "id": "id-" + key, "source": "shop/order", "type": "order.created", "subject": key, "partitionkey": key,
+			"time": "2026-01-02T03:04:05Z", "datacontenttype": "application/json",
+			"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+		}})
+	}
+	return all
+}
+
+func kafkaKeys(prefix string, n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, fmt.Sprint(prefix, i))
+	}
+	return keys
+}
+
+// kafkaSend returns the result of each event, and fails the test if Send runs into the deadline.
+func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), kafkaPatience)
+	defer cancel()
+	err := sender.Send(ctx, batch)
+	require.NoError(t, ctx.Err())
+	if partial, ok := errors.AsType[*events.PartialError](err); ok {
+		return partial.Errs
+	}
+	return slices.Repeat([]error{err}, len(batch))
+}
+
+// kafkaWaits requires an error that blames the broker, and that has the text within what operators are shown of a reason.
+func kafkaWaits(t *testing.T, err error, text string) {
+	t.Helper()
+	require.Error(t, err)
+	require.Contains(t, fmt.Sprintf("%.200s", err), text)
+	require.NotErrorAs(t, err, new(*events.RefusedError))
+}
+
+// kafkaLog keeps the lines that it has room for.
+type kafkaLog chan string
+
+func (l kafkaLog) Write(line []byte) (int, error) {
+	select {
+	case l <- string(line):
+	default:
+	}
+	return len(line), nil
+}
+
+// kafkaMember is a running Receive and its sink.
+type kafkaMember struct {
+	connected, ended chan struct{}
+	cancel           context.CancelFunc
+	err              error
+	// gate, unless nil, makes each Store wait until it can receive from it.
+	gate   chan struct{}
+	logged kafkaLog
+
+	mu      sync.Mutex
+	offered []broker.Message
+}
+
+func kafkaReceive(t *testing.T, addr, members string, gate chan struct{}) *kafkaMember {
+	t.Helper()
+	settings := kafka.Kind().Source()
+	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
+	env, logged := kafkaEnv, make(kafkaLog, 1)
+	env.Log = slog.New(slog.NewTextHandler(logged, nil))
+	receiver, err := settings.Open(env)
+	require.NoError(t, err)
+	require.True(t, receiver.Shared())
+	ctx, cancel := context.WithCancel(t.Context())
+	m := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, gate: gate, logged: logged}
+	go func() {
+		defer close(m.ended)
+		m.err = receiver.Receive(ctx, m)
+	}()
+	t.Cleanup(m.stop)
+	return m
+}
+
+func (m *kafkaMember) Connected() { close(m.connected) }
+
+func (m *kafkaMember) Store(ctx context.Context, batch []broker.Message) error {
+	m.mu.Lock()
+	m.offered = append(m.offered, batch...)
+	m.mu.Unlock()
+	if m.gate == nil {
+		return nil
+	}
+	select {
+	case <-m.gate:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (m *kafkaMember) stop() {
+	m.cancel()
+	<-m.ended
+}
+
+func (m *kafkaMember) messages() []broker.Message {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.offered)
+}
+
+// await returns the messages when Store has been given at least n.
+func (m *kafkaMember) await(t *testing.T, n int) []broker.Message {
+	t.Helper()
+	kafkaUntil(t, func() bool { return len(m.messages()) >= n })
+	return m.messages()
+}
+
+func (m *kafkaMember) awaitConnected(t *testing.T) {
+	t.Helper()
+	select {
+	case <-m.connected:
+	case <-m.ended:
+		require.FailNow(t, "Receive has ended", "%v", m.err)
+	case <-time.After(kafkaPatience):
+		require.FailNow(t, "the receiver has not connected")
+	}
+}
+
+func (m *kafkaMember) failure(t *testing.T) error {
+	t.Helper()
+	select {
+	case <-m.ended:
+	case <-time.After(kafkaPatience):
+		require.FailNow(t, "Receive has not failed")
+	}
+	return m.err
+}
+
+// kafkaUntil calls done in the test's goroutine, so that it may use require.
+func kafkaUntil(t *testing.T, done func() bool) {
+	t.Helper()
+	tick, end := time.Tick(10*time.Millisecond), time.After(kafkaPatience)
+	for !done() {
+		select {
+		case <-tick:
+		case <-end:
+			require.FailNow(t, "the condition was never met")
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package broker_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestKills sends SIGKILL to every node and every broker while events flow out and in: once each, and five times each in make prove.
+// The servers for webhooks and EventBridge run in this process, and have their connections cut instead.
+func TestKills(t *testing.T) {
+	testenv.Proof(t)
+	rounds := 1
+	if testenv.Proving() {
+		rounds = 5
+	}
+	s := startStage(t, "", false)
+	out, in := map[*link]*load{}, map[*link]*load{}
+	var all loads
+	for _, l := range s.links {
+		out[l] = l.loadOutlet(t)
+		all = append(all, out[l])
+		if l.source != nil {
+			in[l] = l.loadInlet(t)
+			all = append(all, in[l])
+		}
+	}
+
+	for range rounds {
+		all.awaitFlow(t)
+		for _, c := range s.clusters {
+			for _, n := range c.nodes {
+				killChild(n.process)
+				c.run(t, n)
+			}
+		}
+		all.awaitFlow(t)
+		for _, b := range s.servers {
+			b.kill(t)
+		}
+		all.pause(true) // on a busy machine, RabbitMQ takes minutes to start
+		t.Run("revive", func(t *testing.T) { sideBySide(t, s.servers, func(t *testing.T, b server) { b.revive(t) }) })
+		all.pause(false)
+	}
+	all.awaitFlow(t)
+	for _, l := range all {
+		l.stop()
+	}
+
+	s.eachLink(t, func(t *testing.T, l *link) {
+		sent := out[l].confirmed(t)
+		l.awaitSettled(t)
+		t.Logf("%s out: %d events, %d repeats", t.Name(), sent.count(), l.awaitArrival(t, "", sent))
+		if l.source != nil {
+			sent = in[l].confirmed(t)
+			l.awaitEffects(t, l.kind+"/", sent)
+			t.Logf("%s in: %d messages and as many effects, %d sent again", t.Name(), sent.count(), in[l].resent)
+		}
+	})
+}
+
+// loadPace gives 120 events a second for each of the 14 loads. With much more, two busy cores fall ever further behind.
+const loadPace = 100 * time.Millisecond
+
+// load sends one batch after the other. It repeats a batch until that is confirmed, as a client does whose request may have been lost.
+type load struct {
+	name, prefix string
+	send         func(ctx context.Context, id string, changes []change) error
+	// arrived counts the events that have reached the other end.
+	arrived func() int
+
+	stop   func()
+	paused atomic.Bool
+	// made counts the events, with those that are not confirmed yet.
+	made atomic.Int64
+	// sent and resent may be read when done is closed.
+	done   chan struct{}
+	sent   history
+	resent int
+}
+
+func (l *link) loadOutlet(t *testing.T) *load {
+	return startLoad(t, &load{
+		name: l.outlet, prefix: "out/",
+		send: func(ctx context.Context, id string, changes []change) error {
+			return l.post(ctx, announcement{ID: id, Topic: l.topic, Changes: changes})
+		},
+		arrived: func() int {
+			ids := map[string]bool{}
+			for _, e := range l.target.received(t) {
+				ids[e.ID()] = true
+			}
+			return len(ids)
+		},
+	})
+}
+
+func (l *link) loadInlet(t *testing.T) *load {
+	return startLoad(t, &load{
+		name: "inlet " + l.kind, prefix: l.kind + "/",
+		send: func(ctx context.Context, _ string, changes []change) error {
+			return l.source.send(ctx, cloudEvents(changes))
+		},
+		arrived: func() int {
+			n, _ := l.count(t.Context(), "till", l.kind+"/") // 0 while the gateway sheds load
+			return n
+		},
+	})
+}
+
+func startLoad(t *testing.T, l *load) *load {
+	stopped := make(chan struct{})
+	l.stop, l.done, l.sent = sync.OnceFunc(func() { close(stopped) }), make(chan struct{}), history{}
+	t.Cleanup(func() {
+		l.stop()
+		<-l.done
+	})
+	go func() {
+		defer close(l.done)
+		keys, tick := keysOf(l.prefix, 24), time.NewTicker(loadPace)
+		defer tick.Stop()
+		for i := 0; ; i++ {
+			select {
+			case <-stopped:
+				return
+			case <-tick.C:
+			}
+			if l.paused.Load() {
+				continue
+			}
+			id, changes := uuid.NewString(), l.sent.rounds(3, keys[i%6*4:][:4]...)
+			l.made.Add(int64(len(changes)))
+			for try := 0; l.send(t.Context(), id, changes) != nil && t.Context().Err() == nil; try++ {
+				if try == 0 {
+					l.resent += len(changes)
+				}
+				<-tick.C
+			}
+		}
+	}()
+	return l
+}
+
+// confirmed waits for the last batch of a stopped load, and returns all that it has sent.
+func (l *load) confirmed(t *testing.T) history {
+	t.Helper()
+	select {
+	case <-l.done:
+	case <-time.After(awaitLimit):
+		require.FailNow(t, "the last batch was never confirmed", l.name)
+	}
+	return l.sent
+}
+
+type loads []*load
+
+func (all loads) pause(paused bool) {
+	for _, l := range all {
+		l.paused.Store(paused)
+	}
+}
+
+// awaitFlow returns when more events of each load have arrived than it had made before the call. So each kill hits links that are at work.
+func (all loads) awaitFlow(t *testing.T) {
+	t.Helper()
+	made := make([]int, len(all))
+	for i, l := range all {
+		made[i] = int(l.made.Load())
+	}
+	for i, l := range all {
+		await(t, "new events through "+l.name, func() error {
+			n := l.arrived()
+			return unless(n > made[i], "%d have arrived, and %d were made before", n, made[i])
+		})
+	}
+}

@@ -1,0 +1,186 @@
+package broker_test
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+// children are the programs that the test binary can run in place of the tests, by name. Register one in an init function.
+var children = map[string]func(){}
+
+const childVariable = "INTEROP_CHILD"
+
+// lifeline is a pipe that nobody writes to. Each child reads it as file 3, and so sees the tests end, even if they are killed.
+var lifeline struct{ read, write *os.File }
+
+func TestMain(m *testing.M) {
+	if name := os.Getenv(childVariable); name != "" {
+		go func() {
+			_, _ = io.Copy(io.Discard, os.NewFile(3, "lifeline"))
+			os.Exit(1)
+		}()
+		children[name]()
+		return
+	}
+	var err error
+	if lifeline.read, lifeline.write, err = os.Pipe(); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// childCommand returns the command of a child, not started. It has none of holon's variables but those in env.
+func childCommand(t testing.TB, name string, env ...string) *exec.Cmd {
+	t.Helper()
+	require.Contains(t, children, name)
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.Command(self)
+	for _, v := range os.Environ() {
+		if !strings.HasPrefix(v, "HOLON_") {
+			cmd.Env = append(cmd.Env, v)
+		}
+	}
+	cmd.Env = append(append(cmd.Env, childVariable+"="+name), env...)
+	cmd.ExtraFiles = []*os.File{lifeline.read}
+	return cmd
+}
+
+// startChild starts a child, which is killed when the test ends. The end of its output is logged if the test fails.
+func startChild(t testing.TB, name string, env ...string) *exec.Cmd {
+	t.Helper()
+	cmd := childCommand(t, name, env...)
+	startCommand(t, name, cmd)
+	return cmd
+}
+
+// startCommand is startChild for a command that the caller has prepared. It returns the file that takes the output.
+func startCommand(t testing.TB, name string, cmd *exec.Cmd) (output string) {
+	t.Helper()
+	out, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	require.NoError(t, err)
+	cmd.Stdout, cmd.Stderr = out, out
+	require.NoError(t, cmd.Start())
+	require.NoError(t, out.Close())
+	t.Cleanup(func() {
+		killChild(cmd)
+		if text, _ := os.ReadFile(out.Name()); t.Failed() && len(text) > 0 {
+			t.Logf("the output of %s ends with:\n%s", name, text[max(0, len(text)-4000):])
+		}
+	})
+	return out.Name()
+}
+
+// killChild sends SIGKILL and waits. It does nothing to a child that has been waited for.
+func killChild(cmd *exec.Cmd) {
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait()
+}
+
+// missing skips a test that needs a program, and fails it in CI.
+func missing(t testing.TB, program, advice string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("no %s is installed: %s", program, advice)
+	}
+	t.Skipf("skipped: no %s is installed: %s", program, advice)
+}
+
+var portsTaken atomic.Int64
+
+// freePort returns a port of 127.0.0.1 that it has not returned before. The port is below those that the system gives to outgoing
+// connections, so it stays free while its server is down.
+func freePort(t testing.TB) int {
+	t.Helper()
+	const first, count = 10_000, 22_000
+	for range count {
+		port := first + (os.Getpid()*499+int(portsTaken.Add(1)))%count
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			require.NoError(t, l.Close())
+			return port
+		}
+	}
+	require.FailNow(t, "no port is free")
+	return 0
+}
+
+// certificateFiles are PEM files. The authority has signed both certificates.
+type certificateFiles struct {
+	ca string
+	// serverCert is for 127.0.0.1 and localhost.
+	serverCert, serverKey string
+	// clientCert has the common name holon.
+	clientCert, clientKey string
+}
+
+// certificates makes a new authority and its certificates.
+func certificates(t testing.TB) certificateFiles {
+	t.Helper()
+	dir := t.TempDir()
+	write := func(name, kind string, der []byte) string {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		return path
+	}
+	var authority *x509.Certificate
+	var authorityKey *ecdsa.PrivateKey
+	issue := func(name string, c *x509.Certificate) (certFile, keyFile string) {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		require.NoError(t, err)
+		c.Subject, c.NotBefore, c.NotAfter = pkix.Name{CommonName: name}, time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+		if c.IsCA {
+			authority, authorityKey = c, key
+		}
+		der, err := x509.CreateCertificate(rand.Reader, c, authority, key.Public(), authorityKey)
+		require.NoError(t, err)
+		private, err := x509.MarshalPKCS8PrivateKey(key)
+		require.NoError(t, err)
+		return write(name+".pem", "CERTIFICATE", der), write(name+".key", "PRIVATE KEY", private)
+	}
+	var f certificateFiles
+	f.ca, _ = issue("authority", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
+	f.serverCert, f.serverKey = issue("localhost", &x509.Certificate{
+		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	})
+	f.clientCert, f.clientKey = issue("holon", &x509.Certificate{
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	})
+	return f
+}
+
+// pool returns the authority as a pool.
+func (f certificateFiles) pool(t testing.TB) *x509.CertPool {
+	t.Helper()
+	text, err := os.ReadFile(f.ca)
+	require.NoError(t, err)
+	pool := x509.NewCertPool()
+	require.True(t, pool.AppendCertsFromPEM(text))
+	return pool
+}
+
+// server returns the configuration of a server that verifies a client's certificate if it gets one.
+func (f certificateFiles) server(t testing.TB) *tls.Config {
+	t.Helper()
+	pair, err := tls.LoadX509KeyPair(f.serverCert, f.serverKey)
+	require.NoError(t, err)
+	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, ClientCAs: f.pool(t), ClientAuth: tls.VerifyClientCertIfGiven}
+}

@@ -1,0 +1,235 @@
+package broker_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing/fstest"
+
+	"go.uber.org/fx"
+
+	"holon/cmd"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/web"
+)
+
+// The child "program" is a team's program with all brokers. Its module till announces what it is told to, and records the payments that
+// inlets bring. Its module books records till's transfers in the same way, which gives the rate between two modules.
+func init() {
+	children["program"] = func() {
+		p := cmd.Program{Name: "program", Modules: []modules.Module{gatewayfx.Module(), tillModule(), booksModule()}}
+		for _, b := range brokers() {
+			p.Brokers = append(p.Brokers, b.kind)
+		}
+		os.Exit(p.Main()) //nolint:forbidigo // this is the main function of a child
+	}
+}
+
+// change is the data of every event.
+type change struct {
+	Key     string `json:"key"`
+	Version int64  `json:"version"`
+	// Note gives the event a usual size, and has characters that an encoding can damage.
+	Note string `json:"note"`
+}
+
+// largeNote is the size of the first event of a key that begins with large/.
+const largeNote = 100 << 10
+
+func changeOf(key string, version int64) change {
+	size := 200
+	if version == 1 && strings.HasPrefix(key, "large/") {
+		size = largeNote
+	}
+	return change{Key: key, Version: version, Note: `"größer" <&> 日本 \ ` + strings.Repeat("x", size)}
+}
+
+func tillTopic(name string) contract.Topic[change] {
+	return contract.Topic[change]{Name: name, Schema: 1, Key: func(c change) string { return c.Key }, Version: func(c change) int64 { return c.Version }}
+}
+
+const (
+	privateTopic  = "till.counted"
+	inboundTopic  = "till.paid"
+	transferTopic = "till.transferred"
+	// unnamedTopic is public, and no outlet names it.
+	unnamedTopic = "till.sold_by_hand"
+)
+
+// publicTopic is the topic of one broker's outlet, so that the checks of the brokers can run side by side.
+func publicTopic(kind string) string { return "till.sold_by_" + kind }
+
+func tillModule() modules.Module {
+	m := recording("till", "till.payments", tillTopic(inboundTopic))
+	m.Inbound = []contract.AnyTopic{tillTopic(inboundTopic)}
+	m.Public = []contract.AnyTopic{tillTopic(unnamedTopic)}
+	for _, b := range brokers() {
+		m.Public = append(m.Public, tillTopic(publicTopic(b.kind.Name)))
+	}
+	m.Contract.Topics = slices.Concat(m.Public, m.Inbound, []contract.AnyTopic{tillTopic(privateTopic), tillTopic(transferTopic)})
+	return m
+}
+
+func booksModule() modules.Module {
+	return recording("books", "books.transfers", tillTopic(transferTopic))
+}
+
+const recorderTables = `-- +goose Up
+CREATE TABLE requests (id text PRIMARY KEY);
+CREATE TABLE effects (key text NOT NULL, place bigint NOT NULL, version bigint NOT NULL, PRIMARY KEY (key, place));
+
+-- +goose Down
+DROP TABLE effects;
+DROP TABLE requests;
+`
+
+// recording returns a module whose subscriber writes a row for each effect.
+func recording(name, subscriber string, topic contract.Topic[change]) modules.Module {
+	m := modules.FromHTTP(modules.HTTP{
+		Name: name, About: "announces and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
+		Streams: true, Handler: (*recorder).routes,
+	})
+	s := contract.Subscriber{Name: subscriber, Topics: []contract.AnyTopic{topic}}
+	m.Subscribers = []contract.Subscriber{s}
+	m.Offer = fx.Options(m.Offer,
+		modules.Storage(func() (fs.FS, error) { return fstest.MapFS{"00001_tables.sql": {Data: []byte(recorderTables)}}, nil }),
+		modules.Subscriptions(func(r *recorder) []events.Subscription {
+			return []events.Subscription{events.Subscribe(s, events.On(topic, r.record))}
+		}),
+		fx.Provide(newRecorder, fx.Private))
+	return m
+}
+
+type recorder struct {
+	store  *storage.Queries[recorderQueries]
+	outbox *events.Outbox
+}
+
+// recorderQueries has the handler's statement prepared, as generated queries do. A slow handler would lower the benchmarks' aim.
+type recorderQueries struct {
+	storage.DBTX
+	record *sql.Stmt
+}
+
+func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
+	return &recorder{outbox: outbox, store: storage.Bind(db, func(ctx context.Context, db storage.DBTX) (recorderQueries, error) {
+		record, err := db.PrepareContext(ctx, "INSERT INTO effects VALUES ($1, (SELECT coalesce(max(place), 0) + 1 FROM effects WHERE key = $1), $2)")
+		return recorderQueries{db, record}, err
+	})}
+}
+
+// record appends to the key's effects. It does not look at the version, so a repeat or a wrong order shows.
+func (r *recorder) record(ctx context.Context, c change) error {
+	q, err := r.store.Within(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = q.record.ExecContext(ctx, c.Key, c.Version)
+	return err
+}
+
+func (r *recorder) routes() http.Handler {
+	mux := http.NewServeMux()
+	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request) error{
+		"POST /announce": r.announce, "GET /effects": r.effects, "GET /count": r.count, "GET /hold": r.hold,
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, req *http.Request) {
+			if err := serve(w, req); err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+			}
+		})
+	}
+	return mux
+}
+
+// announcement is one transaction. A second one with its ID does nothing, so a client may repeat it after a crash.
+type announcement struct {
+	ID, Topic string
+	Changes   []change
+	RollBack  bool
+}
+
+var errRolledBack = errors.New("rolled back as requested")
+
+func (r *recorder) announce(_ http.ResponseWriter, req *http.Request) error {
+	var a announcement
+	if err := json.NewDecoder(req.Body).Decode(&a); err != nil {
+		return err
+	}
+	return r.store.Write(req.Context(), func(ctx context.Context, q recorderQueries) error {
+		result, err := q.ExecContext(ctx, "INSERT INTO requests VALUES ($1) ON CONFLICT DO NOTHING", a.ID)
+		if err != nil {
+			return err
+		}
+		if n, err := result.RowsAffected(); n == 0 {
+			return err
+		}
+		for _, c := range a.Changes {
+			if err := r.outbox.Announce(ctx, tillTopic(a.Topic).Fact(c)); err != nil {
+				return err
+			}
+		}
+		if a.RollBack {
+			return errRolledBack
+		}
+		return nil
+	})
+}
+
+const withPrefix = " FROM effects WHERE substr(key, 1, length($1)) = $1"
+
+// effects responds with the history of the keys that begin with the parameter prefix.
+func (r *recorder) effects(w http.ResponseWriter, req *http.Request) error {
+	var h history
+	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
+		h = history{}
+		rows, err := q.QueryContext(ctx, "SELECT key, version"+withPrefix+" ORDER BY key, place", req.FormValue("prefix"))
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var c change
+			if err := rows.Scan(&c.Key, &c.Version); err != nil {
+				return err
+			}
+			h.add(c)
+		}
+		return rows.Err()
+	})
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(h)
+}
+
+func (r *recorder) count(w http.ResponseWriter, req *http.Request) error {
+	var n int
+	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
+		return q.QueryRowContext(ctx, "SELECT count(*)"+withPrefix, req.FormValue("prefix")).Scan(&n)
+	})
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(n)
+}
+
+// hold keeps a write transaction open from the response's header until the client leaves. With files, all other writes wait for it.
+func (r *recorder) hold(w http.ResponseWriter, req *http.Request) error {
+	return r.store.Write(context.WithoutCancel(req.Context()), func(context.Context, recorderQueries) error {
+		w.Header().Set("Content-Type", "text/event-stream")
+		err := http.NewResponseController(w).Flush()
+		<-req.Context().Done()
+		return err
+	})
+}

@@ -1,0 +1,342 @@
+package broker_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cloudevents/sdk-go/v2/event"
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/broker"
+	"holon/modules/modulestest/testenv"
+)
+
+// promiseAttempts is how often an event is tried before it is parked.
+const promiseAttempts = 11
+
+// TestPromises holds what eventstest.Path promises of a subscriber for each outlet, and the promises of each inlet. It sees only what a
+// user sees: the configuration file, HTTP, the commands and the brokers.
+func TestPromises(t *testing.T) {
+	testenv.SkipIfShort(t)
+	s := startStage(t, "delivery: {retry: '"+strings.Repeat("150ms, ", promiseAttempts-2)+"150ms'}\n", true)
+	// RabbitMQ blames a message only for its size. This limit holds until the server is started again.
+	require.Equal(t, "ok", s.servers["rabbitmq"].(*rabbit).eval(t, fmt.Sprintf("application:set_env(rabbit, max_message_size, %d)", largeNote)))
+
+	t.Run("running", func(t *testing.T) {
+		s.eachLink(t, func(t *testing.T, l *link) {
+			checks := map[string]func(*testing.T){"out": func(t *testing.T) {
+				t.Run("arrives as a CloudEvent", l.arrives)
+				t.Run("what is not committed, named and public never leaves", l.staysInside)
+				t.Run("order of a key under refusals", l.orderUnderRefusals)
+				t.Run("replay", l.replay)
+				t.Run("drop", l.drop)
+				t.Run("a poison event is parked, and its key goes on", l.poison)
+			}}
+			if l.source != nil {
+				checks["in"] = func(t *testing.T) {
+					t.Run("one effect for repeats, in the order of the key", l.oneEffect)
+					t.Run("bad messages are parked", l.badMessages)
+				}
+			}
+			sideBySide(t, checks, func(t *testing.T, check func(*testing.T)) { check(t) })
+		})
+	})
+	t.Run("acknowledged only when stored", func(t *testing.T) { s.eachCluster(t, s.storedFirst) })
+	t.Run("the star sends public topics only", func(t *testing.T) { s.eachCluster(t, s.onlyPublic) })
+	t.Run("a broker that is away", func(t *testing.T) { sideBySide(t, s.servers, s.away) })
+	t.Run("a parked event can be retried", func(t *testing.T) { s.eachLink(t, func(t *testing.T, l *link) { l.retry(t) }) })
+}
+
+func (l *link) arrives(t *testing.T) {
+	const key = "first/é 1"
+	sent := history{}
+	l.announce(t, l.topic, sent.rounds(2, key)...)
+	l.awaitArrival(t, key, sent)
+	listed := l.events(t, "ls", "--subscriber", l.outlet, "--key", key).Items
+	require.Len(t, listed, 2)
+	for _, e := range l.receivedOf(t, key) {
+		var read event.Event
+		require.NoError(t, json.Unmarshal(e.Structured(), &read))
+		require.NoError(t, read.Validate())
+		require.Equal(t, []string{"1.0", "shop/till", l.topic, key, "application/json"},
+			[]string{read.SpecVersion(), read.Source(), read.Type(), read.Subject(), read.DataContentType()})
+		require.False(t, read.Time().IsZero())
+		var c change
+		require.NoError(t, read.DataAs(&c))
+		require.Equal(t, fmt.Sprint(c.Version), e.Attributes["keyversion"])
+		require.Equal(t, listed[2-c.Version].ID, read.ID(), "events ls has another id")
+	}
+}
+
+func (l *link) staysInside(t *testing.T) {
+	const key = "inside"
+	undone := announcement{ID: uuid.NewString(), Topic: l.topic, Changes: []change{changeOf(key, 101)}, RollBack: true}
+	require.ErrorContains(t, l.post(t.Context(), undone), errRolledBack.Error())
+	l.announce(t, privateTopic, changeOf(key, 102))
+	l.announce(t, unnamedTopic, changeOf(key, 103))
+	sent := history{}
+	l.announce(t, l.topic, sent.next(key)...) // the others would come before it
+	l.awaitArrival(t, key, sent)
+	for _, e := range l.target.received(t) {
+		require.Equal(t, l.topic, e.Type())
+	}
+}
+
+// orderUnderRefusals has the broker take a key again while its first event waits for a retry, so the next ones could overtake.
+func (l *link) orderUnderRefusals(t *testing.T) {
+	keys, sent := keysOf("order/", 12), history{}
+	accept := l.target.refuse(t, keys[0])
+	l.announce(t, l.topic, sent.rounds(3, keys...)...)
+	if l.kind == "rabbitmq" {
+		l.awaitRest(t)
+	} else {
+		l.awaitRefusal(t, keys[0])
+	}
+	accept()
+	l.announce(t, l.topic, sent.rounds(3, keys...)...)
+	l.awaitSettled(t)
+	// On a machine that stalls, an event can use up its attempts before accept. Its key then goes on without it.
+	for _, d := range l.deliveries(t, url.Values{"subscriber": {l.outlet}, "state": {"parked"}}) {
+		require.Equal(t, promiseAttempts, d.Attempts)
+		sent[d.Key] = slices.DeleteFunc(sent[d.Key], func(v int64) bool { return v == d.Version })
+		l.events(t, "drop", d.ID)
+	}
+	l.awaitArrival(t, "order/", sent)
+}
+
+const poisonKey, droppedKey = "large/poison", "large/dropped"
+
+// blame has the broker blame the first event of a large key, and returns after how many attempts that is parked.
+func (l *link) blame(t *testing.T, key string) (accept func(), attempts int) {
+	if l.kind == "rabbitmq" {
+		return func() {}, 1
+	}
+	return l.target.refuse(t, key), promiseAttempts
+}
+
+func (l *link) poison(t *testing.T) {
+	accept, attempts := l.blame(t, poisonKey)
+	keys, others := keysOf("beside/", 20), history{}
+	l.announce(t, l.topic, slices.Concat(others.next(keys[:10]...), []change{changeOf(poisonKey, 1)}, others.rounds(2, keys...))...)
+	await(t, "the event to be parked", func() error {
+		d := l.deliveriesOf(t, poisonKey)[0]
+		return unless(d.State == "parked", "it is %+v", d)
+	})
+	accept()
+	l.awaitArrival(t, "beside/", others)
+	parked := l.events(t, "ls", "--subscriber", l.outlet, "--state", "parked").Items
+	require.Len(t, parked, 1, "only the poison event is to blame")
+	require.Equal(t, attempts, parked[0].Attempts)
+	require.NotEmpty(t, parked[0].Reason)
+
+	l.announce(t, l.topic, changeOf(poisonKey, 2))
+	l.awaitArrival(t, poisonKey, history{poisonKey: {2}})
+	l.awaitSettled(t)
+}
+
+func (l *link) retry(t *testing.T) {
+	require.Equal(t, 1, l.events(t, "retry", "--subscriber", l.outlet, "--state", "parked").Count)
+	l.awaitArrival(t, "large/", history{poisonKey: {2, 1}, droppedKey: {2}})
+	l.awaitSettled(t)
+	require.Zero(t, l.events(t, "retry", "--subscriber", l.outlet).Count)
+}
+
+func (l *link) replay(t *testing.T) {
+	sent := history{}
+	l.announce(t, l.topic, sent.rounds(2, "replay/a", "replay/b")...)
+	l.awaitArrival(t, "replay/", sent)
+	for range 2 {
+		l.awaitSettled(t)
+		a, b := len(l.receivedOf(t, "replay/a")), len(l.receivedOf(t, "replay/b"))
+		require.Equal(t, 2, l.events(t, "replay", "--subscriber", l.outlet, "--key", "replay/a").Count)
+		await(t, "the replay", func() error {
+			return unless(len(l.receivedOf(t, "replay/a")) >= a+2, "its two events have not arrived")
+		})
+		again, _, err := firstArrivals(l.receivedOf(t, "replay/a")[a:], "")
+		require.NoError(t, err)
+		require.Equal(t, history{"replay/a": {1, 2}}, again)
+		require.Len(t, l.receivedOf(t, "replay/b"), b)
+	}
+	l.awaitArrival(t, "replay/", sent) // with the ids of the first time
+}
+
+func (l *link) drop(t *testing.T) {
+	accept, _ := l.blame(t, droppedKey)
+	l.announce(t, l.topic, changeOf(droppedKey, 1), changeOf(droppedKey, 2))
+	first := l.awaitRefusal(t, droppedKey)
+	require.Equal(t, 1, l.events(t, "drop", first.ID, "--subscriber", l.outlet).Count)
+	await(t, "the key to go on", func() error {
+		second := l.deliveriesOf(t, droppedKey)[0]
+		return unless(second.State != "waiting", "its second event is %+v", second)
+	})
+	accept()
+	l.events(t, "retry", "--subscriber", l.outlet, "--key", droppedKey)
+	l.awaitSettled(t)
+	l.awaitArrival(t, droppedKey, history{droppedKey: {2}})
+}
+
+// away kills a broker for both clusters.
+func (s *stage) away(t *testing.T, b server) {
+	links, sent := s.linksTo(b), history{}
+	changes := sent.rounds(3, keysOf("away/", 10)...)
+	b.kill(t)
+	for _, l := range links {
+		l.announce(t, l.topic, changes[:20]...)
+	}
+	for _, l := range links {
+		l.awaitRest(t)
+		l.announce(t, l.topic, changes[20:]...)
+		require.Contains(t, l.events(t, "ls").Backlog, backlogRow{Subscriber: l.outlet, Open: len(changes), Parked: 1})
+		waiting := l.events(t, "ls", "--subscriber", l.outlet, "--state", "waiting").Items
+		require.Len(t, waiting, len(changes))
+		for _, d := range waiting {
+			require.Zero(t, d.Attempts, d.Reason)
+		}
+	}
+	b.revive(t)
+	for _, l := range links {
+		l.awaitSettled(t)
+		l.awaitArrival(t, "away/", sent)
+	}
+}
+
+func (s *stage) onlyPublic(t *testing.T, c *cluster) {
+	sent := history{}
+	for _, topic := range []string{privateTopic, inboundTopic, transferTopic} {
+		c.announce(t, topic, changeOf("star", 100))
+	}
+	c.announce(t, unnamedTopic, sent.next("star")...)
+	s.star[c].awaitArrival(t, "star", sent)
+	for _, e := range s.star[c].target.received(t) {
+		require.True(t, strings.HasPrefix(e.Type(), publicTopic("")), e.Type())
+	}
+}
+
+func (l *link) oneEffect(t *testing.T) {
+	prefix, sent := l.kind+"/repeats/", history{}
+	keys := keysOf(prefix, 8)
+	first, second, last := sent.rounds(4, keys...), sent.rounds(4, keys...), sent.next(keys...)
+	for _, batch := range [][]change{slices.Concat(first, first), second, first, slices.Concat(second, last)} {
+		require.NoError(t, l.source.send(t.Context(), cloudEvents(batch)))
+	}
+	l.awaitEffects(t, prefix, sent)
+
+	// The id is unique within its source only.
+	other := cloudEvents(first[:1])
+	other[0].Attributes["source"] = "another-bank"
+	sent.add(first[0])
+	require.NoError(t, l.source.send(t.Context(), other))
+	l.awaitEffects(t, prefix, sent)
+}
+
+func (l *link) badMessages(t *testing.T) {
+	key, sent := l.kind+"/bad", history{}
+	bad := cloudEvents([]change{changeOf(key, 101), changeOf(key, 102)})
+	bad[0].Data = []byte(`{"key": "k", "version": "seven"}`)
+	delete(bad[1].Attributes, "type")
+	require.NoError(t, l.source.sendRaw(t.Context(), "raw", []byte("<not json\xff")))
+	require.NoError(t, l.source.send(t.Context(), slices.Concat(cloudEvents(sent.next(key)), bad, cloudEvents(sent.next(key)))))
+	l.awaitEffects(t, key, sent)
+
+	var reasons []string
+	await(t, "three parked messages", func() error {
+		reasons = nil
+		for _, d := range l.events(t, "ls", "--subscriber", "till.payments", "--state", "parked").Items {
+			if strings.HasPrefix(d.Cause, "inlet "+l.kind+":") {
+				reasons = append(reasons, d.Reason)
+			}
+		}
+		return unless(len(reasons) == 3, "the reasons are %q", reasons)
+	})
+	for _, why := range []string{"not JSON", "version", "no type"} {
+		require.Contains(t, strings.Join(reasons, "\n"), why)
+	}
+}
+
+// storedFirst sends to all inlets of a cluster while its module can store nothing.
+func (s *stage) storedFirst(t *testing.T, c *cluster) {
+	release := c.blockWrites(t)
+	defer release()
+	links, sent, confirmed := s.inletsOf(c), map[*link]history{}, make(chan error, len(s.links))
+	for _, l := range links {
+		sent[l] = history{}
+		batch := cloudEvents(sent[l].next(keysOf(l.kind+"/held/", 3)...))
+		go func() { confirmed <- l.source.send(t.Context(), batch) }()
+	}
+	for _, l := range links {
+		await(t, l.kind+" to have the messages", func() error { return unless(l.source.unacknowledged(t) == 3, "it has not, or they were acknowledged") })
+	}
+	for range 6 { // an early acknowledgement gets this time to show
+		<-time.After(200 * time.Millisecond)
+		for _, l := range links {
+			require.Equal(t, 3, l.source.unacknowledged(t), l.kind)
+		}
+	}
+	release()
+	for _, l := range links {
+		require.NoError(t, <-confirmed)
+		l.awaitEffects(t, l.kind+"/held/", sent[l])
+	}
+}
+
+// blockWrites has till's events wait for a lock, until release is called.
+func (c *cluster) blockWrites(t *testing.T) (release func()) {
+	if c.database == "" {
+		ctx, cancel := context.WithCancel(t.Context())
+		t.Cleanup(cancel)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.any().http+"/till/hold", nil)
+		require.NoError(t, err)
+		response, err := c.client.Do(r)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, response.StatusCode)
+		return func() { _ = response.Body.Close() }
+	}
+	db, err := sql.Open("pgx", c.database)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	tx, err := db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "LOCK TABLE till.events IN EXCLUSIVE MODE")
+	require.NoError(t, err)
+	return func() { _ = tx.Rollback() }
+}
+
+// awaitRest returns when the outlet has found that the broker takes nothing.
+func (l *link) awaitRest(t *testing.T) {
+	t.Helper()
+	await(t, l.outlet+" to rest", func() error {
+		return unless(l.metric(t, "holon_event_line_resting", `"`+l.outlet+`"`) > 0, "it does not")
+	})
+}
+
+func (l *link) deliveriesOf(t *testing.T, key string) []deliveryRow {
+	return l.deliveries(t, url.Values{"subscriber": {l.outlet}, "key": {key}})
+}
+
+// awaitRefusal returns the key's oldest delivery that has failed.
+func (l *link) awaitRefusal(t *testing.T, key string) (refused deliveryRow) {
+	t.Helper()
+	await(t, "a refusal of key "+key, func() error {
+		all := l.deliveriesOf(t, key)
+		for _, refused = range slices.Backward(all) {
+			if refused.State == "retrying" || refused.State == "parked" {
+				return nil
+			}
+		}
+		return fmt.Errorf("its deliveries are %+v", all)
+	})
+	return refused
+}
+
+func (l *link) receivedOf(t *testing.T, key string) []broker.Event {
+	return slices.DeleteFunc(slices.Clone(l.target.received(t)), func(e broker.Event) bool { return e.Key() != key })
+}

@@ -1,0 +1,55 @@
+package http2_test
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"math/big"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// domain holds the host names that routes match. Nothing looks them up: all clients dial 127.0.0.1.
+const domain = ".holon.test"
+
+// certificate serves all gateways and services.
+var certificate selfSigned
+
+type selfSigned struct {
+	certFile, keyFile string
+	pair              tls.Certificate
+}
+
+// certify writes a certificate for 127.0.0.1 and the hosts of the domain.
+func certify(dir string) (selfSigned, error) {
+	s := selfSigned{certFile: filepath.Join(dir, "tls.crt"), keyFile: filepath.Join(dir, "tls.key")}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return s, err
+	}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"*" + domain}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}
+	public, certErr := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	if err := errors.Join(certErr, keyErr,
+		os.WriteFile(s.certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: public}), 0o600),
+		os.WriteFile(s.keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600)); err != nil {
+		return s, err
+	}
+	s.pair, err = tls.LoadX509KeyPair(s.certFile, s.keyFile)
+	return s, err
+}
+
+func (s selfSigned) server() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{s.pair}} }
+
+func (s selfSigned) client() *tls.Config {
+	roots := x509.NewCertPool()
+	roots.AddCert(s.pair.Leaf)
+	return &tls.Config{RootCAs: roots}
+}

@@ -1,0 +1,179 @@
+package http2_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/grpclog"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/interop"
+	testpb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/orca"
+)
+
+// TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS
+// on each side of the gateway, to an upstream of the route and to a leased instance.
+func TestGRPCInterop(t *testing.T) {
+	t.Parallel()
+	withAndWithoutTLS(t, func(t *testing.T, front security) {
+		var routes, names []string
+		leases := make(map[string]string)
+		for _, back := range []security{withTLS, cleartext} {
+			route := func(name, target string) {
+				names = append(names, name)
+				routes = append(routes, fmt.Sprintf("{name: %s, hosts: [%[1]s%s], path: '/{rest...}', grpc: true, auth: none, %s}", name, domain, target))
+			}
+			route("route-"+back.String(), fmt.Sprintf("upstreams: [{url: '%s://%s', check: {grpc: true}}]", back.scheme(), startGRPCService(t, back)))
+			name := "lease-" + back.String()
+			route(name, "service: "+name)
+			leases[name] = fmt.Sprintf(`{"address":%q,"ttl_seconds":600,"metadata":{"scheme":%q},"check":{"grpc":true}}`, startGRPCService(t, back), back.scheme())
+		}
+		g := startGateway(t, front, routes)
+		key := g.leaseKey(t)
+		for name, lease := range leases {
+			_, err := g.send(http.MethodPut, "/registry/services/"+name+"/instances/one", key, lease)
+			require.NoError(t, err)
+		}
+		tests := make(map[string]func(*testing.T))
+		for _, name := range names {
+			tests[name] = func(t *testing.T) { runInteropCases(t, g, name+domain) }
+		}
+		together(t, tests)
+	})
+}
+
+func runInteropCases(t *testing.T, g *gateway, host string) {
+	conn := g.dialGRPC(t, host)
+	client := testpb.NewTestServiceClient(conn)
+	for until := time.Now().Add(limit); ; <-time.After(20 * time.Millisecond) { // a lease takes a moment to reach the gateway
+		if _, err := client.EmptyCall(t.Context(), &testpb.Empty{}); err == nil || time.Now().After(until) {
+			require.NoError(t, err)
+			break
+		}
+	}
+	plain := func(do func(context.Context, testpb.TestServiceClient, ...grpc.CallOption)) func(context.Context) {
+		return func(ctx context.Context) { do(ctx, client) }
+	}
+	soak := func(channel func() *grpc.ClientConn) func(context.Context) {
+		iterations := 3
+		if os.Getenv("HOLON_TEST_LONG") != "" {
+			iterations = 200
+		}
+		return func(ctx context.Context) {
+			interop.DoSoakTest(ctx, interop.SoakTestConfig{RequestSize: 271828, ResponseSize: 314159, NumWorkers: 1, Iterations: iterations, ServerAddr: host,
+				PerIterationMaxAcceptableLatency: limit, OverallTimeout: limit, ChannelForTest: func() (*grpc.ClientConn, func()) { return channel(), func() {} }})
+		}
+	}
+	reporting := testpb.NewTestServiceClient(g.dialGRPC(t, host, grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"test_backend_metrics_load_balancer":{}}]}`)))
+	for _, c := range []struct {
+		name string
+		run  func(context.Context)
+	}{
+		{"empty_unary", plain(interop.DoEmptyUnaryCall)},
+		{"large_unary", plain(interop.DoLargeUnaryCall)},
+		{"client_streaming", plain(interop.DoClientStreaming)},
+		{"server_streaming", plain(interop.DoServerStreaming)},
+		{"ping_pong", plain(interop.DoPingPong)},
+		{"empty_stream", plain(interop.DoEmptyStream)},
+		{"timeout_on_sleeping_server", plain(interop.DoTimeoutOnSleepingServer)},
+		{"cancel_after_begin", plain(interop.DoCancelAfterBegin)},
+		{"cancel_after_first_response", plain(interop.DoCancelAfterFirstResponse)},
+		{"status_code_and_message", plain(interop.DoStatusCodeAndMessage)},
+		{"special_status_message", plain(interop.DoSpecialStatusMessage)},
+		{"custom_metadata", plain(interop.DoCustomMetadata)},
+		{"unimplemented_method", func(ctx context.Context) { interop.DoUnimplementedMethod(ctx, conn) }},
+		{"unimplemented_service", func(ctx context.Context) {
+			interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(conn))
+		}},
+		{"pick_first_unary", func(ctx context.Context) { interop.DoPickFirstUnary(ctx, client) }},
+		{"rpc_soak", soak(func() *grpc.ClientConn { return conn })},
+		{"channel_soak", soak(func() *grpc.ClientConn { return g.dialGRPC(t, host) })},
+		{"orca_per_rpc", func(ctx context.Context) { interop.DoORCAPerRPCTest(ctx, reporting) }},
+		{"orca_oob", func(ctx context.Context) { interop.DoORCAOOBTest(ctx, reporting) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			require.NotPanics(t, func() { c.run(ctx) })
+		})
+	}
+}
+
+// panicking is grpc-go's logger. An interop case fails by a fatal log line, which would otherwise end the process.
+type panicking struct{ grpclog.LoggerV2 }
+
+func (panicking) Fatalln(args ...any) { panic(fmt.Sprint(args...)) }
+
+func init() { grpclog.SetLoggerV2(panicking{grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)}) }
+
+// dialGRPC returns a channel to the gateway, whose calls name a host.
+func (g *gateway) dialGRPC(t *testing.T, host string, options ...grpc.DialOption) *grpc.ClientConn {
+	creds := insecure.NewCredentials()
+	if g.security == withTLS {
+		creds = credentials.NewTLS(certificate.client())
+	}
+	conn, err := grpc.NewClient("passthrough:///"+g.addr, append(options, grpc.WithTransportCredentials(creds), grpc.WithAuthority(host), grpc.WithNoProxy())...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// startGRPCService runs grpc-go's interop service, with health checks and load reports, and returns its address.
+func startGRPCService(t *testing.T, s security, options ...grpc.ServerOption) string {
+	ln := listen(t)
+	options = append(options, orca.CallMetricsServerOption(nil), grpc.ChainUnaryInterceptor(fillServerID), grpc.ChainStreamInterceptor(shortenLoadReports))
+	if s == withTLS {
+		options = append(options, grpc.Creds(credentials.NewTLS(certificate.server())))
+	}
+	server, load := grpc.NewServer(options...), orca.NewServerMetricsRecorder()
+	require.NoError(t, orca.Register(server, orca.ServiceOptions{ServerMetricsProvider: load}))
+	testpb.RegisterTestServiceServer(server, interop.NewTestServer(interop.NewTestServerOptions{MetricsRecorder: load}))
+	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(ln) }) // it ends with Stop
+	t.Cleanup(func() {
+		server.Stop()
+		serving.Wait()
+	})
+	return ln.Addr().String()
+}
+
+// fillServerID adds what pick_first_unary needs and grpc-go's service leaves out.
+func fillServerID(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	response, err := next(ctx, request)
+	if simple, ok := response.(*testpb.SimpleResponse); ok && err == nil {
+		simple.ServerId = "one"
+	}
+	return response, err
+}
+
+// shortenLoadReports ends each stream of load reports early, so that the client opens another and gets a fresh report. Only grpc-go's
+// own programs may report more often than every 30 s, and orca_oob does not wait so long.
+func shortenLoadReports(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	if !strings.HasSuffix(info.FullMethod, "/StreamCoreMetrics") {
+		return next(service, stream)
+	}
+	ctx, cancel := context.WithTimeout(stream.Context(), 300*time.Millisecond)
+	defer cancel()
+	_ = next(service, shortened{stream, ctx}) // it reports that the context has ended
+	return nil
+}
+
+type shortened struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s shortened) Context() context.Context { return s.ctx }

@@ -1,0 +1,58 @@
+package http2_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+// limit is how long a test waits for anything, on a busy machine.
+const limit = 30 * time.Second
+
+// holon is the binary that the tests run.
+var holon = os.Getenv("HOLON_TEST_BINARY")
+
+func TestMain(m *testing.M) {
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (int, error) {
+	dir, err := os.MkdirTemp("", "holon-interop-")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
+	if holon == "" {
+		holon = filepath.Join(dir, "holon")
+		if out, err := exec.Command("go", "build", "-C", filepath.Join("..", "..", ".."), "-o", holon, "./cmd/holon").CombinedOutput(); err != nil {
+			return 0, fmt.Errorf("build holon: %w\n%s", err, out)
+		}
+	}
+	if certificate, err = certify(dir); err != nil {
+		return 0, err
+	}
+	if code := m.Run(); code != 0 {
+		return code, nil
+	}
+	return 0, goleak.Find()
+}
+
+// together runs subtests all at once. They mostly wait, and t.Parallel would run only one for each core.
+func together(t *testing.T, tests map[string]func(*testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range tests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
+}

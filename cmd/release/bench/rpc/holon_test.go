@@ -1,0 +1,138 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/go-kit/kit/sd"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/balance"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/trust"
+	"holon/transport/wire"
+)
+
+var (
+	get = contract.Method[getRequest, user]{Name: "user.get", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+
+	users = contract.Contract{Module: "user", Major: 1, Methods: []contract.Described{get}}
+
+	quiet = slog.New(slog.DiscardHandler)
+)
+
+// authorityVariable has both processes know the same authority.
+const authorityVariable = "HOLON_PEERS_AUTHORITY"
+
+// authority is made by the first process, and read by those that it starts.
+var authority = sync.OnceValues(func() (*trust.Authority, error) {
+	if text := os.Getenv(authorityVariable); text != "" {
+		return trust.ParseAuthority([]byte(text))
+	}
+	a, err := trust.NewAuthority("peers")
+	if err != nil {
+		return nil, err
+	}
+	text, err := a.Encode()
+	return a, errors.Join(err, os.Setenv(authorityVariable, string(text)))
+})
+
+// door is that of a node with one module.
+func door(node, module string) (*trust.Door, error) {
+	a, err := authority()
+	if err != nil {
+		return nil, err
+	}
+	return trust.NewDoor(trust.Issued(a, trust.Subject{Node: node, Modules: []string{module}}), false)
+}
+
+func serveHolon(ln net.Listener) error { return serveNode(ln, nil) }
+
+func dialHolon(b testing.TB, addr string) (func(context.Context, string) error, func()) {
+	return dialNode(b, addr, new(net.Dialer).DialContext)
+}
+
+// serveProved and dialProved are what nodes do, who prove to each other who they are.
+func serveProved(ln net.Listener) error {
+	d, err := door("server", "user")
+	if err != nil {
+		return err
+	}
+	return serveNode(ln, d.Accept)
+}
+
+func dialProved(b testing.TB, addr string) (func(context.Context, string) error, func()) {
+	d, err := door("client", "gateway")
+	require.NoError(b, err)
+	return dialNode(b, addr, d.Dial(new(net.Dialer).DialContext))
+}
+
+func serveNode(ln net.Listener, secure func(net.Conn) (net.Conn, error)) error {
+	registry := prometheus.NewRegistry()
+	d, err := rpc.New(rpc.Params{Log: quiet, Metrics: registry})
+	if err != nil {
+		return err
+	}
+	if err := d.Register(users, rpc.Handle(get, func(_ context.Context, r getRequest) (user, error) {
+		u := ada
+		u.ID = r.ID
+		return u, nil
+	})); err != nil {
+		return err
+	}
+	d.Serve("user")
+	m, err := wire.NewMetrics(registry)
+	if err != nil {
+		return err
+	}
+	s, err := wire.NewServer(wire.ServerParams{
+		Handler: d.Answer, Secure: secure, Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
+		Hello: func() wire.Hello {
+			return wire.Hello{Node: "server", Boot: "boot", Modules: d.Offered([]contract.Contract{users})}
+		},
+	})
+	if err != nil {
+		return err
+	}
+	died := make(chan error, 1)
+	s.Start(ln, func(err error) { died <- err })
+	return errors.Join(<-died, s.Close())
+}
+
+func dialNode(b testing.TB, addr string, dial trust.DialFunc) (func(context.Context, string) error, func()) {
+	registry := prometheus.NewRegistry()
+	m, err := wire.NewMetrics(registry)
+	require.NoError(b, err)
+	remote, err := rpc.NewRemote(rpc.RemoteParams{
+		Self: "client~boot", Modules: []contract.Contract{users}, Log: quiet, Metrics: registry,
+		Instancer: func(string) sd.Instancer {
+			return sd.FixedInstancer{balance.Instance{ID: "server~boot", Addr: addr}.String()}
+		},
+		Dial: func(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
+			return wire.Dial(ctx, wire.DialParams{
+				Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Dial: dial,
+				Hello:  func() wire.Hello { return wire.Hello{Node: "client", Boot: "boot"} },
+				Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
+			})
+		},
+	})
+	require.NoError(b, err)
+	dispatcher, err := rpc.New(rpc.Params{Log: quiet, Metrics: registry, Remote: remote})
+	require.NoError(b, err)
+	remote.Start()
+	ask := rpc.Bind(dispatcher.For(contract.Gateway), get)
+	return func(ctx context.Context, id string) error {
+		u, err := ask(ctx, getRequest{ID: id})
+		if err != nil {
+			return err
+		}
+		return check(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
+	}, remote.Stop
+}

@@ -1,0 +1,88 @@
+package compat_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// root is holon's own module.
+const root = "../../.."
+
+// importable lists the packages that a program of another repository can import.
+var importable = sync.OnceValues(func() ([]string, error) {
+	out, err := goList("-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
+	return slices.DeleteFunc(strings.Fields(string(out)), isInternal), err
+})
+
+// isInternal reports whether only holon itself can import a package.
+func isInternal(path string) bool {
+	return strings.HasPrefix(path, "holon/") && strings.Contains(path+"/", "/internal/")
+}
+
+func goList(args ...string) ([]byte, error) {
+	cmd := exec.Command("go", append([]string{"list"}, args...)...)
+	cmd.Dir = root
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w\n%s", err, stderr.String())
+	}
+	return out, nil
+}
+
+// holon imports packages as holon is now, with those that they need.
+var holon = sync.OnceValues(func() (types.Importer, error) {
+	out, err := goList("-export", "-deps", "-json=ImportPath,Export", "./...")
+	if err != nil {
+		return nil, err
+	}
+	files := make(map[string]string)
+	for d := json.NewDecoder(bytes.NewReader(out)); ; {
+		var p struct{ ImportPath, Export string }
+		if err := d.Decode(&p); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		files[p.ImportPath] = p.Export
+	}
+	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+		if files[path] == "" {
+			return nil, fmt.Errorf("no package that programs import needs %s any more", path)
+		}
+		return os.Open(files[path])
+	}), nil
+})
+
+// check reads the API of a package from text. What it says of types that other packages no longer have comes beside it.
+func check(t *testing.T, path string, text []byte, imports types.Importer) (p *types.Package, gone []string) {
+	t.Helper()
+	files := token.NewFileSet()
+	f, err := parser.ParseFile(files, path, text, parser.SkipObjectResolution)
+	require.NoError(t, err)
+	for _, d := range f.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok {
+			f.Body = &ast.BlockStmt{} // generic ones must have one
+		}
+	}
+	config := types.Config{Importer: imports, IgnoreFuncBodies: true, Error: func(err error) { gone = append(gone, err.Error()) }}
+	p, _ = config.Check(path, files, []*ast.File{f}, nil)
+	return p, gone
+}
