@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,8 @@ type conn struct {
 	resting atomic.Pointer[time.Time]
 	// timed says that somebody has set a deadline for the answer, hurried for the rest of the body.
 	timed, hurried atomic.Bool
+	// deadlineMu makes setting a deadline atomic with checking or changing timed and hurried.
+	deadlineMu sync.Mutex
 	// abandoned says that the handler has ended and left a part of the body unread. Only Close reads on.
 	abandoned atomic.Bool
 	// refused says that the client was refused in the middle of a request, and may still be sending it.
@@ -72,7 +75,7 @@ func (c *conn) read(p []byte) (int, error) {
 func (c *conn) receive(p []byte) (int, error) {
 	began := time.Now()
 	if until, moves := c.present.bodyDue(began); moves {
-		_ = c.Conn.SetReadDeadline(until) // the read says so
+		c.extendDeadline(net.Conn.SetReadDeadline, until, &c.hurried)
 	}
 	n, err := c.Conn.Read(p)
 	c.present.body.moved(n, time.Since(began))
@@ -101,9 +104,7 @@ func (c *conn) Write(p []byte) (int, error) {
 // deliver writes a piece of an answer.
 func (c *conn) deliver(p []byte) (int, error) {
 	began := time.Now()
-	if until := c.present.answerDue(began); !c.timed.Load() {
-		_ = c.Conn.SetWriteDeadline(until) // the write says so
-	}
+	c.extendDeadline(net.Conn.SetWriteDeadline, c.present.answerDue(began), &c.timed)
 	n, err := c.Conn.Write(p)
 	c.present.answer.moved(n, time.Since(began))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -112,8 +113,20 @@ func (c *conn) deliver(p []byte) (int, error) {
 	return n, err
 }
 
+// extendDeadline gives the client more time, unless the handler or net/http has set its own deadline. Both abort another goroutine's
+// read or write with a deadline in the past, as Hijack does after the HTTP/2 preface. Overwriting it would leave them waiting.
+func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Time, overridden *atomic.Bool) {
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
+	if !overridden.Load() {
+		_ = set(c.Conn, until) // the next read or write reports the error
+	}
+}
+
 // SetReadDeadline bounds how long the next bytes may take. In the middle of a body it is for all that is left of it.
 func (c *conn) SetReadDeadline(t time.Time) error {
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
 	c.hurried.Store(!t.IsZero() && c.now() == receiving)
 	c.deadline(t.IsZero())
 	return c.Conn.SetReadDeadline(t)
@@ -121,6 +134,8 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 
 // SetWriteDeadline bounds how long the whole answer may take; net/http takes it off afterwards.
 func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
 	c.timed.Store(!t.IsZero())
 	return c.Conn.SetWriteDeadline(t)
 }
