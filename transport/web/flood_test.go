@@ -190,7 +190,7 @@ func TestPipelinedRequestsGetTheirOwnAnswers(t *testing.T) {
 
 // TestSlowReaders fetch nothing of a large answer, and hold no connection for longer than they may.
 func TestSlowReaders(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.LongProof(t) // real sockets need a real minute; TestSlowReadersGetTheirAnswer checks the same limit on a fake clock
 	t.Parallel()
 	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/large"), large) },
 		func(p *web.Params) { p.Limits.RequestTimeout = 10 * time.Millisecond })
