@@ -23,8 +23,7 @@ func (c deadlineConn) SetWriteDeadline(t time.Time) error { c.set(t); return nil
 // TestAbortIsNotOverwritten aborts a read and a write just as they extend their deadline. The abort must take effect last.
 func TestAbortIsNotOverwritten(t *testing.T) {
 	check := func(transfer func(*conn, []byte) (int, error), abort func(*conn, time.Time) error) {
-		t.Helper()
-		c, deadlines, aborted := new(conn), make(chan time.Time, 2), make(chan struct{})
+		c, last, aborted := new(conn), time.Time{}, make(chan struct{})
 		c.Conn = deadlineConn{set: func(until time.Time) {
 			if until.After(past) {
 				go func() { _ = abort(c, past); close(aborted) }()
@@ -33,13 +32,12 @@ func TestAbortIsNotOverwritten(t *testing.T) {
 				case <-time.After(50 * time.Millisecond): // the abort waits for its turn
 				}
 			}
-			deadlines <- until
+			last = until
 		}}
 		c.begin(true)
 		_, _ = transfer(c, make([]byte, 1))
 		<-aborted
-		<-deadlines
-		require.Equal(t, past, <-deadlines)
+		require.Equal(t, past, last)
 	}
 	check((*conn).Read, (*conn).SetReadDeadline)
 	check((*conn).Write, (*conn).SetWriteDeadline)
