@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -113,7 +114,7 @@ func marketVerb(t *testing.T, args ...string) (int, string) {
 	path, err := market()
 	require.NoError(t, err)
 	c := exec.Command(path, args...)
-	c.Env = cleanEnv()
+	c.Env = nodetest.CleanEnv()
 	out, _ := c.CombinedOutput()
 	return c.ProcessState.ExitCode(), string(out)
 }
@@ -152,7 +153,7 @@ func TestAdaptedPlacements(t *testing.T) {
 					nodes := startGroups(t, program, with)
 					s := shop(t, nodes[gateway].URL)
 					for _, node := range nodes {
-						node.kill()
+						node.Kill()
 					}
 					mu.Lock()
 					defer mu.Unlock()
@@ -256,18 +257,18 @@ func TestAdaptedRollingStop(t *testing.T) {
 			}
 		})
 	}
-	gossip := nodes[0].gossip()
+	gossip := nodes[0].GossipAddr()
 	for i := 1; i <= 2; i++ {
-		code, out := marketVerb(t, "drain", nodes[i].name, "--exit", "--data-dir", nodes[i].dir)
+		code, out := marketVerb(t, "drain", nodes[i].Name, "--exit", "--data-dir", nodes[i].Dir)
 		require.Zero(t, code, out)
-		nodes[i] = startBinary(t, program, nodes[i].dir, "--name", nodes[i].name, "-m", "market", "--join", gossip)
+		nodes[i] = startBinary(t, program, nodes[i].Dir, "--name", nodes[i].Name, "-m", "market", "--join", gossip)
 	}
-	code, out := marketVerb(t, "drain", nodes[1].name, "--exit", "--data-dir", nodes[1].dir)
+	code, out := marketVerb(t, "drain", nodes[1].Name, "--exit", "--data-dir", nodes[1].Dir)
 	require.Zero(t, code, out)
 	// Now the only one goes and comes back.
-	code, out = marketVerb(t, "drain", nodes[2].name, "--exit", "--data-dir", nodes[2].dir)
+	code, out = marketVerb(t, "drain", nodes[2].Name, "--exit", "--data-dir", nodes[2].Dir)
 	require.Zero(t, code, out)
-	startBinary(t, program, nodes[2].dir, "--name", nodes[2].name, "-m", "market", "--join", gossip)
+	startBinary(t, program, nodes[2].Dir, "--name", nodes[2].Name, "-m", "market", "--join", gossip)
 	before := asked.Load()
 	require.Eventually(t, func() bool { return asked.Load() > before+100 }, 10*time.Second, 10*time.Millisecond)
 	close(stop)
@@ -295,7 +296,7 @@ func TestAdaptedIll(t *testing.T) {
 		require.NoError(t, err)
 		return a.code
 	}
-	dir, one := nodes[0].dir, nodes[0].name
+	dir, one := nodes[0].Dir, nodes[0].Name
 	put(1)
 	a, err := ada.try("POST", "/market/ill?is=true", "")
 	require.NoError(t, err)
@@ -316,7 +317,7 @@ func TestAdaptedIll(t *testing.T) {
 	require.Contains(t, out, "is taken by module market, which is a handler, /market/{rest...}")
 	require.Contains(t, out, "last: it fails its checks or drains")
 
-	nodes[1].kill() // one that may work is better than none
+	nodes[1].Kill() // one that may work is better than none
 	require.Eventually(t, func() bool {
 		a, err := ada.try("POST", "/market/ill?is=false", "")
 		return err == nil && a.code == http.StatusOK && get() == http.StatusOK

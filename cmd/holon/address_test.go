@@ -100,15 +100,6 @@ func (c *cable) bundles(nodes ...string) string {
 	return dir
 }
 
-// logs waits until a node has logged a text.
-func (m *machine) logs(name, text string) {
-	for over := time.Now().Add(30 * time.Second); !strings.Contains(m.running[name].output.String(), text); <-time.After(20 * time.Millisecond) {
-		if time.Now().After(over) {
-			m.fail("%s never logged %q", name, text)
-		}
-	}
-}
-
 // probed waits until a path answers with a code and a text.
 func (m *machine) probed(at, path string, want int, text string) {
 	for over := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
@@ -134,7 +125,7 @@ func TestNodesFindTheirAddresses(t *testing.T) {
 	onTwoMachines(t, func(c *cable) {
 		certs, a, b := c.bundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
 		c.on("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "peers.test")
-		c.logs("a", "10.9.0.1   (eth0 is the only interface to other machines)")
+		c.running["a"].AwaitOutput("10.9.0.1   (eth0 is the only interface to other machines)")
 		c.probed(usualAdmin, "/readyz", 503, "waits for a node with order or user: it has not joined peers.test: look up seed")
 		c.probed(usualAPI, "/health?ready=true", 503, "waits for a node with order or user")
 
@@ -146,7 +137,7 @@ func TestNodesFindTheirAddresses(t *testing.T) {
 		c.want(shown, "10.9.0.2 (the route to seed 10.9.0.1 is on eth0)")
 		c.want(shown, "10.9.0.2:7946")
 		c.run("b", b, "-m", "user,order", "--bundle", certs+"/b.pem", "--join", "peers.test", "--listen", "0.0.0.0", "--advertise", "b.peers.test")
-		c.logs("b", "waiting for DNS to have the name that this node advertises")
+		c.running["b"].AwaitOutput("waiting for DNS to have the name that this node advertises")
 
 		c.publish("10.9.0.1 peers.test", "10.9.0.2 peers.test b.peers.test")
 		c.on("a").probed(usualAdmin, "/readyz", 200, "ready")
@@ -168,7 +159,7 @@ func TestLoopbackStaysOnItsMachine(t *testing.T) {
 		c.on("a").run("a", a, "-m", "gateway", "--listen", "10.9.0.1", "--insecure-network")
 		c.run("near", a, "-m", "registry", "--join", "10.9.0.1", "--insecure-network")
 		c.sees(a, "a", "a", "near")
-		c.logs("near", "calls on 127.0.0.1:")
+		c.running["near"].AwaitOutput("calls on 127.0.0.1:")
 
 		c.on("b")
 		for _, flag := range []string{"--insecure-network", "--listen=127.0.0.1", "--node-addr=127.0.0.1:0"} {
@@ -180,9 +171,9 @@ func TestLoopbackStaysOnItsMachine(t *testing.T) {
 			}
 		}
 		c.run("late", b, "-m", "order", "--join", "peers.test", "--insecure-network")
-		c.logs("late", "--start-alone")
+		c.running["late"].AwaitOutput("--start-alone")
 		c.publish("10.9.0.1 peers.test")
-		c.logs("late", "10.9.0.1:7946 is on another machine, which cannot reach this node on loopback")
+		c.running["late"].AwaitOutput("10.9.0.1:7946 is on another machine, which cannot reach this node on loopback")
 		c.on("a").sees(a, "a", "a", "near")
 	})
 }
@@ -194,7 +185,7 @@ func TestOneListOfSeeds(t *testing.T) {
 		c.on("a").run("a", a, "-m", "gateway", "--bundle", certs+"/a.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.1")
 		c.on("b").run("b", b, "-m", "registry", "--bundle", certs+"/b.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.2")
 		c.sees(b, "b", "a", "b")
-		c.logs("b", "gossip on 10.9.0.2:7946")
+		c.running["b"].AwaitOutput("gossip on 10.9.0.2:7946")
 	})
 }
 
@@ -204,7 +195,7 @@ func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
 		dir := c.t.TempDir()
 		c.verb(dir, "cluster", "init")
 		c.on("a").run("second", dir, "-m", "registry", "--listen", "10.9.0.1", "--join", "10.9.0.1")
-		c.logs("second", "node ready")
+		c.running["second"].AwaitOutput("node ready")
 		c.run("first", dir, "-m", "gateway", "--listen", "10.9.0.1")
 		c.sees(dir, "first", "first", "second")
 	})
@@ -314,7 +305,7 @@ func TestLongHostNames(t *testing.T) {
 		for _, end := range []string{"x2x7a", "x2x7b"} {
 			c.must(unix.Sethostname([]byte(strings.Repeat("a", 57) + "-" + end)))
 			c.run(end, c.t.TempDir(), "-m", "gateway", "--name=")
-			c.logs(end, end+"-gateway")
+			c.running[end].AwaitOutput(end + "-gateway")
 		}
 	})
 }

@@ -55,7 +55,7 @@ func TestAdminPort(t *testing.T) {
 	addr.ask(400, "POST", "/user/promote", `{`)
 
 	// A token that others could read, and the record of a node that was killed, do not outlive a start.
-	node.kill()
+	node.Kill()
 	require.NoError(t, os.Chmod(path, 0o644))
 	start(t, dir)
 	info, err = os.Stat(path)
@@ -87,8 +87,7 @@ func TestTargeting(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "da[ta]")
 	one := start(t, dir, "-m", "user,gateway")
-	two := launch(t, dir, "-m", "registry", "--name", "n2", "--admin-addr", "127.0.0.1:0")
-	two.await()
+	two := start(t, dir, "-m", "registry", "--name", "n2")
 	verb := func(code int, env []string, args ...string) string {
 		t.Helper()
 		var out, errs lockedBuffer
@@ -106,6 +105,6 @@ func TestTargeting(t *testing.T) {
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com", "--admin", one.Admin), "there is no such user")
 	require.Contains(t, verb(64, nil, "health", "--admin", "nonsense"), "admin")
 	verb(1, nil, "health", "--admin", one.Admin, "--node", "n1")
-	two.kill()
+	two.Kill()
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com"), "there is no such user", "a killed node is none")
 }

@@ -76,8 +76,8 @@ func TestAPIKeyVerbs(t *testing.T) {
 	require.Equal(t, shop.APIKey, ended)
 	require.Contains(t, typed(t, 0, dir, "apikey", "ls"), "no such keys")
 
-	node.stop()
-	log := node.output.String()
+	node.Stop()
+	log := node.FinalOutput()
 	require.Contains(t, log, "apikey create")
 	for _, text := range []string{ci, string(shop.Text)} {
 		require.NotContains(t, log, text[len(text)-user.APIKeySecretLength:])
@@ -125,8 +125,7 @@ func TestAPIKeysOfAUserElsewhere(t *testing.T) {
 	door := start(t, dir, "--name", "door", "-m", "gateway")
 	var now admin.NodeStatus
 	require.NoError(t, admin.Target{Name: "door", Admin: door.Admin}.Look(t.Context(), "/status", &now))
-	accounts := launch(t, t.TempDir(), "--name", "accounts", "-m", "user", "--admin-addr", "127.0.0.1:0", "--join", now.Addresses["gossip"])
-	accounts.await()
+	accounts := start(t, t.TempDir(), "--name", "accounts", "-m", "user", "--join", now.Addresses["gossip"])
 	ada := &person{t: t, url: door.URL}
 	require.Eventually(t, func() bool {
 		a, err := ada.try("GET", "/.well-known/jwks.json", "")
@@ -136,6 +135,6 @@ func TestAPIKeysOfAUserElsewhere(t *testing.T) {
 	id, _, _ := user.ParseAPIKey(made(t, dir, "--name", "ci", "--scope", "module:order"))
 	require.Contains(t, typed(t, 0, dir, "apikey", "ls"), id)
 	typed(t, 0, dir, "apikey", "revoke", id)
-	accounts.stop()
+	accounts.Stop()
 	require.Contains(t, typed(t, 1, dir, "apikey", "ls"), "user")
 }

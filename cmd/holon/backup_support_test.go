@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/archive/target/targettest"
+	"holon/cmd/internal/nodetest"
 )
 
 // toBucket returns the variables of a node that backs up to a bucket. They overrule any keys and endpoint of this machine.
@@ -16,19 +17,11 @@ func toBucket(b *targettest.Bucket) []string {
 	return slices.Concat(b.Env, []string{"AWS_SESSION_TOKEN=", "HOLON_BACKUP_TO=" + b.Address, "HOLON_BACKUP_S3_ENDPOINT=" + b.Settings.S3.Endpoint})
 }
 
-// startWithEnv is startBinary with more variables.
-func startWithEnv(t testing.TB, path, dir string, env []string) *process {
-	t.Helper()
-	p := launchWith(t, dir, func(c *exec.Cmd) { c.Path, c.Env = path, append(c.Env, env...) }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	p.await()
-	return p
-}
-
 // runWithEnv runs a command that must succeed, and returns what it has printed.
 func runWithEnv(t testing.TB, env []string, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, args...)
-	c.Env = append(cleanEnv(), env...)
+	c.Env = append(nodetest.CleanEnv(), env...)
 	out, err := c.CombinedOutput()
 	require.NoError(t, err, "%v: %s", args, out)
 	return string(out)

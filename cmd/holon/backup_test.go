@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -54,7 +53,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	var restored backup.Restored
 	require.NoError(t, json.Unmarshal([]byte(out), &restored))
 	other := start(t, elsewhere)
-	other.settled()
+	other.AwaitDelivered()
 	stored := make(map[string]bool)
 	for i, p := range people {
 		p.url = other.URL // the tokens are good there too: the keys came along
@@ -89,7 +88,7 @@ func TestRestoreVerb(t *testing.T) {
 	ada := &person{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	node.settled()
+	node.AwaitDelivered()
 	to := filepath.Join(t.TempDir(), "back up")
 	try := func(code int, args ...string) string {
 		t.Helper()
@@ -101,13 +100,12 @@ func TestRestoreVerb(t *testing.T) {
 	require.Contains(t, try(exit.OK, "backup", "--to", to, "--data-dir", dir), "verified; writes paused for")
 	require.Contains(t, try(exit.Failed, "backup", "--to", to, "--data-dir", dir), "it is not empty")
 	require.Contains(t, try(exit.Taken, "restore", "--from", to, "--data-dir", dir), "stop node n1")
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM)) // which moves the journal into the file
-	require.Equal(t, exit.OK, node.wait())
+	node.Stop() // which moves the journal into the file
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.ask(201, "POST", "/orders", oneBook) // after the backup
-	node.settled()
-	node.kill()
+	node.AwaitDelivered()
+	node.Kill()
 
 	require.Contains(t, try(exit.Usage, "restore", "--data-dir", dir), "needs --from DIR")
 	require.Contains(t, try(exit.OK, "restore", "--from", to, "--dry-run", "--data-dir", dir), "is good")
@@ -119,9 +117,9 @@ func TestRestoreVerb(t *testing.T) {
 	require.NoError(t, err)
 	copy(damaged[8192:], make([]byte, 8*4096))
 	require.NoError(t, os.WriteFile(file, damaged, 0o600))
-	node = launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Corrupt, node.wait())
-	require.Contains(t, node.output.String(), fmt.Sprintf("→ holon restore --from '%s' --replace --data-dir %s", to, dir))
+	node = launch(t, dir)
+	require.Equal(t, exit.Corrupt, node.Wait())
+	node.AwaitOutput(fmt.Sprintf("→ holon restore --from '%s' --replace --data-dir %s", to, dir))
 	after, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, damaged, after, "a damaged file is not touched")
@@ -132,9 +130,9 @@ func TestRestoreVerb(t *testing.T) {
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.agrees(id)
-	node.settled()
+	node.AwaitDelivered()
 	require.Len(t, ada.exact(id), 2)
-	node.kill()
+	node.Kill()
 
 	copy(damaged, "no manifest of a backup")
 	require.NoError(t, os.WriteFile(filepath.Join(to, "manifest.json"), damaged[:100], 0o600))

@@ -68,7 +68,7 @@ func backUpApart(t *testing.T, first string) {
 	answered, leave = placeOrders(t, people, clients)
 	more()
 	leave()
-	s.order.settled()
+	s.order.AwaitDelivered()
 	for i, p := range people {
 		t.Logf("%d of %d orders are there, counted exactly", len(p.exact(ids[i])), before)
 	}

@@ -75,14 +75,15 @@ func TestBadPeers(t *testing.T) {
 			if n := now.refused - before.refused; n != float64(each) {
 				m.fail("%s: %v of %d were counted", p.kind, n, each)
 			}
-			lines := regexp.MustCompile(`(?m)^.*peer=`+net.IP(p.from[:]).String()+` .*$`).FindAllString(m.running["a"].output.String(), -1)
-			if len(lines) == 0 || len(lines) > each/20 || !strings.Contains(lines[0], p.logged) {
-				m.fail("%s: %d lines, not one with %q: %v", p.kind, len(lines), p.logged, lines)
+			peer := "peer=" + net.IP(p.from[:]).String() + " "
+			line := m.running["a"].AwaitMatch(".*" + regexp.QuoteMeta(peer) + ".*")[0]
+			if lines := m.running["a"].CountSoFar(peer); lines > each/20 || !strings.Contains(line, p.logged) {
+				m.fail("%s: %d lines, and the first should have %q: %s", p.kind, lines, p.logged, line)
 			}
 			if now.heap > before.heap+1<<20 || now.goroutines > before.goroutines+10 {
 				m.fail("%s: something is left of them: %+v, before %+v", p.kind, now, before)
 			}
-			m.t.Logf("%s: %.2f ms of CPU each, %s", p.kind, (now.cpu-before.cpu)*1000/float64(each), lines[0])
+			m.t.Logf("%s: %.2f ms of CPU each, %s", p.kind, (now.cpu-before.cpu)*1000/float64(each), line)
 		}
 	})
 }

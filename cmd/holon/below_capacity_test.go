@@ -2,7 +2,6 @@ package main
 
 import (
 	"net/http"
-	"os/exec"
 	"sync"
 	"testing"
 	"time"
@@ -24,9 +23,7 @@ func TestNothingIsShedBelowCapacity(t *testing.T) {
 	})
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway: {routes: [{name: slow, path: /slow, auth: none, upstreams: [{url: '"+slow.URL+"'}]}]}")
-	node := launchWith(t, dir, func(c *exec.Cmd) { c.Env = append(c.Env, "GOMAXPROCS=1") },
-		"--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := startWithEnv(t, []string{"GOMAXPROCS=1"}, dir, "--config", file)
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	closing, keeping := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}
@@ -53,5 +50,5 @@ func TestNothingIsShedBelowCapacity(t *testing.T) {
 	t.Logf("closed connections: %v, slow route: %v", codes, kept.take())
 	require.Len(t, codes, 1)
 	require.Positive(t, codes[http.StatusUnauthorized])
-	require.NotContains(t, node.output.String(), "this node is overloaded")
+	node.RequireNoOutput("this node is overloaded")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/archive/target/targettest"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/user"
 )
 
@@ -107,10 +108,10 @@ func newBackupSide(b *testing.B, name, path, seed string, env ...string) *backup
 		require.NoError(b, err)
 		require.NoError(b, os.WriteFile(filepath.Join(dir, filepath.Base(file)), content, 0o600))
 	}
-	return &backupSide{name: name, node: startWithEnv(b, path, dir, env)}
+	return &backupSide{name: name, node: startProgram(b, nodetest.Program{Path: path, Env: env}, dir)}
 }
 
-func (s *backupSide) cpu(b *testing.B) time.Duration { return cpuOf(b, s.node.cmd.Process.Pid) }
+func (s *backupSide) cpu(b *testing.B) time.Duration { return cpuOf(b, s.node.PID()) }
 
 // warm has the node check nearly every token once.
 func (s *backupSide) warm(b *testing.B, tokens []string) {
@@ -162,7 +163,7 @@ func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Durat
 		})
 	}
 	clients.Wait()
-	s.node.settled()
+	s.node.AwaitDelivered()
 	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
 		<-time.After(time.Second)
 		state := s.node.backup()
@@ -175,7 +176,7 @@ func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Durat
 
 // seedUsers fills a data dir with users, and returns their tokens. Signing up and in would hash two passwords for each, which takes minutes.
 func seedUsers(b *testing.B, path, dir string) []string {
-	startBinary(b, path, dir).stop()
+	startBinary(b, path, dir).Stop()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "user.db"))
 	require.NoError(b, err)
 	defer db.Close()

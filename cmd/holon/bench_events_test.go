@@ -32,10 +32,10 @@ func BenchmarkEventsAcross(b *testing.B) {
 		dir := b.TempDir()
 		front := start(b, dir, "--name", "front", "-m", "gateway,registry")
 		gossip := gossipOf(b, front)
-		user := launch(b, dir, "--name", "user", "-m", "user", "--admin-addr", "127.0.0.1:0", "--join", gossip)
-		order := launch(b, dir, "--name", "order", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", gossip)
-		user.await()
-		order.await()
+		user := launch(b, dir, "--name", "user", "-m", "user", "--join", gossip)
+		order := launch(b, dir, "--name", "order", "-m", "order", "--join", gossip)
+		user.AwaitStarted()
+		order.AwaitStarted()
 		measureBacklog(b, front, order, []*process{order, user})
 	})
 }
@@ -67,7 +67,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
 	require.Eventually(b, func() bool { return ada.orders(id) == events }, time.Minute, 10*time.Millisecond)
 	took, cpu := time.Since(began), cpuOfAll(b, nodes)-before
-	order.settled()
+	order.AwaitDelivered()
 	b.ReportMetric(float64(events)/took.Seconds(), "events/s")
 	b.ReportMetric(float64(events), "events")
 	b.ReportMetric(float64(cpu.Microseconds())/float64(events), "cpu-µs/event")
@@ -77,10 +77,10 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 // steering is a node with the token that lets it be steered.
 func steering(b *testing.B, p *process) admin.Target {
 	b.Helper()
-	recorded, err := admin.RecordedNodes(tested, p.dir)
+	recorded, err := admin.RecordedNodes(tested, p.Dir)
 	require.NoError(b, err)
 	for _, n := range recorded {
-		if n.Name == p.name {
+		if n.Name == p.Name {
 			return n
 		}
 	}

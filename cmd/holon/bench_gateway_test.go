@@ -176,9 +176,8 @@ func freeAddr(b testing.TB) string {
 // startGateway runs a binary of holon with the text of a configuration.
 func startGateway(b *testing.B, name, path, text string) contender {
 	dir := b.TempDir()
-	node := launchWith(b, dir, func(c *exec.Cmd) { c.Path = path }, "--config", configFile(b, dir, text), "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
-	return contender{name, strings.TrimPrefix(node.URL, "http://"), node.cmd.Process.Pid}
+	node := startBinary(b, path, dir, "--config", configFile(b, dir, text))
+	return contender{name, strings.TrimPrefix(node.URL, "http://"), node.PID()}
 }
 
 // startNginx puts an nginx with kept connections and no logs in front of an address.

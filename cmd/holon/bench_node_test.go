@@ -7,13 +7,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"holon/cmd/internal/exit"
 )
 
 // BenchmarkNode tells what a node costs that does nothing: the time from its exec until it says READY=1, on a data dir that
@@ -34,8 +31,8 @@ func BenchmarkNode(b *testing.B) {
 	for n := range 2000 {
 		ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", fmt.Sprint("bench-", n))
 	}
-	node.settled()
-	stop(b, node)
+	node.AwaitDelivered()
+	node.Stop()
 
 	m := startManager(b)
 	hear := func(c *exec.Cmd) {
@@ -46,12 +43,12 @@ func BenchmarkNode(b *testing.B) {
 	var memory int64
 	for range b.N {
 		began := time.Now()
-		p := launchWith(b, dir, hear, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+		p := launchWith(b, dir, hear)
 		require.Equal(b, "READY=1", m.next(b))
 		took += time.Since(began)
 		<-time.After(idleAfter)
-		memory += residentOf(b, p.cmd.Process.Pid)
-		stop(b, p)
+		memory += residentOf(b, p.PID())
+		p.Stop()
 		require.Equal(b, "STOPPING=1", m.next(b))
 	}
 	b.ReportMetric(took.Seconds()*1000/float64(b.N), "ms-to-ready")
@@ -62,12 +59,6 @@ func BenchmarkNode(b *testing.B) {
 
 // idleAfter is how long after its start a node counts as idle.
 const idleAfter = 3 * time.Second
-
-func stop(b *testing.B, p *process) {
-	b.Helper()
-	require.NoError(b, p.cmd.Process.Signal(syscall.SIGTERM))
-	require.Equal(b, exit.OK, p.wait(), "%s", p.output)
-}
 
 // residentOf is the memory that a process holds, in bytes.
 func residentOf(b testing.TB, pid int) int64 {

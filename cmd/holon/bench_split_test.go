@@ -31,8 +31,7 @@ func BenchmarkSplit(b *testing.B) {
 	whole := start(b, b.TempDir())
 	dir := b.TempDir()
 	front := start(b, dir, "--name", "front", "-m", "gateway,registry")
-	back := launch(b, dir, "--name", "back", "-m", "user,order", "--admin-addr", "127.0.0.1:0", "--join", gossipOf(b, front))
-	back.await()
+	back := start(b, dir, "--name", "back", "-m", "user,order", "--join", gossipOf(b, front))
 	sides := []*side{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
 	for _, s := range sides {
 		s.person = &person{t: b, url: s.nodes[0].URL}
@@ -50,7 +49,7 @@ func BenchmarkSplit(b *testing.B) {
 			run++
 			rate := wrk(b, seconds, []string{"TOKEN=" + s.person.token, "ORDER=" + oneBook, fmt.Sprint("RUN=", run)}, "-s", script, s.person.url)
 			for _, p := range s.nodes {
-				p.settled()
+				p.AwaitDelivered()
 			}
 			return rate
 		}},
@@ -87,7 +86,7 @@ type side struct {
 func gossipOf(b *testing.B, p *process) string {
 	b.Helper()
 	var s admin.NodeStatus
-	require.NoError(b, admin.Target{Name: p.name, Admin: p.Admin}.Look(b.Context(), "/status", &s))
+	require.NoError(b, admin.Target{Name: p.Name, Admin: p.Admin}.Look(b.Context(), "/status", &s))
 	return s.Addresses["gossip"]
 }
 
@@ -118,7 +117,7 @@ func wrk(b *testing.B, seconds int, env []string, args ...string) float64 {
 // cpuOfAll is the CPU time that nodes have taken together.
 func cpuOfAll(b *testing.B, nodes []*process) (sum time.Duration) {
 	for _, p := range nodes {
-		sum += cpuOf(b, p.cmd.Process.Pid)
+		sum += cpuOf(b, p.PID())
 	}
 	return sum
 }

@@ -30,10 +30,10 @@ func BenchmarkHTTP(b *testing.B) {
 			least, _ := sendAll(b, requests, bare.pid, func() *http.Request {
 				return newRequest(b, http.MethodGet, "http://"+bare.addr+"/users/u1", "", "")
 			}, http.StatusOK)
-			before := cpuOf(b, node.cmd.Process.Pid)
-			_, rate := sendAll(b, requests, node.cmd.Process.Pid, request, want)
-			node.settled() // its events are a part of an order
-			cpu := float64((cpuOf(b, node.cmd.Process.Pid) - before).Microseconds()) / requests
+			before := cpuOf(b, node.PID())
+			_, rate := sendAll(b, requests, node.PID(), request, want)
+			node.AwaitDelivered() // its events are a part of an order
+			cpu := float64((cpuOf(b, node.PID()) - before).Microseconds()) / requests
 			all.add("bare-cpu-µs/op", least)
 			all.add("cpu-µs/op", cpu)
 			all.add("x-bare-cpu", cpu/least)

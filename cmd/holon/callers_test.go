@@ -67,7 +67,7 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 	dir := t.TempDir()
 	node := start(t, dir)
 	for _, a := range askers(t, dir) {
-		conn := a.connect(t, node.nodeAddr())
+		conn := a.connect(t, node.NodeAddr())
 		for _, c := range callers {
 			for _, m := range methods {
 				err := conn.Call(t.Context(), &wire.Request{Method: m.Name, Caller: string(c), Body: []byte{0xff}}, func([]byte) error { return nil })
@@ -80,7 +80,7 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 		}
 		require.NoError(t, conn.Close())
 	}
-	node.stop()
+	node.Stop()
 }
 
 // askInside calls all that clients have in the name of a caller, and reports which methods refuse it. Nothing is done: who may ask

@@ -41,11 +41,9 @@ gateway:
       upstreams: [{url: %q, version: 1.0.0}, {url: %q, version: 1.1.0}]
       weights: [{version: 1.0.0, weight: 50}, {version: 1.1.0, weight: 50}]
 `, good.URL, bad.URL))
-	flags := []string{"--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}
-	a := launch(t, dir, append(flags, "--name", "a")...)
-	a.await()
-	b := launch(t, dir, append(flags, "--name", "b", "-m", "gateway", "--join", a.gossip())...)
-	b.await()
+	flags := []string{"--config", file}
+	a := start(t, dir, append(flags, "--name", "a")...)
+	b := start(t, dir, append(flags, "--name", "b", "-m", "gateway", "--join", a.GossipAddr())...)
 	// reaching sends requests through a gateway, and returns how many the bad version got.
 	reaching := func(gateway *process, requests int) int64 {
 		before := asked.Load()
@@ -82,5 +80,5 @@ gateway:
 		require.NoError(t, err)
 		require.Regexp(t, `(?s)"version":"1\.1\.0","why":"[^"]*\d+ of .*"verb":"canary retry"`, string(audit))
 	}
-	require.Equal(t, 1, b.told("a guard has no effect, because its module keeps its data in files"))
+	require.Equal(t, 1, b.AwaitCount("a guard has no effect, because its module keeps its data in files", 1))
 }

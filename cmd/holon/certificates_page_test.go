@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -33,7 +34,7 @@ func TestCertificatesPage(t *testing.T) {
 	require.Greater(t, strings.Count(script, "holon cluster"), 7)
 	onMachine(t, func(m *machine) {
 		c := exec.Command("bash", "-e", "-c", script+"wc -l < cluster.secret")
-		c.Dir, c.Env = t.TempDir(), append(cleanEnv(), "PATH="+os.Getenv("PATH"))
+		c.Dir, c.Env = t.TempDir(), append(nodetest.CleanEnv(), "PATH="+os.Getenv("PATH"))
 		out, err := c.CombinedOutput()
 		if err != nil || !strings.HasSuffix(string(out), "\n1\n") {
 			m.fail("%v: %s", err, out)

@@ -35,20 +35,20 @@ func TestBundles(t *testing.T) {
 	dir := t.TempDir()
 	n := start(t, dir, "--name", "n7", "-m", "order,user", "--bundle", filepath.Join(to, "n7.pem"))
 	require.NoFileExists(t, credentials.AuthorityPath(dir), "the key is elsewhere")
-	n.stop()
+	n.Stop()
 	for says, args := range map[string][]string{
 		"the certificate is for node n7, and this one is n8": {"--name", "n8", "-m", "order"},
 		"is for order, user, and not for the module gateway": {"--name", "n7", "-m", "gateway,user"},
 	} {
 		n := launch(t, t.TempDir(), append(args, "--bundle", filepath.Join(to, "n7.pem"))...)
-		require.Equal(t, exit.Config, n.wait())
-		require.Contains(t, n.output.String(), says)
+		require.Equal(t, exit.Config, n.Wait())
+		n.AwaitOutput(says)
 	}
 	broken := filepath.Join(to, "broken.pem")
 	require.NoError(t, os.WriteFile(broken, []byte("nothing"), 0o600))
 	n = launch(t, t.TempDir(), "--bundle", broken)
-	require.Equal(t, exit.Config, n.wait())
-	require.Contains(t, n.output.String(), "there is no certificate in PEM form")
+	require.Equal(t, exit.Config, n.Wait())
+	n.AwaitOutput("there is no certificate in PEM form")
 }
 
 // TestOldCertificates: a node whose certificate is old, or has ended, runs by itself, and gets a new one from a node that can give it.
@@ -75,15 +75,15 @@ func TestOldCertificates(t *testing.T) {
 	old, oldUntil := alone("old", "order", "1h")
 	ended, endedUntil := alone("ended", "registry", "1ms")
 	require.Negative(t, endedUntil())
-	require.Contains(t, ended.output.String(), "certificate has expired, and there is no new one yet")
-	ended.stop()
+	ended.AwaitOutput("certificate has expired, and there is no new one yet")
+	ended.Stop()
 
-	holder := start(t, ca, "--name", "a", "-m", "user", "--join", old.gossip())
+	holder := start(t, ca, "--name", "a", "-m", "user", "--join", old.GossipAddr())
 	require.Eventually(t, func() bool { return oldUntil() > trust.Lifetime/2 }, 40*time.Second, 20*time.Millisecond)
-	ended = start(t, ended.dir, "--name", "ended", "-m", "registry", "--join", holder.gossip())
+	ended = start(t, ended.Dir, "--name", "ended", "-m", "registry", "--join", holder.GossipAddr())
 	require.Greater(t, endedUntil(), trust.Lifetime/2)
 	for _, n := range []*process{ended, holder, old} {
-		n.stop()
+		n.Stop()
 	}
 }
 
@@ -93,12 +93,12 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
 	var made command.NewTokenReply
-	require.NoError(t, json.Unmarshal([]byte(holon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.dir)), &made))
+	require.NoError(t, json.Unmarshal([]byte(holon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.Dir)), &made))
 	token, err := trust.ParseToken(made.Token)
 	require.NoError(t, err)
 	key, err := trust.NewKey()
 	require.NoError(t, err)
-	_, err = token.Join(t.Context(), new(net.Dialer).DialContext, first.gossip(), "", trust.Subject{Node: "b", Modules: []string{"order"}}, key)
+	_, err = token.Join(t.Context(), new(net.Dialer).DialContext, first.GossipAddr(), "", trust.Subject{Node: "b", Modules: []string{"order"}}, key)
 	require.NoError(t, err)
 
 	dir := t.TempDir()
@@ -107,7 +107,7 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	text, err := trust.EncodeKey(key)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(folder, credentials.JoiningFile), text, 0o600))
-	args := []string{"-m", "order", "--join", first.gossip(), "--token", made.Token}
+	args := []string{"-m", "order", "--join", first.GossipAddr(), "--token", made.Token}
 	second := start(t, dir, append(args, "--name", "b")...)
 	require.FileExists(t, filepath.Join(folder, credentials.BundleFile))
 	require.NoFileExists(t, filepath.Join(folder, credentials.JoiningFile))
@@ -115,9 +115,9 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	dir = t.TempDir()
 	for range 2 { // it keeps its key, which changes nothing for a token that somebody else has used
 		third := launch(t, dir, append(args, "--name", "c")...)
-		require.Equal(t, exit.Config, third.wait())
-		require.Contains(t, third.output.String(), "the token was used by b")
+		require.Equal(t, exit.Config, third.Wait())
+		third.AwaitOutput("the token was used by b")
 	}
-	second.stop()
-	first.stop()
+	second.Stop()
+	first.Stop()
 }

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +18,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/chaos"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -29,18 +28,12 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demon
 	t.Helper()
 	const command = `(trap '' TERM; exec sleep 600) & touch "$TMPDIR/left"; echo "at $CHAOS_URL with $$ $!"
 		echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
-	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
-	stdout := &lockedBuffer{}
-	d.cmd = exec.Command("holon-as-listed", slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
-	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = dir, append(append(cleanEnv(), env...), "TMPDIR="+d.tmp), stdout, d.output
-	require.NoError(t, d.cmd.Start())
-	go func() {
-		defer close(d.done)
-		d.exitErr = d.cmd.Wait()
-	}()
-	t.Cleanup(d.kill)
-	d.says("at http://")
-	said := regexp.MustCompile(`at (\S+) with (\d+) (\d+)`).FindStringSubmatch(d.output.String())
+	tmp, stdout := t.TempDir(), &lockedBuffer{}
+	c := nodetest.Program{Path: "holon-as-listed", Env: append(env, "TMPDIR="+tmp)}.
+		Command(slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
+	c.Dir, c.Stdout = dir, stdout
+	d := &demonstration{process: spawn(t, c), tmp: tmp, pids: make(map[int]bool)}
+	said := d.AwaitMatch(`at (http://\S+) with (\d+) (\d+)\n`)
 	for _, word := range said[2:] {
 		pid, err := strconv.Atoi(word)
 		require.NoError(t, err)
@@ -70,14 +63,14 @@ func TestChaos(t *testing.T) {
 		require.Eventually(t, func() bool {
 			a, err := ada.try("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")
 			return err == nil && a.code == code
-		}, time.Minute, 300*time.Millisecond, "no %d in:\n%s", code, d.output)
+		}, time.Minute, 300*time.Millisecond, "no %d in:\n%s", code, d)
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
-	require.Equal(t, exit.Failed, d.wait(), "%s", d.output)
+	require.Equal(t, exit.Failed, d.Wait(), "%s", d)
 
 	var report chaos.Report
-	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d.output)
-	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d.output)
+	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d)
+	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d)
 	require.True(t, slices.ContainsFunc(report.Faults, func(o chaos.Outage) bool {
 		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.Failure) bool {
 			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
@@ -85,7 +78,7 @@ func TestChaos(t *testing.T) {
 	}), "%s", stdout)
 	require.True(t, strings.HasPrefix(report.Repeat, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.Repeat)
 
-	require.Regexp(t, "do not get these settings: .*database", d.output.String())
+	require.Regexp(t, "do not get these settings: .*database", d.FinalOutput())
 	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))
 	_, err = server.Accept()
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "nobody has connected to the database or the broker")
@@ -103,13 +96,13 @@ func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
 	d, _, ada := startChaos(t, dir, nil, "--faults", "none", "--check", "echo check has begun; until [ -e asked ]; do sleep 0.05; done")
-	d.says("check has begun")
+	d.AwaitOutput("check has begun")
 	_, err := ada.try("GET", "/users/1", "")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "asked"), nil, 0o600))
-	require.Equal(t, exit.Unavailable, d.wait(), "%s", d.output)
-	require.Contains(t, d.output.String(), "the run proves nothing")
-	require.NotContains(t, d.output.String(), "no findings")
+	require.Equal(t, exit.Unavailable, d.Wait(), "%s", d)
+	d.AwaitOutput("the run proves nothing")
+	d.RequireNoOutput("no findings")
 }
 
 func TestChaosInterruptedDuringAFreeze(t *testing.T) {
@@ -123,15 +116,15 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	nodes, err := admin.RecordedNodes(tested, folders[0])
 	require.NoError(t, err)
 	require.Len(t, nodes, 2)
-	d.says("freeze:order")
+	d.AwaitOutput("freeze:order")
 	require.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		return slices.ContainsFunc(nodes, func(n admin.Target) bool { return n.Look(ctx, "/members", &admin.MemberList{}) != nil })
 	}, time.Minute, 50*time.Millisecond)
 
-	require.NoError(t, d.cmd.Process.Signal(os.Interrupt))
-	require.Equal(t, exit.Interrupted, d.wait(), "%s", d.output)
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.Interrupted, d.Wait(), "%s", d)
 	require.Empty(t, stdout.String())
 	d.noNodes() // the command's child is an orphan, which the system reaps in its own time
 	d.pids[nodes[0].Pid], d.pids[nodes[1].Pid] = true, true

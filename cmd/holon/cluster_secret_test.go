@@ -44,7 +44,7 @@ func (f *five) giveSecrets(name string, list ...string) {
 // ready waits without starting a process each time that it looks.
 func (f *five) ready(names ...string) {
 	for _, name := range names {
-		f.await(name, "node ready", 1)
+		f.running[name].AwaitOutput("node ready")
 	}
 }
 
@@ -76,16 +76,16 @@ func TestNewSecretUnderLoad(t *testing.T) {
 		f.stopped["e"]++
 		f.under("c", func() {
 			f.giveSecrets("b", "hunter2")
-			f.await("b", "cannot use the new secrets", 1)
+			f.running["b"].AwaitOutput("cannot use the new secrets")
 			for step, lists := range [][][]string{{{old, next}, {next, old}}, {{next}}} {
 				for i, name := range theFive[:4] {
 					f.giveSecrets(name, lists[i%len(lists)]...)
-					f.await(name, "using the new secrets", step+1)
+					f.running[name].AwaitCount("using the new secrets", step+1)
 					apart()
 				}
 			}
 			for _, name := range theFive[:4] {
-				f.await(name, "node is gone node=e", 1)
+				f.running[name].AwaitOutput("node is gone node=e")
 			}
 		})
 		for over := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
@@ -118,7 +118,8 @@ func TestNewSecretUnderLoad(t *testing.T) {
 		}
 		f.keepsSecret(filepath.Join(f.folders["a"], "backup"), shown, old, next)
 		for name, p := range f.running {
-			f.keepsSecret(filepath.Join(f.folders[name], "holon-data"), p.output.String(), old, next)
+			p.Kill()
+			f.keepsSecret(filepath.Join(f.folders[name], "holon-data"), p.FinalOutput(), old, next)
 		}
 	})
 }
@@ -216,10 +217,10 @@ func TestSecretOnOneMachine(t *testing.T) {
 		m.sees(home, "a", "a", "same")
 		m.env = []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret()}
 		m.run("other", m.t.TempDir(), join...)
-		f.await("other", "it has another cluster_secret than this node", 1)
+		f.running["other"].AwaitOutput("it has another cluster_secret than this node")
 		m.env = nil
 		m.run("none", m.t.TempDir(), join...)
-		f.await("none", "it has a cluster_secret, and this node has none", 1)
+		f.running["none"].AwaitOutput("it has a cluster_secret, and this node has none")
 		m.sees(home, "a", "a", "same")
 		token, _ := m.verb(home, "token", "create", "-m", "order") // the data dir has an authority, and this shell no secret
 		m.want(token, "node a runs with cluster_secret")

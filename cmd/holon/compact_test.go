@@ -29,7 +29,7 @@ func TestCompactVerb(t *testing.T) {
 		return out.String()
 	}
 	require.Contains(t, try(exit.Taken), "stop node n1")
-	node.stop()
+	node.Stop()
 
 	var done []storage.Compacted
 	require.NoError(t, json.Unmarshal([]byte(try(exit.OK, "-o", "json")), &done))

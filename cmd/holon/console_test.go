@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -21,7 +22,7 @@ import (
 func atConsole(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	c := exec.Command(binary, append([]string{"console", "--config", "none", "--data-dir", dir}, args...)...)
-	c.Env = append(append(cleanEnv(), "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION="), env...)
+	c.Env = append(append(nodetest.CleanEnv(), "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION="), env...)
 	out, err := c.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)
@@ -78,12 +79,12 @@ func TestConsoleKey(t *testing.T) {
 	page.token = key.Key
 	require.NotContains(t, string(page.ask(200, "GET", event, "").raw), "data_withheld")
 	page.ask(200, "POST", "/log-level", level, sameSite...)
-	require.Contains(t, node.output.String(), `by="console of `+admin.UserName())
+	node.AwaitOutput(`by="console of ` + admin.UserName())
 
 	// It calls no method, opens no other console, and ends with the process.
 	page.ask(403, "POST", "/call", `{"method":"user.rotate_keys","request":"oA=="}`, sameSite...)
 	page.ask(401, "POST", "/console/code", `{"user":"eve"}`, sameSite...)
-	node.stop()
+	node.Stop()
 	page.url = "http://" + start(t, dir).Admin
 	require.Contains(t, page.ask(401, "POST", "/log-level", level, sameSite...).field(t, "detail"), "the node has started again")
 }

@@ -25,6 +25,7 @@ import (
 	"holon/cmd/internal/archive/target/targettest"
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
@@ -37,7 +38,7 @@ func (p *process) backedUp() {
 		err := admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &s)
 		b := s.Continuous
 		return err == nil && b != nil && b.Generation != "" && b.LagSeconds == 0 && len(b.Unsaved) == 0
-	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p.output)
+	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p)
 }
 
 // TestLostFirstNodeAsWritten destroys the disk with the cluster's key while customers order.
@@ -52,19 +53,19 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 	o.run(first)
 	var made command.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
-	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].gossip(), made.Token))
+	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].GossipAddr(), made.Token))
 	o.follow(steps[0])
 	o.open()
 	o.serve()
 
-	address := " --gossip-addr " + o.nodes["a"].gossip()
+	address := " --gossip-addr " + o.nodes["a"].GossipAddr()
 	o.pause(func() {
 		o.nodes["a"].backedUp()
-		o.nodes["a"].kill()
+		o.nodes["a"].Kill()
 	})
 	require.NoError(t, os.RemoveAll(o.dir))
 
-	o.means(" --listen auto --join 10.0.0.6", address+" --join "+o.nodes["b"].gossip())
+	o.means(" --listen auto --join 10.0.0.6", address+" --join "+o.nodes["b"].GossipAddr())
 	o.follow(steps[1])
 	require.NotContains(t, o.follow(steps[2]), "was in cluster", "the key is in place")
 	o.follow(steps[3])
@@ -91,7 +92,7 @@ func TestGoBackAsWritten(t *testing.T) {
 		o.serve()
 	}
 	o.serve() // these orders must be lost
-	stop := during(o.nodes["shop"].stop)
+	stop := during(o.nodes["shop"].Stop)
 
 	replicas, err := filepath.Glob(filepath.Join(o.home, "backups", "holon", "shop", "*", "order"))
 	require.NoError(t, err)
@@ -129,9 +130,7 @@ func TestLitestreamRestores(t *testing.T) {
 				root, env = bucket.Open(t), bucket.Env
 			}
 			dir := t.TempDir()
-			withKeys := func(c *exec.Cmd) { c.Env = append(c.Env, env...) }
-			node := launchWith(t, dir, withKeys, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--backup-to", root.String(), "--backup-every", "100ms")
-			node.await()
+			node := startWithEnv(t, env, dir, "--backup-to", root.String(), "--backup-every", "100ms")
 			ada := &person{t: t, url: node.URL}
 			ada.register("ada@example.com")
 			node.backedUp()
@@ -155,7 +154,7 @@ func TestLitestreamRestores(t *testing.T) {
 			var merged []*ltx.FileInfo
 			for pace := time.Tick(50 * time.Millisecond); len(merged) == 0; <-pace {
 				place()
-				require.Less(t, placed, 2000, "the node does not compact: %s", node.output)
+				require.Less(t, placed, 2000, "the node does not compact: %s", node)
 				merged = filesAt(t, replica, 1, func(*ltx.FileInfo) bool { return true })
 			}
 			old := filesAt(t, replica, 0, func(f *ltx.FileInfo) bool { return f.MaxTXID <= merged[0].MaxTXID })
@@ -164,7 +163,7 @@ func TestLitestreamRestores(t *testing.T) {
 
 			restored := t.TempDir()
 			restore := exec.CommandContext(t.Context(), binary, "restore", "--config", "none", "--data-dir", restored, "--from", root.String())
-			restore.Env = append(cleanEnv(), env...)
+			restore.Env = append(nodetest.CleanEnv(), env...)
 			out, err := restore.CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			require.Len(t, ordersIn(t, func(read readRows) error { return storage.Peek(t.Context(), restored, "order", read) }), placed)

@@ -25,33 +25,32 @@ func TestCopiesOfAStore(t *testing.T) {
 	ada.ask(201, "POST", "/orders", oneBook)
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	holon(t, "backup", "--to", to, "--node", "order", "--data-dir", s.dir)
-	s.order.stop()
+	s.order.Stop()
 
 	second := func(dir string) *process {
 		t.Helper()
-		return launch(t, dir, "--name", "second", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
+		return launch(t, dir, "--name", "second", "-m", "order", "--join", s.gossip())
 	}
 	write := func(p *process) {
 		t.Helper()
-		p.await()
+		p.AwaitStarted()
 		ada.ask(201, "POST", "/orders", oneBook)
-		p.stop()
+		p.Stop()
 	}
 	holon(t, "restore", "--from", to, "--data-dir", restored)
 	write(second(restored))
 	write(second(restored))
 	p := s.launch("order")
-	require.Equal(t, exit.Corrupt, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), "on node second at ")
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("on node second at ")
 
 	copied := filepath.Join(t.TempDir(), "copied")
 	require.NoError(t, os.CopyFS(copied, os.DirFS(restored)))
 	write(second(copied))
 	p = second(restored)
-	require.Equal(t, exit.Corrupt, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), "and what was written there is missing here")
-	require.Contains(t, p.output.String(), "the same with --new-store order")
-	second(copied).await()
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("and what was written there is missing here", "the same with --new-store order")
+	second(copied).AwaitStarted()
 	require.Len(t, ada.allOrders(), 4)
 }
 
@@ -65,22 +64,22 @@ func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.settled()
+	s.order.AwaitDelivered()
 	s.stop()
 
 	to := filepath.Join(t.TempDir(), "backup")
 	whole := start(t, dir)
 	holon(t, "backup", "--to", to, "--data-dir", dir)
-	whole.stop()
+	whole.Stop()
 	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
-	start(t, dir).stop()
+	start(t, dir).Stop()
 
 	s = startSplit(t, dir)
 	ada.url = s.gateway.URL
 	ada.signIn("ada@example.com")
 	require.Len(t, ada.allOrders(), 1)
 	s.stop()
-	start(t, dir).stop()
+	start(t, dir).Stop()
 }
 
 // TestCopyOfARunningNode is missing what was written after it was made, so it is refused once the node has gone.
@@ -95,10 +94,10 @@ func TestCopyOfARunningNode(t *testing.T) {
 	copied := filepath.Join(t.TempDir(), "copied")
 	require.NoError(t, os.CopyFS(copied, os.DirFS(s.dir)))
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.stop()
-	p := launch(t, copied, "--name", "second", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
-	require.Equal(t, exit.Corrupt, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), "and what was written there is missing here")
-	s.launch("order").await()
+	s.order.Stop()
+	p := launch(t, copied, "--name", "second", "-m", "order", "--join", s.gossip())
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("and what was written there is missing here")
+	s.launch("order").AwaitStarted()
 	require.Len(t, ada.allOrders(), 2)
 }

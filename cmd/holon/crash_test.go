@@ -35,9 +35,8 @@ func TestCrashes(t *testing.T) {
 	for range kills {
 		life := time.Duration(50+rand.IntN(400)) * time.Millisecond
 		<-time.After(life)
-		node.kill()
-		node = launch(t, dir, "--http-addr", addr, "--admin-addr", "127.0.0.1:0")
-		node.await()
+		node.Kill()
+		node = start(t, dir, "--http-addr", addr)
 	}
 	leave()
 
@@ -49,7 +48,7 @@ func TestCrashes(t *testing.T) {
 		owners[id.(string)] = key.(string)
 		return true
 	})
-	node.settled()
+	node.AwaitDelivered()
 	stored := make(map[string]bool)
 	cancelled := 0
 	for i, p := range people {

@@ -157,7 +157,7 @@ func (c *crowd) await(more int, count func() int, otherwise string) {
 func (c *crowd) requireExact(node *process) {
 	t := c.t
 	t.Helper()
-	node.settled()
+	node.AwaitDelivered()
 	stored := c.exact(c.id)
 	for order, status := range c.status {
 		require.Equal(t, status, stored[order].Status, "order %s is not as it was acknowledged", order)

@@ -51,14 +51,14 @@ func TestDatabaseThatSortsByALanguage(t *testing.T) {
 		ada.agrees(user)
 	}
 	place()
-	node.stop()
+	node.Stop()
 
 	runBinary(t, binary, "db", "copy", "--from", dir, "--to", address, "--database-prefix", "shop_")
 	node = start(t, dir, "--database", address, "--database-prefix", "shop_")
 	ada.url = node.URL
 	place()
 	require.Contains(t, holon(t, "events", "ls", "--data-dir", dir), placed[len(placed)-1])
-	node.stop()
-	require.NotContains(t, node.output.String(), "bytewise.txt")
+	node.Stop()
+	node.RequireNoOutput("bytewise.txt")
 	runBinary(t, binary, "db", "copy", "--from", address, "--to", dir, "--database-prefix", "shop_")
 }

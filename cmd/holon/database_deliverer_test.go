@@ -16,8 +16,8 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "-m", "gateway,registry,user", "--database", database)
-	b := start(t, dir, "--name", "b", "-m", "gateway,user", "--database", database, "--join", a.gossip())
-	publisher := start(t, dir, "--name", "c", "-m", "gateway,order", "--database", database, "--join", a.gossip()+","+b.gossip())
+	b := start(t, dir, "--name", "b", "-m", "gateway,user", "--database", database, "--join", a.GossipAddr())
+	publisher := start(t, dir, "--name", "c", "-m", "gateway,order", "--database", database, "--join", a.GossipAddr()+","+b.GossipAddr())
 	ada := &person{t: t, url: publisher.URL}
 	id := ada.register("ada@example.com")
 	handled := func(p *process) (n int) {
@@ -29,7 +29,7 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 	const orders = 16
 	for range orders { // each in a batch of its own
 		ada.ask(201, "POST", "/orders", oneBook)
-		publisher.settled()
+		publisher.AwaitDelivered()
 	}
 	ada.exact(id)
 	require.GreaterOrEqual(t, max(handled(a), handled(b)), orders-2, "the first may go out before the publisher has reached both")

@@ -13,19 +13,19 @@ func TestDrainedNodeLeavesItsShare(t *testing.T) {
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "--database", database)
-	b := start(t, dir, "--name", "b", "--database", database, "--join", a.gossip())
+	b := start(t, dir, "--name", "b", "--database", database, "--join", a.GossipAddr())
 	ada := &person{t: t, url: b.URL}
 	id := ada.register("ada@example.com")
 	order := func() {
 		for range 30 {
 			ada.ask(201, "POST", "/orders", oneBook)
 		}
-		b.settled()
+		b.AwaitDelivered()
 		ada.exact(id)
 	}
-	a.command("drain")
+	a.Run("drain")
 	order()
-	a.command("undrain")
-	b.command("drain")
+	a.Run("undrain")
+	b.Run("drain")
 	order()
 }

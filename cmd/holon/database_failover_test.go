@@ -44,7 +44,7 @@ func (s *sharing) awaitReadyz(code int) time.Time {
 		require.Eventually(s.t, func() bool {
 			a, err := probe.try("GET", "/readyz", "")
 			return err == nil && a.code == code
-		}, 30*time.Second, 50*time.Millisecond, "/readyz of %s is never %d: %s", n.name, code, n.output)
+		}, 30*time.Second, 50*time.Millisecond, "/readyz of %s is never %d: %s", n.Name, code, n)
 	}
 	return time.Now()
 }
@@ -120,7 +120,7 @@ func TestFailoverFromASilentHost(t *testing.T) {
 		s.outage(func() { link.Silence() }, func() { pair.FailOver(t) })
 
 		began := time.Now()
-		late := start(t, s.dir, "--name", "late", "--database", address, "--join", s.nodes[0].gossip())
+		late := start(t, s.dir, "--name", "late", "--database", address, "--join", s.nodes[0].GossipAddr())
 		t.Logf("a node started in %s", time.Since(began).Round(time.Millisecond))
 		(&person{t: t, url: late.URL, token: s.people[0].token}).ask(201, "POST", "/orders", oneBook)
 	})
@@ -136,19 +136,13 @@ func TestOnlyHostIsSilent(t *testing.T) {
 		var late *process
 		s.outage(func() {
 			end = link.Silence()
-			late = launch(t, s.dir, "--name", "late", "-m", "order", "--admin-addr", "127.0.0.1:0", "--database", link.Address, "--join", s.nodes[0].gossip())
+			late = launch(t, s.dir, "--name", "late", "-m", "order", "--database", link.Address, "--join", s.nodes[0].GossipAddr())
 		}, func() {
-			late.awaitWaiting()
+			late.AwaitOutput("waiting for it")
 			end()
 		})
-		late.await()
+		late.AwaitStarted()
 	})
-}
-
-// awaitWaiting returns when a node that starts has said that it waits for its database server.
-func (p *process) awaitWaiting() {
-	p.t.Helper()
-	require.Eventually(p.t, func() bool { return strings.Contains(p.output.String(), "waiting for it") }, 30*time.Second, 10*time.Millisecond, "%s", p.output)
 }
 
 // TestWritesArriveLate has two routes to one server. The first holds back a commit until its clients have their responses.

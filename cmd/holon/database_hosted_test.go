@@ -35,10 +35,10 @@ func startAtOnce(t *testing.T, database string) (nodes []*process) {
 	t.Helper()
 	dir, seed := t.TempDir(), freeAddr(t)
 	for i, flag := range []string{"--gossip-addr", "--join", "--join"} {
-		nodes = append(nodes, launch(t, dir, "--name", fmt.Sprint("n", i+1), "--database", database, flag, seed, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"))
+		nodes = append(nodes, launch(t, dir, "--name", fmt.Sprint("n", i+1), "--database", database, flag, seed))
 	}
 	for _, n := range nodes {
-		n.await()
+		n.AwaitStarted()
 	}
 	return nodes
 }
@@ -75,7 +75,7 @@ func serveAll(t *testing.T, email string, nodes ...*process) {
 	running.Wait()
 	require.False(t, t.Failed())
 	for i, p := range people {
-		nodes[i].settled()
+		nodes[i].AwaitDelivered()
 		require.Len(t, p.exact(ids[i]), clients*each)
 	}
 }
@@ -89,7 +89,7 @@ func TestHandedOverDatabase(t *testing.T) {
 	nodes := startAtOnce(t, database)
 	serveAll(t, "ada@example.com", nodes...)
 	for _, n := range nodes {
-		n.kill()
+		n.Kill()
 	}
 
 	others := openDatabase(t, database)
@@ -102,12 +102,12 @@ func TestHandedOverDatabase(t *testing.T) {
 		}
 		return len(taken) == hostedLimit
 	}, 20*time.Second, time.Millisecond)
-	node := launch(t, t.TempDir(), "--database", database, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.awaitWaiting()
+	node := launch(t, t.TempDir(), "--database", database)
+	node.AwaitOutput("waiting for it")
 	for _, conn := range taken[:3] { // fewer than the node would take
 		require.NoError(t, conn.Close())
 	}
-	node.await()
+	node.AwaitStarted()
 	serveAll(t, "bob@example.com", node)
 }
 
@@ -132,7 +132,7 @@ func TestBehindPgBouncer(t *testing.T) {
 			nodes := startAtOnce(t, database)
 			serveAll(t, "ada@example.com", nodes...)
 			for _, n := range nodes {
-				n.kill() // so that none can tidy up
+				n.Kill() // so that none can tidy up
 			}
 			for range hostedLimit { // each open transaction keeps one of the pool's sessions
 				tx, err := other.BeginTx(t.Context(), nil)

@@ -44,7 +44,7 @@ func TestIdleStatements(t *testing.T) {
 	(&person{t: t, url: first.URL}).register("ada@example.com")
 	for _, size := range sizes {
 		for ; nodes < size; nodes++ {
-			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.gossip())
+			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.GossipAddr())
 		}
 		// The first periods also have the end of the start, and checkpoints that move.
 		each := rate() / float64(size)

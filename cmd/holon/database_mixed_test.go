@@ -23,21 +23,17 @@ func TestFileBesideADatabase(t *testing.T) {
 	run := func() (url string) {
 		nodes = nil
 		for _, node := range [][2]string{{"g", "gateway,registry"}, {"user", "user"}, {"order1", "order"}, {"order2", "order"}} {
-			args := []string{"--name", node[0], "-m", node[1], "--database", database, "--database-modules", "order", "--admin-addr", "127.0.0.1:0"}
+			args := []string{"--name", node[0], "-m", node[1], "--database", database, "--database-modules", "order"}
 			if len(nodes) > 0 {
-				args = append(args, "--join", nodes[0].gossip())
-			} else {
-				args = append(args, "--http-addr", "127.0.0.1:0")
+				args = append(args, "--join", nodes[0].GossipAddr())
 			}
-			p := launch(t, dir, args...)
-			p.await()
-			nodes = append(nodes, p)
+			nodes = append(nodes, start(t, dir, args...))
 		}
 		return nodes[0].URL
 	}
 	settled := func() {
 		for _, p := range nodes {
-			p.settled()
+			p.AwaitDelivered()
 		}
 	}
 	url := run()
@@ -54,7 +50,7 @@ func TestFileBesideADatabase(t *testing.T) {
 	}
 	settled()
 	for _, p := range nodes {
-		p.stop()
+		p.Stop()
 	}
 	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
 

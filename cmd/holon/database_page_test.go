@@ -47,14 +47,13 @@ func TestDatabasePage(t *testing.T) {
 			require.NoError(t, err)
 			file := filepath.Join(t.TempDir(), "holon.yaml")
 			require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(here(string(text)), "127.0.0.1:7946", gossip)), 0o600))
-			launch(t, dir, "--config", file, "--admin-addr", "127.0.0.1:0", "--name", "d"+strconv.Itoa(i)).await()
+			start(t, dir, "--config", file, "--name", "d"+strconv.Itoa(i))
 			continue
 		}
 		line := strings.Replace(here(strings.TrimPrefix(c.line, "./bin/holon run ")), "127.0.0.1:7946", gossip, 1)
-		node := launch(t, dir, append(strings.Fields(line), "--admin-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--name", "d"+strconv.Itoa(i))...)
-		node.await()
+		node := start(t, dir, append(strings.Fields(line), "--http-addr", "127.0.0.1:0", "--name", "d"+strconv.Itoa(i))...)
 		if i == 0 {
-			gossip, addr = node.gossip(), strings.TrimPrefix(node.URL, "http://")
+			gossip, addr = node.GossipAddr(), strings.TrimPrefix(node.URL, "http://")
 		}
 	}
 	for _, c := range readmeJourney(t)[0].commands {

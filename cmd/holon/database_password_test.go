@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -21,7 +22,7 @@ import (
 func printedBy(t *testing.T, variables []string, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, args...)
-	c.Dir, c.Env = t.TempDir(), append(cleanEnv(), append(variables, "HOLON_CONFIG=none")...)
+	c.Dir, c.Env = t.TempDir(), append(nodetest.CleanEnv(), append(variables, "HOLON_CONFIG=none")...)
 	out, _ := c.CombinedOutput()
 	require.NotEmpty(t, out, "%v", args)
 	return string(out)
@@ -42,9 +43,9 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 		"host=127.0.0.1 port=" + server.Port() + " user=holon dbname=" + server.Path[1:] + " password=hunter2",
 		strings.Replace(missing, "postgres://holon", "holon:hunter2", 1),
 	} {
-		refused := launch(t, t.TempDir(), "--database", address, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-		require.Equal(t, exit.Config, refused.wait())
-		require.NotContains(t, refused.output.String(), "hunter2")
+		refused := launch(t, t.TempDir(), "--database", address)
+		require.Equal(t, exit.Config, refused.Wait())
+		refused.RequireNoOutput("hunter2")
 		for _, args := range [][]string{
 			{"db", "copy", "--from", address, "--to", "files"},
 			{"db", "copy", "--from", address, "--to", database},
@@ -53,20 +54,20 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 			require.NotContains(t, printedBy(t, nil, args...), "hunter2", "%v", args)
 		}
 	}
-	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Config, mistyped.wait())
-	require.Contains(t, mistyped.output.String(), "correct that parameter")
-	require.NotContains(t, mistyped.output.String(), "hunter2")
+	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4")
+	require.Equal(t, exit.Config, mistyped.Wait())
+	mistyped.AwaitOutput("correct that parameter")
+	mistyped.RequireNoOutput("hunter2")
 
 	runBinary(t, binary, "db", "init", database)
 	dir, address := t.TempDir(), database+"?password=hunter2"
 	node := start(t, dir, "--database", address, "--database-modules", "order")
-	require.Contains(t, node.output.String(), "can read the database password in the process list")
+	node.AwaitOutput("can read the database password in the process list")
 	for _, args := range [][]string{{"config"}, {"describe"}, {"status"}, {"backup", filepath.Join(t.TempDir(), "backup")}} {
 		require.NotContains(t, printedBy(t, []string{"HOLON_DATA_DIR=" + dir, "HOLON_DATABASE=" + address}, args...), "hunter2", "%v", args)
 	}
-	node.stop()
-	require.NotContains(t, node.output.String(), "hunter2")
+	node.Stop()
+	node.RequireNoOutput("hunter2")
 }
 
 // TestDatabasePasswords makes roles on a server that asks for passwords, and changes one under a running node.
@@ -103,9 +104,7 @@ func TestDatabasePasswords(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(file, []byte("*:*:*:shop:first\n"), 0o600))
 	require.Contains(t, printedBy(t, variables, "db", "init", as("shop"), "--admin", as("boss")), "made role shop\n")
-	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Env = append(c.Env, "PGPASSFILE="+file) },
-		"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--database", as("shop"))
-	node.await()
+	node := startWithEnv(t, []string{"PGPASSFILE=" + file}, t.TempDir(), "--database", as("shop"))
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	do("ALTER ROLE shop PASSWORD 'second'")

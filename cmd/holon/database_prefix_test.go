@@ -32,9 +32,9 @@ func TestProgramsShareADatabase(t *testing.T) {
 	const schemas = `SELECT string_agg(split_part(nspname, '_2', 1), ' ' ORDER BY nspname) FROM pg_namespace WHERE nspname !~ '^(pg_|information|public)'`
 	refused := func(dir string, args ...string) string {
 		t.Helper()
-		p := launch(t, dir, append(args, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--database", database)...)
-		require.Equal(t, exit.Config, p.wait(), "%s", p.output)
-		return p.output.String()
+		p := launch(t, dir, append(args, "--database", database)...)
+		require.Equal(t, exit.Config, p.Wait(), "%s", p)
+		return p.FinalOutput()
 	}
 	first := start(t, t.TempDir(), "-m", "user", "--database", database)
 	require.Equal(t, "blog", ask(`UPDATE "user".holon_programs SET program = 'blog' WHERE program = 'holon' RETURNING program`))
@@ -43,17 +43,17 @@ func TestProgramsShareADatabase(t *testing.T) {
 	require.Contains(t, refused(dir), "--database-prefix")
 	require.Equal(t, "user", ask(schemas), "the schema of order, which comes first, was not made")
 	stranger := start(t, t.TempDir(), "-m", "registry", "--name", "elsewhere")
-	require.Contains(t, refused(t.TempDir(), "-m", "user", "--join", stranger.gossip()), "of the program [blog]")
-	stranger.stop()
-	start(t, t.TempDir(), "-m", "user", "--name", "fellow", "--database", database, "--join", first.gossip()).stop()
-	first.stop()
+	require.Contains(t, refused(t.TempDir(), "-m", "user", "--join", stranger.GossipAddr()), "of the program [blog]")
+	stranger.Stop()
+	start(t, t.TempDir(), "-m", "user", "--name", "fellow", "--database", database, "--join", first.GossipAddr()).Stop()
+	first.Stop()
 
 	node := start(t, dir, "--database", database, "--database-prefix", "shop_", "--database-connections", "2")
 	ada := &person{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	require.Contains(t, verbIn(t, dir, exit.OK, "describe"), "in schema shop_user")
 	require.Contains(t, verbIn(t, dir, exit.Failed, "backup", "--to", t.TempDir()+"/b"), `-n '"shop_order"' -n '"shop_user"'`)
-	node.stop()
+	node.Stop()
 	holon(t, "db", "copy", "--from", database, "--to", dir, "--database-prefix", "shop_")
 	require.Contains(t, refused(t.TempDir(), "--database-prefix", "shop_"), "was moved")
 	require.Equal(t, "shop_order_replaced shop_user_replaced user", ask(schemas))

@@ -232,7 +232,7 @@ func (s *shoppers) requireExact(nodes ...*process) {
 	s.t.Helper()
 	s.leave()
 	for _, n := range nodes {
-		n.settled()
+		n.AwaitDelivered()
 	}
 	stored := make(map[int64][]string)
 	for i, p := range s.people {

@@ -44,7 +44,7 @@ func TestFailoverKeepsAnsweredOrders(t *testing.T) {
 	pair.CancelWaits(t)
 	order("lost")
 	order("lost")
-	node.kill()
+	node.Kill()
 	require.NoError(t, pair.Primary.Kill())
 	require.NoError(t, pair.Primary.Run())
 	ada.url = other.URL
@@ -57,6 +57,6 @@ func TestFailoverKeepsAnsweredOrders(t *testing.T) {
 		require.Equal(t, 200, a.code, "order %q was answered 201", key)
 	}
 	require.Equal(t, 201, order("lost").code)
-	other.settled()
+	other.AwaitDelivered()
 	require.Len(t, ada.exact(id), 3)
 }

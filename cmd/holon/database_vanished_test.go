@@ -27,7 +27,7 @@ func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
 		node := start(t, t.TempDir(), "--database", link.Address)
 		openShop(t, node.URL).awaitAnswers(200)
 		link.Silence()
-		node.kill()
+		node.Kill()
 		requireEnd(t, sessionsOf(t, database))
 	})
 	t.Run("with packets dropped", func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
 			const web = "127.0.0.1:8080"
 			_, ada := m.signUp(web)
 			m.ask(web, 201, "POST", "/orders", ada, oneBook)
-			require.NoError(t, m.running["a"].freeze())
+			require.NoError(t, m.running["a"].Freeze())
 			sessions := sessionsOf(t, database)
 
 			fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)

@@ -12,6 +12,7 @@ import (
 
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
@@ -40,7 +41,7 @@ func TestDatabaseCopy(t *testing.T) {
 		for _, p := range people {
 			p.url = node.URL
 		}
-		node.settled()
+		node.AwaitDelivered()
 		for i, p := range people {
 			orders := len(p.exact(ids[i]))
 			require.GreaterOrEqual(t, orders, known[i])
@@ -64,26 +65,25 @@ func TestDatabaseCopy(t *testing.T) {
 	leave()
 	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
 	require.Contains(t, try(exit.Taken, dir, url), "stop node n1")
-	node.kill() // with events that nobody has yet
+	node.Kill() // with events that nobody has yet
 
 	killCopy(t, dir, url)
 	out := try(exit.OK, dir, url)
 	require.Regexp(t, `order +orders +\d+ +[0-9a-f]{16}\n`, out)
 	require.Contains(t, out, "next: holon run --data-dir "+dir+" --database "+url)
-	alone := launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Corrupt, alone.wait())
-	require.Contains(t, alone.output.String(), "has been on the database server at")
-	require.Contains(t, alone.output.String(), "→ holon run --database postgres://")
+	alone := launch(t, dir)
+	require.Equal(t, exit.Corrupt, alone.Wait())
+	alone.AwaitOutput("has been on the database server at", "→ holon run --database postgres://")
 
 	node = check("--database", url)
 	require.Contains(t, try(exit.Taken, url, dir), "a running node uses the data of module order")
-	node.stop()
+	node.Stop()
 	killCopy(t, url, dir)
 	require.Contains(t, try(exit.OK, url, dir), "the server has the data from before in the schemas order_replaced_")
-	shared := launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--database", url)
-	require.Equal(t, exit.Config, shared.wait())
-	require.Contains(t, shared.output.String(), "→ start the node without --database")
-	check().stop()
+	shared := launch(t, dir, "--database", url)
+	require.Equal(t, exit.Config, shared.Wait())
+	shared.AwaitOutput("→ start the node without --database")
+	check().Stop()
 	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
 }
 
@@ -91,7 +91,7 @@ func TestDatabaseCopy(t *testing.T) {
 func killCopy(t *testing.T, from, to string) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")
-	c.Env = cleanEnv()
+	c.Env = nodetest.CleanEnv()
 	told, err := c.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, c.Start())

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -33,21 +34,19 @@ func onTerminal(t *testing.T) *demonstration {
 	require.NoError(t, err)
 	terminal, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
-	seen := make(chan struct{})
+	var seen sync.WaitGroup
 	t.Cleanup(func() {
 		_ = person.Close() // the test may have closed it
-		<-seen
+		seen.Wait()
 	})
-	d := newDemonstration(t, func(c *exec.Cmd, out *lockedBuffer) {
+	d := newDemonstration(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
 		c.Stdin, c.Stdout, c.Stderr = terminal, terminal, terminal
 		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-		go func() {
-			defer close(seen)
-			_, _ = io.Copy(out, person) // it ends with the terminal
-		}()
+		p := spawn(t, c)
+		seen.Go(func() { _, _ = io.Copy(p.OutputWriter(), person) }) // it ends with the terminal
+		return p, person
 	})
 	require.NoError(t, terminal.Close())
-	d.keys = person
 	return d
 }
 
@@ -59,12 +58,12 @@ func TestDemoOnATerminal(t *testing.T) {
 	d := onTerminal(t)
 	require.Len(t, d.nodes(), 3)
 	d.press("k")
-	d.says("node order has ended (signal: killed)")
+	d.AwaitOutput("node order has ended (signal: killed)")
 	d.press("r")
-	d.says("node order is back")
+	d.AwaitOutput("node order is back")
 	d.press("\x03") // Ctrl-C
-	require.Equal(t, exit.OK, d.wait(), "%s", d.output)
-	d.says("none lost, none doubled")
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	d.AwaitOutput("none lost, none doubled")
 	d.nothingLeft()
 }
 

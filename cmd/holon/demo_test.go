@@ -15,6 +15,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -27,42 +28,24 @@ type demonstration struct {
 	pids map[int]bool
 }
 
-// newDemonstration starts a demo and waits until its customers come. connect gives it its streams.
-func newDemonstration(t *testing.T, connect func(*exec.Cmd, *lockedBuffer), flags ...string) *demonstration {
+// newDemonstration starts a demo and waits until its customers come. run starts the command, and returns its keyboard too.
+func newDemonstration(t *testing.T, run func(*exec.Cmd) (*process, io.WriteCloser), flags ...string) *demonstration {
 	t.Helper()
-	d := &demonstration{process: &process{t: t, output: &lockedBuffer{}, done: make(chan struct{})}, tmp: t.TempDir(), pids: make(map[int]bool)}
-	d.cmd = exec.Command(binary, append([]string{"demo"}, flags...)...)
-	d.cmd.Env = append(cleanEnv(), "TMPDIR="+d.tmp, "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION=there")
-	connect(d.cmd, d.output)
-	require.NoError(t, d.cmd.Start())
-	go func() {
-		defer close(d.done)
-		d.exitErr = d.cmd.Wait()
-	}()
-	t.Cleanup(d.kill)
-	d.says("customers make 40 requests a second")
-	d.says("Ctrl-C")
+	d := &demonstration{tmp: t.TempDir(), pids: make(map[int]bool)}
+	demo := nodetest.Program{Path: binary, Env: []string{"TMPDIR=" + d.tmp, "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION=there"}}
+	d.process, d.keys = run(demo.Command(append([]string{"demo"}, flags...)...))
+	d.AwaitOutput("customers make 40 requests a second", "Ctrl-C")
 	return d
 }
 
 // piped is a demo whose output is read by a program.
 func piped(t *testing.T, flags ...string) *demonstration {
 	t.Helper()
-	var keys io.WriteCloser
-	d := newDemonstration(t, func(c *exec.Cmd, out *lockedBuffer) {
-		c.Stdout, c.Stderr = out, out
-		var err error
-		keys, err = c.StdinPipe()
+	return newDemonstration(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
+		keys, err := c.StdinPipe()
 		require.NoError(t, err)
+		return spawn(t, c), keys
 	}, flags...)
-	d.keys = keys
-	return d
-}
-
-// says waits until the output has a text.
-func (d *demonstration) says(text string) {
-	d.t.Helper()
-	require.Eventually(d.t, func() bool { return strings.Contains(d.output.String(), text) }, time.Minute, 10*time.Millisecond, "%q in:\n%s", text, d.output)
 }
 
 func (d *demonstration) press(key string) {
@@ -83,7 +66,7 @@ func (d *demonstration) dir() string {
 // console is the page that the demo opens, with the right to change things.
 func (d *demonstration) console() *person {
 	d.t.Helper()
-	_, after, _ := strings.Cut(d.output.String(), "console, good for")
+	_, after, _ := strings.Cut(d.AwaitOutput("console, good for"), "console, good for")
 	address := addressOf(d.t, after)
 	in, err := url.ParseQuery(address.Fragment)
 	require.NoError(d.t, err)
@@ -117,7 +100,7 @@ func (d *demonstration) noNodes() {
 // nothingLeft holds that the demo has left neither a process nor a file.
 func (d *demonstration) nothingLeft() {
 	d.t.Helper()
-	d.wait()
+	d.Wait()
 	for pid := range d.pids {
 		require.False(d.t, admin.Runs(pid), "process %d is left", pid)
 	}
@@ -134,23 +117,22 @@ func TestDemo(t *testing.T) {
 	d := piped(t)
 	first := d.nodes()
 	require.Len(t, first, 3)
-	require.NoError(t, d.cmd.Process.Signal(syscall.SIGPIPE)) // as from a write to a killed node: the demo goes on
+	d.Signal(syscall.SIGPIPE) // as from a write to a killed node: the demo goes on
 	d.press("k")
-	d.says("node order has ended (signal: killed)")
+	d.AwaitOutput("node order has ended (signal: killed)")
 	d.press("r")
-	d.says("node order is back")
+	d.AwaitOutput("node order is back")
 	require.NotEqual(t, first["order"], d.nodes()["order"])
 
 	page := d.console()
 	page.ask(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
-	d.says("node user has ended (exit status 0)")
-	d.says("node user is back") // by itself
+	d.AwaitOutput("node user has ended (exit status 0)")
+	d.AwaitOutput("node user is back") // by itself
 
 	require.NoError(t, syscall.Kill(d.nodes()["edge"], syscall.SIGSTOP))
-	require.NoError(t, d.cmd.Process.Signal(os.Interrupt))
-	require.Equal(t, exit.OK, d.wait(), "%s", d.output)
-	require.Contains(t, d.output.String(), "; 0 failed")
-	require.Contains(t, d.output.String(), "none lost, none doubled")
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	d.AwaitOutput("; 0 failed", "none lost, none doubled")
 	d.nothingLeft()
 }
 
@@ -162,7 +144,7 @@ func TestDemoThatIsKilled(t *testing.T) {
 	d := piped(t)
 	require.Len(t, d.nodes(), 3)
 	require.NoError(t, syscall.Kill(d.nodes()["order"], syscall.SIGSTOP))
-	d.kill()
+	d.Kill()
 	d.noNodes()
 	require.Eventually(t, func() bool {
 		left, err := os.ReadDir(d.tmp)
@@ -178,20 +160,20 @@ func TestDemoThatSplits(t *testing.T) {
 	d := piped(t, "--split")
 	require.Len(t, d.nodes(), 1)
 	d.press("s")
-	d.says("three processes serve now")
+	d.AwaitOutput("three processes serve now")
 	require.Len(t, d.nodes(), 3)
 	require.FileExists(t, filepath.Join(d.dir(), "c", "user.db"))
 	d.press("k")
-	d.says("node b has ended (signal: killed)")
+	d.AwaitOutput("node b has ended (signal: killed)")
 	d.press("r")
-	d.says("node b is back")
+	d.AwaitOutput("node b is back")
 	d.nodes()
 	d.press("m")
-	d.says("one process serves everything")
+	d.AwaitOutput("one process serves everything")
 	require.NoFileExists(t, filepath.Join(d.dir(), "c", "user.db"))
 
-	require.NoError(t, d.cmd.Process.Signal(os.Interrupt))
-	require.Equal(t, exit.OK, d.wait(), "%s", d.output)
-	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.output.String())
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.FinalOutput())
 	d.nothingLeft()
 }

@@ -18,8 +18,8 @@ func TestNodeThatStandsStill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	require.NoError(t, node.freeze())
-	defer func() { require.NoError(t, node.cmd.Process.Signal(syscall.SIGCONT)) }()
+	require.NoError(t, node.Freeze())
+	defer func() { node.Signal(syscall.SIGCONT) }()
 	for _, verb := range []string{"describe", "health"} {
 		var out lockedBuffer
 		require.Equal(t, exit.Failed, command.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: tested, Out: &out, Err: &out}))

@@ -22,7 +22,7 @@ func TestDesksOfOtherNodes(t *testing.T) {
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.settled()
+	s.order.AwaitDelivered()
 	at := func(p *process) *person { return &person{t: t, url: "http://" + p.Admin} }
 	var page admin.EventPage
 	require.NoError(t, admin.Target{Admin: s.order.Admin}.Look(t.Context(), "/events?limit=1", &page))
@@ -31,7 +31,7 @@ func TestDesksOfOtherNodes(t *testing.T) {
 	for _, path := range []string{"/events", "/events/backlog", "/events?topic=order.created&limit=1", "/events/" + event, "/log-level", "/events/due"} {
 		own := at(s.order).ask(200, "GET", path, "")
 		for _, asked := range []*process{s.gateway, s.user, s.order} {
-			require.JSONEq(t, string(own.raw), string(at(asked).ask(200, "GET", "/nodes/order"+path, "").raw), "%s of node %s", path, asked.name)
+			require.JSONEq(t, string(own.raw), string(at(asked).ask(200, "GET", "/nodes/order"+path, "").raw), "%s of node %s", path, asked.Name)
 		}
 	}
 	at(s.order).ask(200, "GET", "/nodes/g/requests", "")
@@ -57,5 +57,5 @@ func TestDesksOfOtherNodes(t *testing.T) {
 	operator.ask(200, "POST", "/nodes/order/events/retry", `{"all":true}`)
 	operator.ask(422, "POST", "/nodes/order/events/retry", `{}`)
 	operator.ask(404, "POST", "/nodes/order/backup", `{}`)
-	require.Contains(t, s.order.output.String(), "by way of node g")
+	s.order.AwaitOutput("by way of node g")
 }

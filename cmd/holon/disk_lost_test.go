@@ -101,7 +101,7 @@ func (s *backedShop) survive(fail, mend func(), fault string) {
 	s.awaitBackup("the outage is not reported", func(b *admin.ContinuousBackup) bool { return b.LagSeconds > 0.4 && (fault == "" || b.Fault != "") })
 	if fault != "" {
 		require.Contains(s.t, typed(s.t, exit.OK, s.dir, "describe"), fault)
-		require.Contains(s.t, s.node.output.String(), fault)
+		s.node.AwaitOutput(fault)
 	}
 	s.awaitOrders(20)
 	lag := s.node.backup().Lag()
@@ -139,7 +139,7 @@ func openBackedShop(t *testing.T, env []string) *backedShop {
 
 func (s *backedShop) start() {
 	s.t.Helper()
-	s.node, s.dying = startWithEnv(s.t, binary, s.dir, s.env), false
+	s.node, s.dying = startWithEnv(s.t, s.env, s.dir), false
 	s.t.Cleanup(s.kill)
 	for _, p := range s.people {
 		p.url = s.node.URL
@@ -150,7 +150,7 @@ func (s *backedShop) kill() {
 	s.mu.Lock()
 	s.dying = true
 	s.mu.Unlock()
-	s.node.kill()
+	s.node.Kill()
 	s.clients.Wait()
 }
 
@@ -198,7 +198,7 @@ func (s *backedShop) awaitOrders(more int) {
 
 func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
 	s.t.Helper()
-	require.Eventually(s.t, func() bool { return right(s.node.backup()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node.output)
+	require.Eventually(s.t, func() bool { return right(s.node.backup()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node)
 }
 
 // awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
@@ -226,7 +226,7 @@ func (s *backedShop) loseDisk() {
 	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
 	require.NotContains(t, said, "subscribers_ahead", "user has handled an event that order does not have")
 	s.start()
-	s.node.settled()
+	s.node.AwaitDelivered()
 	stored := map[string]storedOrder{}
 	for id, p := range s.people {
 		maps.Copy(stored, p.exact(id))

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -36,16 +35,15 @@ func startOnFullDisk(t *testing.T) {
 	fill := filler{t, dir}
 	fill.leave(0)
 	waiting := func() *process {
-		p := launchWith(t, dir, s.handOver("http"), "--admin-addr", "127.0.0.1:0", "--data-min-free", "0")
-		require.Eventually(t, func() bool { return p.told("the disk is full, so the node cannot start") == 1 }, 20*time.Second, 10*time.Millisecond)
+		p := launchWith(t, dir, s.handOver("http"), "--data-min-free", "0")
+		p.AwaitOutput("the disk is full, so the node cannot start")
 		return p
 	}
 	node := waiting()
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.Equal(t, exit.OK, node.wait(), "%s", node.output)
+	node.Stop()
 	node = waiting()
 	fill.remove()
-	node.await()
+	node.AwaitStarted()
 	require.Equal(t, s.URL, node.URL, "what it was handed over is not lost by a start that failed")
 }
 
@@ -121,8 +119,8 @@ func lowDisk(t *testing.T) {
 	health := crowd.ask(200, "GET", "/health", "")
 	require.Contains(t, string(health.raw), `"degraded"`)
 	require.Contains(t, string(health.raw), `"unwell"`)
-	node.settled() // what was confirmed before is finished on what is left
-	require.Positive(t, node.told("the disk is low"))
+	node.AwaitDelivered() // what was confirmed before is finished on what is left
+	node.AwaitOutput("the disk is low")
 	admin := &person{t: t, url: "http://" + node.Admin}
 	admin.ask(200, "GET", "/readyz", "")
 	require.Contains(t, string(admin.ask(200, "GET", "/metrics", "").raw), `holon_disk_low{module="order"} 1`)
@@ -130,9 +128,9 @@ func lowDisk(t *testing.T) {
 	fill.remove()
 	crowd.awaitOrders(100)
 	crowd.leave()
-	require.Eventually(t, func() bool { return node.told("the disk has space again") == node.told("the disk is low") }, 10*time.Second,
+	require.Eventually(t, func() bool { return node.CountSoFar("the disk has space again") == node.CountSoFar("the disk is low") }, 10*time.Second,
 		10*time.Millisecond, "each module says so by itself")
-	require.LessOrEqual(t, node.told("the disk is low"), 3, "once a module")
+	require.LessOrEqual(t, node.CountSoFar("the disk is low"), 3, "once a module")
 	crowd.requireExact(node)
 }
 
@@ -151,14 +149,14 @@ func fullDisk(t *testing.T) {
 		fill.remove()
 	}
 	crowd.awaitOrders(100)
-	require.Less(t, strings.Count(node.output.String(), "\n"), 100, "an operator can read it: %s", node.output)
+	require.Less(t, node.CountSoFar("\n"), 100, "an operator can read it: %s", node)
 
 	fill.leave(0)
 	crowd.awaitRefusals(100)
-	node.kill() // and started again while the disk is full, which may work, if all its files are there
-	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr, "--admin-addr", "127.0.0.1:0")
+	node.Kill() // and started again while the disk is full, which may work, if all its files are there
+	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr)
 	fill.remove()
-	node.await()
+	node.AwaitStarted()
 	crowd.awaitOrders(100)
 	crowd.leave()
 	crowd.requireExact(node)
@@ -183,8 +181,9 @@ func subscribersDisk(t *testing.T) {
 	fill.remove()
 	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 0`)
 	crowd.requireExact(node)
-	require.LessOrEqual(t, node.told("a subscriber accepts no events"), 1, "once a minute at most: %s", node.output)
-	require.Equal(t, node.told("a subscriber accepts no events"), node.told("a subscriber accepts events again"))
+	outages := node.CountSoFar("a subscriber accepts no events")
+	require.LessOrEqual(t, outages, 1, "once a minute at most: %s", node)
+	require.Equal(t, outages, node.AwaitCount("a subscriber accepts events again", outages))
 }
 
 // awaitMetric waits until /metrics has a line.

@@ -64,7 +64,7 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "was not draining")
-	s.order.settled()
+	s.order.AwaitDelivered()
 	require.Len(t, ada.exact(id), 1)
 	verb(exit.OK, "health", "--node", "order")
 
@@ -77,7 +77,7 @@ func TestDrain(t *testing.T) {
 
 	stopped := verb(exit.OK, "drain", "order", "--exit")
 	require.Contains(t, stopped, "node order has stopped")
-	require.Equal(t, exit.OK, s.order.wait())
+	require.Equal(t, exit.OK, s.order.Wait())
 	require.Regexp(t, `order +- +nobody`, verb(exit.OK, "services", "--node", "g"))
 	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the answer would be 503")
 	require.Eventually(t, func() bool { // the second is what it is on a machine that is slow: it was not seen to drain
@@ -102,26 +102,25 @@ func TestNodesOfOtherFolders(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	far := launch(t, t.TempDir(), "--name", "far", "-m", "registry", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
-	far.await()
+	far := start(t, t.TempDir(), "--name", "far", "-m", "registry", "--join", s.gossip())
 	seen := func() bool {
 		return strings.Contains(verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is ready")
 	}
 	require.Eventually(t, seen, 10*time.Second, 10*time.Millisecond)
 	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far"), "registry   goes on with g")
-	require.Contains(t, verbIn(t, far.dir, exit.Failed, "health"), "draining")
+	require.Contains(t, verbIn(t, far.Dir, exit.Failed, "health"), "draining")
 	require.Contains(t, verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is DRAINING")
 	require.Contains(t, verbIn(t, s.dir, exit.OK, "undrain", "far"), "node far is back in service")
-	verbIn(t, far.dir, exit.OK, "health")
+	verbIn(t, far.Dir, exit.OK, "health")
 	require.Contains(t, verbIn(t, t.TempDir(), exit.Failed, "drain", "far", "--admin", s.gateway.Admin), "need the token")
 
-	require.NoError(t, far.freeze())
+	require.NoError(t, far.Freeze())
 	whole := verbIn(t, s.dir, exit.OK, "describe", "--cluster")
-	require.NoError(t, far.cmd.Process.Signal(syscall.SIGCONT))
+	far.Signal(syscall.SIGCONT)
 	require.Regexp(t, `node far on 127.0.0.1:\d+ is ready and did not report its status\n  !! no answer on 127.0.0.1:\d+ within 3s`, whole)
 	require.Regexp(t, `node user .* is ready, up .*\n  user +ready since`, whole)
 
 	require.Eventually(t, seen, 30*time.Second, 10*time.Millisecond, "it may have been taken for dead")
 	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far", "--exit"), "node far has stopped")
-	require.Equal(t, exit.OK, far.wait())
+	require.Equal(t, exit.OK, far.Wait())
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -328,8 +327,7 @@ func TestWaitingEvents(t *testing.T) {
 	require.Empty(t, l.Next)
 	require.Equal(t, "nothing to retry: no matching delivery is retrying or parked\n", holon(t, "events", "retry", "--all", "--data-dir", dir))
 	require.Equal(t, "1 delivery is dropped\n", holon(t, "events", "drop", l.Items[0].ID, "--data-dir", dir))
-	require.NoError(t, alone.cmd.Process.Signal(syscall.SIGTERM))
-	require.Zero(t, alone.wait(), alone.output)
+	alone.Stop()
 
 	whole := start(t, dir)
 	require.Eventually(t, func() bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -43,7 +44,7 @@ func TestFolderOfSomebodyElse(t *testing.T) {
 	_ = folder("half/nodes", 0o755, 0)
 	once := folder("once", 0o755, 0) // by root, and then given away but for one file
 	root := start(t, once, "-m", "user")
-	root.stop()
+	root.Stop()
 	require.NoError(t, filepath.WalkDir(once, func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Chown(path, 65532, 65532))
 	}))
@@ -57,7 +58,7 @@ func TestFolderOfSomebodyElse(t *testing.T) {
 		{hidden + "/new", hidden + " belongs to user 0", "use another --data-dir, in a folder that this user may enter"},
 	} {
 		c := exec.CommandContext(t.Context(), dir+"/holon", "run", "--config", "none", "--data-dir", row.data)
-		c.Env, c.Dir = cleanEnv(), dir
+		c.Env, c.Dir = nodetest.CleanEnv(), dir
 		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65532, Gid: 65532}}
 		out, _ := c.CombinedOutput()
 		require.Equal(t, exit.Config, c.ProcessState.ExitCode(), "%s", out)

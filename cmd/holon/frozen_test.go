@@ -49,15 +49,14 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	ada := &person{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	old.settled()
+	old.AwaitDelivered()
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	holon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
 
-	require.NoError(t, old.freeze())
+	require.NoError(t, old.Freeze())
 	woken := time.Now().Add(frozen)
 	holon(t, "restore", "--from", to, "--data-dir", restored)
-	second := launch(t, restored, "--name", "second", "-m", module, "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
-	second.await()
+	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossip())
 	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
 		var seen admin.MemberList
 		require.NoError(t, admin.Target{Name: "g", Admin: s.gateway.Admin}.Look(t.Context(), "/members", &seen))
@@ -70,17 +69,16 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	<-time.After(time.Until(woken) - busy)
 	answered, leave := placeOrders(t, []*person{ada}, clients)
 	<-time.After(time.Until(woken))
-	require.NoError(t, old.cmd.Process.Signal(syscall.SIGCONT))
-	require.Equal(t, exit.Taken, old.wait(), "%s", old.output)
-	require.Contains(t, old.output.String(), "node second at "+second.nodeAddr()+" now runs module "+module)
-	require.Contains(t, old.output.String(), "events that may be missing there are listed in "+s.dir)
-	require.NotContains(t, old.output.String(), "panic")
+	old.Signal(syscall.SIGCONT)
+	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
+	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
+	old.RequireNoOutput("panic")
 	was := countOf(answered)
 	require.Eventually(t, func() bool { return countOf(answered) > was+50 }, 10*time.Second, 10*time.Millisecond)
 	leave()
 	for _, p := range []*process{s.order, s.user, second} {
 		if p != old {
-			p.settled()
+			p.AwaitDelivered()
 		}
 	}
 	there := ada.exact(id)
@@ -107,33 +105,32 @@ func TestFrozenNodeMeetsItsCopy(t *testing.T) {
 
 func meetCopy(t *testing.T) {
 	s := &split{t: t, dir: t.TempDir()}
-	s.gateway = launch(t, s.dir, "--name", "g", "-m", "gateway,registry", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	s.gateway.await()
+	s.gateway = start(t, s.dir, "--name", "g", "-m", "gateway,registry")
 	s.user = s.launch("user")
-	s.user.await()
+	s.user.AwaitStarted()
 	run := func(dir string) *process {
-		p := launch(t, dir, "--name", "order", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
+		p := launch(t, dir, "--name", "order", "-m", "order", "--join", s.gossip())
 		p.URL = s.gateway.URL
 		return p
 	}
 	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	old := run(first)
-	old.await()
+	old.AwaitStarted()
 	ada := &person{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")
 	answered, leave := placeOrders(t, []*person{ada}, 8)
 	require.Eventually(t, func() bool { return countOf(answered) > 50 }, 10*time.Second, 10*time.Millisecond)
 
-	require.NoError(t, old.freeze())
+	require.NoError(t, old.Freeze())
 	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
 	heir := run(second)
-	heir.await()
-	require.NoError(t, old.cmd.Process.Signal(syscall.SIGCONT))
-	require.Equal(t, exit.Taken, old.wait(), "%s", old.output)
+	heir.AwaitStarted()
+	old.Signal(syscall.SIGCONT)
+	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
 	was := countOf(answered)
 	require.Eventually(t, func() bool { return countOf(answered) > was+50 }, 10*time.Second, 10*time.Millisecond)
 	leave()
-	heir.settled()
+	heir.AwaitDelivered()
 	there := make(map[string]bool)
 	for _, o := range ada.allOrders() {
 		there[o.ID] = true

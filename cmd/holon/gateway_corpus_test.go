@@ -76,8 +76,7 @@ func TestCorpusOfRequests(t *testing.T) {
 		text += "    - {name: r" + string(rune('0'+i)) + ", " + r.settings + ", upstreams: [{url: 'http://" + r.up.Addr().String() + "'}]}\n"
 	}
 	dir := t.TempDir()
-	node := launch(t, dir, "--config", configFile(t, dir, text), "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", configFile(t, dir, text))
 	ada := &person{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	names := make(map[string]bool)
@@ -100,7 +99,7 @@ func TestCorpusOfRequests(t *testing.T) {
 			require.LessOrEqual(t, r.broken, mayBreak)
 		})
 	}
-	require.NotContains(t, node.output.String(), "panic")
+	node.RequireNoOutput("panic")
 	t.Logf("%d cases on %d routes", len(names), len(all))
 }
 

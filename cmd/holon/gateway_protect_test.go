@@ -57,8 +57,7 @@ func gatewayTo(t *testing.T, more string, services ...*upstreamOf) *process {
 		text += "        - {url: '" + s.URL + "'}\n"
 	}
 	dir := t.TempDir()
-	node := launch(t, dir, "--config", configFile(t, dir, text), "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", configFile(t, dir, text))
 	return node
 }
 
@@ -283,8 +282,7 @@ func TestGreedyClient(t *testing.T) {
 	testenv.SkipIfRace(t)
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway: {rate_limits: [{name: orders, requests: 10, per: 1s, for: ['module:order']}]}")
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file)
 	people := make([]*person, 10)
 	for i := range people {
 		people[i] = &person{t: t, url: node.URL}

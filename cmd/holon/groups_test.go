@@ -156,9 +156,7 @@ func startReplicas(m *machine, prepare func(r replica, folder string) []string) 
 // calm fails where a replica has lost or refused another.
 func (f *five) calm() {
 	for _, p := range f.running {
-		if log := p.output.String(); strings.Contains(log, "node is gone") || strings.Contains(log, "refused a node") {
-			f.fail("%s has lost or refused a node", p.name)
-		}
+		p.RequireNoOutput("node is gone", "refused a node")
 	}
 }
 
@@ -200,8 +198,8 @@ func TestCertManagerUnderLoad(t *testing.T) {
 				for _, r := range theReplicas {
 					m.mount(filepath.Join(f.folders[r.name()], "certificate"), certificates[r.group].files)
 					m.mount(filepath.Join(f.folders[r.name()], "gossip-key"), map[string]string{"value": keys})
-					f.await(r.name(), "using the new bundle", 1)
-					f.await(r.name(), "using the new secrets setting=gossip.key_file", step+1)
+					f.running[r.name()].AwaitOutput("using the new bundle")
+					f.running[r.name()].AwaitCount("using the new secrets setting=gossip.key_file", step+1)
 					apart()
 				}
 			}
@@ -255,7 +253,7 @@ func TestGroupsUnderLoad(t *testing.T) {
 			expect(0, "until", bundle...)
 			for _, r := range theReplicas {
 				give(r, f.folders[r.name()])
-				f.await(r.name(), "using the new bundle", 1)
+				f.running[r.name()].AwaitOutput("using the new bundle")
 				apart()
 			}
 		})
@@ -270,7 +268,7 @@ func TestGroupsUnderLoad(t *testing.T) {
 			for _, r := range stay {
 				give(r, f.folders[r.name()])
 			}
-			f.await(stay[0].name(), "node is gone", 1)
+			f.running[stay[0].name()].AwaitOutput("node is gone")
 			for _, r := range stay {
 				f.sees(f.folders[r.name()], r.name(), stay[0].name(), stay[1].name(), stay[2].name())
 			}

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -105,7 +106,7 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 	remove := func(file string) { require.NoError(t, os.Remove(filepath.Join(dir, file))) }
 	restart := func(code int, args ...string) string {
 		c := exec.CommandContext(t.Context(), path, append(append([]string{"restart"}, args...), "--config", "none", "--data-dir", dir)...)
-		c.Env = cleanEnv()
+		c.Env = nodetest.CleanEnv()
 		out, _ := c.CombinedOutput() // the code tells
 		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
 		return string(out)
@@ -130,15 +131,15 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 
 	touch("slow")
 	touch("stuck")
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.Equal(t, exit.Failed, node.wait())
-	require.Contains(t, node.output.String(), "module other did not stop within 100ms: its Runner has not returned")
+	node.Signal(syscall.SIGTERM)
+	require.Equal(t, exit.Failed, node.Wait())
+	node.AwaitOutput("module other did not stop within 100ms: its Runner has not returned")
 	remove("slow")
 	remove("stuck")
 
 	node = startBinary(t, path, dir)
 	require.Equal(t, "start stop start stop start slow stop start", notes())
 	(&person{t: t, url: node.URL}).ask(200, "POST", "/other/", "")
-	require.Equal(t, 7, node.wait())
-	require.Contains(t, node.output.String(), "module other stopped the node with exit code 7")
+	require.Equal(t, 7, node.Wait())
+	node.AwaitOutput("module other stopped the node with exit code 7")
 }

@@ -94,6 +94,7 @@ var rules = []rule{
 	internal("readiness", "admin settings telemetry", "the admin API and the start read it, not the other way round"),
 	internal("chaos", "admin demo exit fleet inside program text", "it sees nodes from outside, as an operator does"),
 	internal("pulse", "admin text", "the map is computed from the view and the counts alone"),
+	internal("nodetest", "", "it runs any program and release, and nested modules import it"),
 	internal("procgroup", "", "dev and the fleet share it"),
 	internal("fleet", "admin exit procgroup program settings", "it runs nodes as processes, for demo and chaos alike"),
 	internal("meter", "admin", "it is computed from the trees of calls alone"),

@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/node"
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest/testenv"
@@ -30,7 +31,7 @@ const oneBook = `{"currency":"EUR","items":[{"sku":"book-1","quantity":1,"unit_p
 func holon(t *testing.T, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, append(args, "--config", "none")...)
-	c.Env = cleanEnv()
+	c.Env = nodetest.CleanEnv()
 	out, err := c.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)
@@ -57,10 +58,10 @@ func TestJourney(t *testing.T) {
 	require.Equal(t, "/orders/"+placed.field(t, "id"), path)
 	require.Equal(t, id, placed.field(t, "user_id"))
 	before := ada.ask(200, "GET", path, "")
-	node.settled()
+	node.AwaitDelivered()
 	profile := ada.ask(200, "GET", "/users/"+id, "")
 
-	node.kill()
+	node.Kill()
 	node = start(t, dir)
 	ada.url = node.URL
 	require.Equal(t, string(before.raw), string(ada.ask(200, "GET", path, "").raw), "the token and the order outlive the process")
@@ -77,8 +78,7 @@ func TestJourney(t *testing.T) {
 	require.Contains(t, ada.ask(409, "POST", path+"/cancel", "").field(t, "detail"), "the order is confirmed")
 
 	require.Contains(t, holon(t, "health", "--data-dir", dir), "node n1 is ready")
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.Zero(t, node.wait(), node.output)
+	node.Stop()
 }
 
 // TestSecondSignal holds that a stop that waits for a request is cut short by a second signal.
@@ -96,13 +96,13 @@ func TestSecondSignal(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return strings.Contains(string(ada.ask(200, "GET", "/metrics", "").raw), `holon_http_requests_in_flight{method="POST",route="/users"} 1`)
 	}, 5*time.Second, 5*time.Millisecond)
-	require.NoError(t, one.cmd.Process.Signal(syscall.SIGTERM))
-	require.Eventually(t, func() bool { return strings.Contains(one.output.String(), "a second signal stops at once") }, 5*time.Second, 5*time.Millisecond)
-	require.NoError(t, one.cmd.Process.Signal(syscall.SIGINT)) // passed on twice, as wrappers do: still one wish
+	one.Signal(syscall.SIGTERM)
+	one.AwaitOutput("a second signal stops at once")
+	one.Signal(syscall.SIGINT) // passed on twice, as wrappers do: still one wish
 	<-time.After(2 * node.OnceWithin)
-	require.NoError(t, one.cmd.Process.Signal(syscall.SIGINT))
-	require.Equal(t, exit.Failed, one.wait(), one.output)
-	require.Contains(t, one.output.String(), "stopped at once by a second signal")
+	one.Signal(syscall.SIGINT)
+	require.Equal(t, exit.Failed, one.Wait(), "%s", one)
+	one.AwaitOutput("stopped at once by a second signal")
 }
 
 // TestSignalWhileStarting holds that a start which waits can be given up.
@@ -111,7 +111,7 @@ func TestSignalWhileStarting(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	node.kill()
+	node.Kill()
 	other, err := sql.Open("sqlite", filepath.Join(dir, "user.db"))
 	require.NoError(t, err)
 	defer func() { _ = other.Close() }()
@@ -121,12 +121,11 @@ func TestSignalWhileStarting(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { _ = tx.Rollback() }()
 
-	node = launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-level", "debug")
-	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), `step="health port"`) }, 5*time.Second, time.Millisecond)
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.Zero(t, node.wait(), node.output)
-	require.Contains(t, node.output.String(), "start cancelled")
+	node = launch(t, dir, "--log-level", "debug")
+	node.AwaitOutput(`step="health port"`)
+	node.Signal(syscall.SIGTERM)
+	node.Stop()
+	node.AwaitOutput("start cancelled")
 }
 
 // TestSecondOpener holds that no two processes have one module's data, and that the second is told by whom.
@@ -135,11 +134,11 @@ func TestSecondOpener(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)
-	second := launch(t, dir, "--name", "n2", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Taken, second.wait())
-	require.Contains(t, second.output.String(), "node n1")
-	same := launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Taken, same.wait(), "the name is taken too")
+	second := launch(t, dir, "--name", "n2")
+	require.Equal(t, exit.Taken, second.Wait())
+	second.AwaitOutput("node n1")
+	same := launch(t, dir)
+	require.Equal(t, exit.Taken, same.Wait(), "the name is taken too")
 }
 
 // TestPorts holds that ports nobody asked for step aside and that those asked for do not.
@@ -148,13 +147,11 @@ func TestPorts(t *testing.T) {
 	t.Parallel()
 	one := start(t, t.TempDir())
 	taken := strings.TrimPrefix(one.URL, "http://")
-	asked := launch(t, t.TempDir(), "--http-addr", taken, "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Failed, asked.wait())
-	require.Contains(t, asked.output.String(), taken+" is in use (http.addr from flag --http-addr)")
-	first := launch(t, t.TempDir(), "--admin-addr", "127.0.0.1:0")
-	first.await()
-	second := launch(t, t.TempDir(), "--admin-addr", "127.0.0.1:0")
-	second.await()
+	asked := launch(t, t.TempDir(), "--http-addr", taken)
+	require.Equal(t, exit.Failed, asked.Wait())
+	asked.AwaitOutput(taken + " is in use (http.addr from flag --http-addr)")
+	defaultPort := nodetest.Program{Path: binary, Prepare: func(c *exec.Cmd) { nodetest.RemoveFlags(c, "--http-addr") }}
+	first, second := defaultPort.Start(t, t.TempDir()), defaultPort.Start(t, t.TempDir())
 	a, b := portOf(t, first.URL), portOf(t, second.URL)
 	require.NotEqual(t, a, b)
 	require.Zero(t, (a-b)%ports.PortStride, "ports step in strides: %d, %d", a, b)
@@ -180,13 +177,13 @@ func TestKeysOnDisk(t *testing.T) {
 	nobody := &person{t: t, url: alone.URL, token: "eyJhbGciOiJFZERTQSIsImtpZCI6IngifQ." +
 		base64.RawURLEncoding.EncodeToString([]byte(`{"iss":"`+user.Issuer+`"}`)) + ".AAAA"}
 	require.Equal(t, "no_keys", nobody.ask(503, "GET", "/orders", "").field(t, "code"))
-	alone.kill()
+	alone.Kill()
 
 	whole := start(t, dir)
 	ada := &person{t: t, url: whole.URL}
 	id := ada.register("ada@example.com")
 	ada.ask(200, "GET", "/users/"+id, "")
-	whole.kill()
+	whole.Kill()
 	alone = start(t, dir, "-m", "gateway")
 	ada.url = alone.URL
 	require.Equal(t, "module_unavailable", ada.ask(503, "GET", "/users/"+id, "").field(t, "code"))

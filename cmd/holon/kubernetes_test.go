@@ -44,7 +44,6 @@ func TestKubernetesExample(t *testing.T) {
 			args[i+1] = "127.0.0.1:0"
 		}
 	}
-	node := launch(t, dir, append(args[1:], "--admin-addr", "127.0.0.1:0")...)
-	node.await()
-	node.stop()
+	node := start(t, dir, append(args[1:], "--admin-addr", "127.0.0.1:0")...)
+	node.Stop()
 }

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,7 +26,7 @@ func TestLogLevelVerb(t *testing.T) {
 	require.Equal(t, "node n1 logs at warn\n", verb(0))
 	require.Regexp(t, `^node n1 logs at debug until \d\d:\d\d:\d\d, then at warn\n$`, verb(0, "debug", "--for", "10m"))
 	(&person{t: t, url: node.URL}).ask(200, "GET", "/health", "")
-	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), "request answered") }, 5*time.Second, 5*time.Millisecond)
+	node.AwaitOutput("request answered")
 	require.Equal(t, "node n1 logs at error\n", verb(0, "error"))
 	require.Contains(t, verb(exit.Usage, "loud"), `unknown log level "loud"`)
 	require.Contains(t, verb(exit.Usage, "--for", "1m"), "--for needs a LEVEL")

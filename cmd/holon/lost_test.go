@@ -24,16 +24,16 @@ func TestLostStore(t *testing.T) {
 	ada.register("ada@example.com")
 	to := filepath.Join(t.TempDir(), "backup")
 	holon(t, "backup", "--to", to, "--data-dir", dir)
-	node.stop()
+	node.Stop()
 	file := filepath.Join(dir, storage.FileOf("user"))
 	require.NoError(t, os.Remove(file))
 
 	refused := func(want ...string) {
 		t.Helper()
-		p := launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-		require.Equal(t, exit.Corrupt, p.wait())
+		p := launch(t, dir)
+		require.Equal(t, exit.Corrupt, p.Wait())
 		for _, w := range want {
-			require.Contains(t, p.output.String(), w)
+			p.AwaitOutput(w)
 		}
 	}
 	refused("user.db is missing", "holon restore --from "+to+" --replace", "holon run --new-store user")
@@ -44,17 +44,17 @@ func TestLostStore(t *testing.T) {
 	node = start(t, dir, "--new-store", "user")
 	bob := &person{t: t, url: node.URL}
 	bob.register("ada@example.com") // nobody has that address now
-	node.stop()
+	node.Stop()
 	node = start(t, dir) // it is remembered
-	node.stop()
+	node.Stop()
 
 	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`)
-	node.stop()
+	node.Stop()
 
-	p := launch(t, dir, "-m", "order", "--new-store", "user", "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Usage, p.wait())
-	require.Contains(t, p.output.String(), "this node runs order")
+	p := launch(t, dir, "-m", "order", "--new-store", "user")
+	require.Equal(t, exit.Usage, p.Wait())
+	p.AwaitOutput("this node runs order")
 }

@@ -15,6 +15,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -84,7 +85,7 @@ func (m *machine) invite(folder, modules string) (made command.NewTokenReply) {
 // verb runs a command in a folder until it ends by itself.
 func (m *machine) verb(folder string, args ...string) (output string, code int) {
 	c := exec.Command(binary, append(args, "--config", "none")...)
-	c.Dir, c.Env = folder, cleanEnv()
+	c.Dir, c.Env = folder, nodetest.CleanEnv()
 	stop := time.AfterFunc(30*time.Second, func() { _ = c.Process.Kill() })
 	defer stop.Stop()
 	out, _ := c.CombinedOutput() // the code says more

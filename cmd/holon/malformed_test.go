@@ -31,7 +31,7 @@ func TestMalformedRequests(t *testing.T) {
 	node := start(t, t.TempDir())
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
-	n := admin.Target{Name: node.name, Admin: node.Admin}
+	n := admin.Target{Name: node.Name, Admin: node.Admin}
 	addr := &person{t: t, url: "http://" + node.Admin}
 	routes := []string{"GET /users", "GET /users/1", "POST /users", "PATCH /users/1", "POST /sessions", "POST /orders", "GET /orders", "POST /orders/1/cancel",
 		"GET /registry/services", "GET /openapi.json", "GET /docs", "GET /nowhere"}
@@ -71,8 +71,7 @@ func TestMalformedRequests(t *testing.T) {
 	heapAfter, goroutinesAfter := alive()
 	require.Less(t, heapAfter, heap+1<<20, "%v", statuses)
 	require.LessOrEqual(t, goroutinesAfter, goroutines+10)
-	require.NotContains(t, node.output.String(), "panic")
-	require.NotContains(t, node.output.String(), " ERR ")
+	node.RequireNoOutput("panic", " ERR ")
 	ada.ask(201, "POST", "/orders", oneBook)
 	t.Logf("answers by status: %v; alive before %.1f MB, after %.1f MB", statuses, heap/1e6, heapAfter/1e6)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -23,7 +24,7 @@ type agent struct {
 func newAgent(t *testing.T, args ...string) *agent {
 	t.Helper()
 	a := &agent{t: t, command: exec.CommandContext(t.Context(), binary, append([]string{"mcp", "--config", "none"}, args...)...)}
-	a.command.Env, a.command.Dir = cleanEnv(), t.TempDir()
+	a.command.Env, a.command.Dir = nodetest.CleanEnv(), t.TempDir()
 	client := mcp.NewClient(&mcp.Implementation{Name: "test", Version: "1"}, nil)
 	var err error
 	a.session, err = client.Connect(t.Context(), &mcp.CommandTransport{Command: a.command}, nil)
@@ -65,7 +66,7 @@ func TestAgentLooks(t *testing.T) {
 	client.ask(201, "POST", "/orders", oneBook)
 	stranger := &person{t: t, url: node.URL, token: "wrong"}
 	stranger.ask(401, "GET", "/orders", "")
-	node.settled()
+	node.AwaitDelivered()
 
 	a := newAgent(t, "--data-dir", dir)
 	defer a.leave()
@@ -117,7 +118,7 @@ func TestAgentLooks(t *testing.T) {
 		require.True(t, failed, out)
 		require.Contains(t, out, want)
 	}
-	node.stop()
+	node.Stop()
 	out, failed := a.call("map", nil)
 	require.True(t, failed)
 	require.Contains(t, out, "→ start one with: holon run", "the session outlives the node")

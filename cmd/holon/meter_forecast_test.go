@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +12,7 @@ import (
 
 	"holon/cmd/holon/testdata/shapes"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -74,19 +73,13 @@ func compareForecast(t *testing.T, before, after admin.Meter) int {
 // splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
 func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
 	t.Helper()
-	chaos := launchWith(t, "", func(c *exec.Cmd) {
-		c.Path, c.Args = path, []string{path, "chaos", "--faults", "none", "--rtt", rtt.String(), "--",
-			"sh", "-c", `echo "split at $CHAOS_URL in $HOLON_DATA_DIR"; exec sleep 600`}
-	})
+	chaos := spawn(t, nodetest.Program{Path: path}.Command("chaos", "--faults", "none", "--rtt", rtt.String(), "--",
+		"sh", "-c", `echo "split at $CHAOS_URL in $HOLON_DATA_DIR"; exec sleep 600`))
 	t.Cleanup(func() {
-		require.NoError(t, chaos.cmd.Process.Signal(os.Interrupt))
-		chaos.wait()
+		chaos.Signal(os.Interrupt)
+		chaos.Wait()
 	})
-	var found []string
-	require.Eventually(t, func() bool {
-		found = regexp.MustCompile(`split at (http\S+) in (.+)\n`).FindStringSubmatch(chaos.output.String())
-		return found != nil
-	}, time.Minute, 10*time.Millisecond, "%s", chaos.output)
+	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
 	nodes, err := admin.RecordedNodes(tested, found[2])
 	require.NoError(t, err)
 	return found[1], nodes[0].Admin

@@ -11,6 +11,7 @@ import (
 	"holon/cmd/holon/testdata/shapes"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -47,7 +48,7 @@ func TestMeter(t *testing.T) {
 	verb := func(code int, args ...string) string {
 		t.Helper()
 		c := exec.CommandContext(t.Context(), path, append([]string{"meter", "--config", "none", "--admin", asked.Admin}, args...)...)
-		c.Env = cleanEnv()
+		c.Env = nodetest.CleanEnv()
 		out, _ := c.CombinedOutput()
 		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
 		return string(out)

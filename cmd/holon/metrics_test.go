@@ -68,7 +68,7 @@ func TestIdleNodeHasFewSeries(t *testing.T) {
 	for name, nodes := range placements {
 		for _, n := range nodes {
 			count := len(n.series())
-			t.Logf("%s, %s: %d series", name, n.name, count)
+			t.Logf("%s, %s: %d series", name, n.Name, count)
 			require.Less(t, count, 400, "%s:\n%s", name, n.metrics())
 			// user writes its signing keys when it starts.
 			require.NotRegexp(t, `holon_storage_\w+_bucket{module="order"`, n.metrics(), "%s: each further module with data would add 40 series", name)
@@ -115,7 +115,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	ada.ask(404, "GET", "/orders/"+id, "")
 	ada.ask(404, "GET", "/nothing", "")
 	for _, n := range nodes {
-		n.settled()
+		n.AwaitDelivered()
 	}
 	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-e785c80.txt"))
 	require.NoError(t, err)
@@ -156,10 +156,8 @@ func TestMetricsOfTheNode(t *testing.T) {
 		return b
 	}
 	first := issue(time.Hour)
-	n := launchWith(t, dir, func(c *exec.Cmd) {
-		c.Env = append(c.Env, "HOLON_USER_HASHES=3", "HOLON_GATEWAY_MAX_CONNECTIONS=70", "HOLON_GATEWAY_SHED=all")
-	}, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--bundle", bundle, "--delivery-max-backlog", "2000")
-	n.await()
+	n := startWithEnv(t, []string{"HOLON_USER_HASHES=3", "HOLON_GATEWAY_MAX_CONNECTIONS=70", "HOLON_GATEWAY_SHED=all"}, dir,
+		"--bundle", bundle, "--delivery-max-backlog", "2000")
 	(&person{t: t, url: n.URL}).register("ada@example.com")
 
 	got := n.series()

@@ -45,7 +45,7 @@ func TestMiddleware(t *testing.T) {
 				owner = gateway
 			} else {
 				gateway = startBinary(t, path, dir, "-m", "gateway,user")
-				owner = startBinary(t, path, dir, "--name", "n2", "-m", "calc,pages", "--join", gateway.gossip())
+				owner = startBinary(t, path, dir, "--name", "n2", "-m", "calc,pages", "--join", gateway.GossipAddr())
 			}
 			ada := &person{t: t, url: gateway.URL}
 			require.Eventually(t, func() bool {
@@ -65,11 +65,10 @@ func TestMiddleware(t *testing.T) {
 			require.Equal(t, "1", limited.header.Get("Retry-After"))
 
 			ada.ask(201, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
-			require.Eventually(t, func() bool { return strings.Contains(owner.output.String(), "welcomed") }, time.Minute, 20*time.Millisecond)
-			log := owner.output.String()
-			require.Equal(t, 4, strings.Count(log, "method=calc.add caller=gateway"), log)
-			require.NotContains(t, log, "not yet", "Retry has kept the failure from the relay")
-			require.NotContains(t, log+gateway.output.String(), "ERR")
+			require.NotContains(t, owner.AwaitOutput("welcomed"), "not yet", "Retry has kept the failure from the relay")
+			require.Equal(t, 4, owner.AwaitCount("method=calc.add caller=gateway", 4), "%s", owner)
+			owner.RequireNoOutput("ERR")
+			gateway.RequireNoOutput("ERR")
 		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
@@ -96,7 +96,7 @@ func TestShippedQueries(t *testing.T) {
 	drained := m.nodes[len(m.nodes)-1]
 	probe := &person{t: t, url: "http://" + drained.Admin}
 	probe.ask(200, "GET", "/readyz", "")
-	runBinary(t, program, "drain", drained.name, "--data-dir", m.dir)
+	runBinary(t, program, "drain", drained.Name, "--data-dir", m.dir)
 	probe.ask(503, "GET", "/readyz", "")
 	m.await(`count by (instance) (ALERTS{alertname="HolonNodeNotReady",instance="gateway-2"})`, "instance=gateway-2 1")
 
@@ -118,13 +118,11 @@ func TestShippedQueries(t *testing.T) {
 
 func (m *monitored) start(name, modules string, env ...string) *process {
 	m.t.Helper()
-	args := []string{"--name", name, "-m", modules, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0",
-		"--database", m.database, "--database-connections", "4", "--delivery-retry", "1s"}
+	args := []string{"--name", name, "-m", modules, "--database", m.database, "--database-connections", "4", "--delivery-retry", "1s"}
 	if len(m.nodes) > 0 {
-		args = append(args, "--join", m.nodes[0].gossip())
+		args = append(args, "--join", m.nodes[0].GossipAddr())
 	}
-	n := launchWith(m.t, m.dir, func(c *exec.Cmd) { c.Path, c.Args[0], c.Env = m.program, m.program, append(c.Env, env...) }, args...)
-	n.await()
+	n := startProgram(m.t, nodetest.Program{Path: m.program, Env: env}, m.dir, args...)
 	m.nodes = append(m.nodes, n)
 	return n
 }
@@ -184,7 +182,7 @@ func (m *monitored) scrape(bank string) {
 		}})
 	}
 	for _, n := range m.nodes {
-		add(n.name, n.Admin)
+		add(n.Name, n.Admin)
 	}
 	add("bank-1", bank)
 	list, err := json.Marshal(targets)

@@ -81,15 +81,15 @@ func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typ
 		var err error
 		switch fault {
 		case killSource:
-			source.kill()
+			source.Kill()
 		case killTarget:
-			target.kill()
+			target.Kill()
 		case killCommand:
-			typed.kill()
+			typed.Kill()
 		case cutSource:
-			err = o.lan.cut(source.name)
+			err = o.lan.cut(source.Name)
 		case cutTarget:
-			err = o.lan.cut(target.name)
+			err = o.lan.cut(target.Name)
 		}
 		struck <- err
 	})
@@ -98,13 +98,13 @@ func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typ
 			happen()
 		}
 	})
-	typed = o.typeAt(o.all[0], "move", "order", "--to", target.name)
+	typed = o.typeAt(o.all[0], "move", "order", "--to", target.Name)
 	close(started)
 	select {
 	case err := <-struck:
 		require.NoError(o.t, err)
 	case <-time.After(30 * time.Second):
-		require.FailNow(o.t, "the move has not reached step "+step, "%s", typed.output)
+		require.FailNow(o.t, "the move has not reached step "+step, "%s", typed)
 	}
 	return typed
 }
@@ -132,10 +132,10 @@ func (o *ordeal) survive(fault moveFault, step string) {
 	case killSource, killTarget:
 		o.start(away)
 	case cutSource, cutTarget:
-		require.NoError(t, o.lan.mend(away.name))
+		require.NoError(t, o.lan.mend(away.Name))
 	case killCommand:
 	}
-	code := typed.wait()
+	code := typed.Wait()
 	home := o.agreed("order")
 	o.shop.awaitAnswers(moveRate() / 10)
 	o.shop.leave()
@@ -147,9 +147,9 @@ func (o *ordeal) survive(fault moveFault, step string) {
 		require.Same(t, target, home, "the move goes on without the command")
 	case fault == killCommand:
 	case code == 0:
-		require.Same(t, target, home, "%s", typed.output)
+		require.Same(t, target, home, "%s", typed)
 	default:
-		require.Contains(t, typed.output.String(), "→ ", "the command says how to go on")
+		typed.AwaitOutput("→ ") // the command says how to go on
 	}
 	if !stepBefore(step, "given") {
 		require.Same(t, target, home, "after the hand-over")
@@ -170,8 +170,8 @@ func (o *ordeal) requireWayOn(away, other *site) {
 		if len(running) == 0 && (m.Step == "whole" || m.Step == "given") {
 			require.Eventually(o.t, func() bool {
 				out, _ := o.said(other, "describe")
-				return strings.Contains(out, "holon move order --to "+other.name+" --force")
-			}, 20*time.Second, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.name, away.name)
+				return strings.Contains(out, "holon move order --to "+other.Name+" --force")
+			}, 20*time.Second, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.Name, away.Name)
 		}
 	}
 }

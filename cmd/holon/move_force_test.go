@@ -34,14 +34,14 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 		o.shop.open()
 		o.shop.awaitAnswers(moveRate() / 4)
 		typed := o.strike(row.fault, row.step, o.a, o.b)
-		force := "move order --to " + left.name + " --force"
-		require.Equal(t, 1, typed.wait(), "%s", typed.output)
-		require.Contains(t, typed.output.String(), force)
-		require.Contains(t, left.output.String(), force)
+		force := "move order --to " + left.Name + " --force"
+		require.Equal(t, 1, typed.Wait(), "%s", typed)
+		typed.AwaitOutput(force)
+		left.AwaitOutput(force)
 		o.requireWayOn(gone, left)
 
 		require.Contains(t, o.must(strings.Fields(force)...), "is lost")
-		require.Equal(t, []string{left.name}, o.running("order"))
+		require.Equal(t, []string{left.Name}, o.running("order"))
 		o.shop.awaitAnswers(200)
 		o.shop.requireKept(o.all[0].process, left.process)
 		t.Log(o.shop.summary())
@@ -62,20 +62,12 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 func (o *ordeal) comeBack(n *site) {
 	o.t.Helper()
 	o.launch(n)
-	exited := false
-	require.Eventually(o.t, func() bool {
-		select {
-		case <-n.done:
-			exited = true
-		default:
-		}
-		return exited || n.told("node ready") > 0
-	}, 30*time.Second, 20*time.Millisecond)
-	if exited {
-		require.Equal(o.t, exit.Taken, n.wait())
-		require.Contains(o.t, n.output.String(), "the same with -m gateway")
+	require.Eventually(o.t, func() bool { return n.Exited() || n.CountSoFar("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
+	if n.Exited() {
+		require.Equal(o.t, exit.Taken, n.Wait())
+		n.AwaitOutput("the same with -m gateway")
 		n.flags[slices.Index(n.flags, "-m")+1] = "gateway"
 		o.launch(n)
 	}
-	n.await()
+	n.AwaitStarted()
 }

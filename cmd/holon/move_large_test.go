@@ -42,7 +42,7 @@ func TestMoveOfAGigabyte(t *testing.T) {
 	})
 	for _, nodes := range [][2]*site{{a, b}, {b, a}} {
 		from, to := nodes[0], nodes[1]
-		file, err := os.Stat(filepath.Join(from.dir, "order.db"))
+		file, err := os.Stat(filepath.Join(from.Dir, "order.db"))
 		require.NoError(t, err)
 		s.agreed("order")
 		shop.open()
@@ -54,7 +54,7 @@ func TestMoveOfAGigabyte(t *testing.T) {
 		shop.leave()
 		source, target := peakMemory(t, from.process), peakMemory(t, to.process)
 		t.Logf("%d MiB moved from %s to %s in %.1f s: %s; peak memory of the source %d MiB, of the target %d MiB",
-			file.Size()>>20, from.name, to.name, took.Seconds(), shop.summary(), source>>20, target>>20)
+			file.Size()>>20, from.Name, to.Name, took.Seconds(), shop.summary(), source>>20, target>>20)
 		require.Less(t, max(source, target), memoryLimit)
 		shop.requireNone("failures", hasFailed)
 		shop.requireKept(s.processes()...)
@@ -68,8 +68,8 @@ func TestMoveOfAGigabyte(t *testing.T) {
 // inStore stops a node while do has the file of order open.
 func (s *sites) inStore(n *site, do func(*sql.DB)) {
 	s.t.Helper()
-	n.stop()
-	db, err := sql.Open("sqlite", filepath.Join(n.dir, "order.db"))
+	n.Stop()
+	db, err := sql.Open("sqlite", filepath.Join(n.Dir, "order.db"))
 	require.NoError(s.t, err)
 	defer db.Close()
 	do(db)
@@ -96,7 +96,7 @@ func hashOfFiller(t *testing.T, db *sql.DB) string {
 // peakMemory is the most resident memory that a process has had, in bytes.
 func peakMemory(t *testing.T, p *process) int {
 	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 	require.NoError(t, err)
 	peak := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
 	require.NotNil(t, peak, "%s", status)

@@ -5,7 +5,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/command"
+	"holon/cmd/internal/nodetest"
 	"holon/modules"
 )
 
@@ -25,8 +25,6 @@ type site struct {
 	binary string
 	flags  []string
 	net    *netns
-	// earlier has the logs of its earlier runs.
-	earlier string
 }
 
 // sites is a cluster in which modules move. Commands are typed at its first node, which is the only operator.
@@ -46,15 +44,7 @@ type sites struct {
 }
 
 func newSites(t *testing.T) *sites {
-	s := &sites{t: t, atStep: func(string, string) {}}
-	t.Cleanup(func() {
-		for _, n := range s.all {
-			if lines := strings.SplitAfter(n.earlier+n.output.String(), "\n"); t.Failed() {
-				t.Logf("the log of %s ends with:\n%s", n.name, strings.Join(lines[max(0, len(lines)-60):], ""))
-			}
-		}
-	})
-	return s
+	return &sites{t: t, atStep: func(string, string) {}}
 }
 
 // add starts a node of this release.
@@ -66,19 +56,17 @@ func (s *sites) add(name, runs string, flags ...string) *site {
 // addOf starts a node of a binary.
 func (s *sites) addOf(path, name, runs string, flags ...string) *site {
 	s.t.Helper()
-	n := &site{process: &process{name: name, dir: s.dataDir, output: &lockedBuffer{}}, binary: path, flags: append([]string{"--name", name, "-m", runs}, flags...)}
-	if n.dir == "" {
-		n.dir = s.t.TempDir()
+	n := &site{process: &process{Node: &nodetest.Node{Name: name, Dir: s.dataDir}}, binary: path, flags: append([]string{"--name", name, "-m", runs}, flags...)}
+	if n.Dir == "" {
+		n.Dir = s.t.TempDir()
 	}
-	if s.lan == nil {
-		n.flags = append(n.flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	} else {
+	if s.lan != nil {
 		var ip string
 		n.net, ip = s.lan.add(name)
 		n.flags = append(n.flags, "--http-addr", n.net.forward(s.t), "--admin-addr", n.net.forward(s.t), "--gossip-addr", ip+":7946", "--node-addr", ip+":7947")
 	}
 	if len(s.all) > 0 {
-		n.flags = append(n.flags, "--join", s.all[0].gossip())
+		n.flags = append(n.flags, "--join", s.all[0].GossipAddr())
 	}
 	if len(s.all) > 0 && s.dataDir == "" && !s.noTokens {
 		var made command.NewTokenReply
@@ -98,20 +86,19 @@ func (s *sites) addOf(path, name, runs string, flags ...string) *site {
 func (s *sites) start(n *site) {
 	s.t.Helper()
 	s.launch(n)
-	n.await()
+	n.AwaitStarted()
 }
 
 func (s *sites) launch(n *site) {
 	s.t.Helper()
-	name := n.name
+	name := n.Name
 	atStep := func(step string) {
 		s.mu.Lock()
 		call := s.atStep
 		s.mu.Unlock()
 		call(name, step)
 	}
-	n.earlier += n.output.String()
-	require.NoError(s.t, n.net.within(func() error { n.process = launchStepping(s.t, n.binary, n.dir, atStep, n.flags...); return nil }))
+	require.NoError(s.t, n.net.within(func() error { n.process = launchStepping(s.t, n.binary, n.Dir, atStep, n.flags...); return nil }))
 }
 
 func (s *sites) onStep(call func(node, step string)) {
@@ -128,17 +115,10 @@ func (s *sites) processes() (all []*process) {
 }
 
 // typeAt starts a command on the machine of a node, and does not wait for it.
-func (s *sites) typeAt(n *site, args ...string) *process {
+func (s *sites) typeAt(n *site, args ...string) (p *process) {
 	s.t.Helper()
-	p := &process{t: s.t, output: &lockedBuffer{}, done: make(chan struct{})}
-	p.cmd = exec.Command(steppingBinary(s.t), append(args, "--config", "none", "--data-dir", n.dir)...)
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Env = p.output, p.output, cleanEnv()
-	require.NoError(s.t, n.net.within(p.cmd.Start))
-	go func() {
-		defer close(p.done)
-		p.exitErr = p.cmd.Wait()
-	}()
-	s.t.Cleanup(p.kill)
+	c := nodetest.Program{Path: steppingBinary(s.t)}.Command(append(args, "--config", "none", "--data-dir", n.Dir)...)
+	require.NoError(s.t, n.net.within(func() error { p = spawn(s.t, c); return nil }))
 	return p
 }
 
@@ -147,11 +127,11 @@ func (s *sites) said(n *site, args ...string) (string, int) {
 	s.t.Helper()
 	p := s.typeAt(n, args...)
 	select {
-	case <-p.done:
+	case <-p.Done():
 	case <-time.After(5 * time.Minute):
-		require.FailNow(s.t, "the command does not end", "%v: %s", args, p.output)
+		require.FailNow(s.t, "the command does not end", "%v: %s", args, p)
 	}
-	return p.output.String(), p.cmd.ProcessState.ExitCode()
+	return p.FinalOutput(), p.Wait()
 }
 
 // must runs a command at the first node that has to succeed.
@@ -165,8 +145,8 @@ func (s *sites) must(args ...string) string {
 // move moves a module, and requires that it runs only there when the command has ended.
 func (s *sites) move(module string, to *site) {
 	s.t.Helper()
-	s.must("move", module, "--to", to.name)
-	require.Equal(s.t, []string{to.name}, s.running(module))
+	s.must("move", module, "--to", to.Name)
+	require.Equal(s.t, []string{to.Name}, s.running(module))
 }
 
 // status is empty for a node that is down.
@@ -179,7 +159,7 @@ func (n *site) status() (now admin.NodeStatus) {
 func (s *sites) running(module string) (names []string) {
 	for _, n := range s.all {
 		if slices.ContainsFunc(n.status().Modules, func(m admin.ModuleStatus) bool { return m.Name == module && m.State == modules.Ready }) {
-			names = append(names, n.name)
+			names = append(names, n.Name)
 		}
 	}
 	return names
@@ -198,7 +178,7 @@ func (s *sites) agreed(module string) *site {
 		}
 		return err == nil
 	}, time.Minute, 50*time.Millisecond, "%s", &why)
-	return s.all[slices.IndexFunc(s.all, func(n *site) bool { return n.name == running[0] })]
+	return s.all[slices.IndexFunc(s.all, func(n *site) bool { return n.Name == running[0] })]
 }
 
 func (s *sites) disagreement(module string, running []string) error {
@@ -207,23 +187,23 @@ func (s *sites) disagreement(module string, running []string) error {
 	}
 	for _, n := range s.all {
 		if moves := n.status().Moves; len(moves) > 0 {
-			return fmt.Errorf("%s is at step %s: %s", n.name, moves[0].Step, moves[0].Error)
+			return fmt.Errorf("%s is at step %s: %s", n.Name, moves[0].Step, moves[0].Error)
 		}
 		var seen admin.MemberList
 		if err := (admin.Target{Admin: n.Admin}).Look(s.t.Context(), "/members", &seen); err != nil {
 			return err
 		}
 		if len(seen.Nodes) != len(s.all) {
-			return fmt.Errorf("%s sees %d nodes", n.name, len(seen.Nodes))
+			return fmt.Errorf("%s sees %d nodes", n.Name, len(seen.Nodes))
 		}
 		for _, other := range seen.Nodes {
 			runs := slices.ContainsFunc(other.Modules, func(m admin.MemberModule) bool { return m.Name == module && m.State == "ready" })
 			if other.State != "ready" || runs != (other.Node == running[0]) {
-				return fmt.Errorf("%s sees %s as %s, with %v", n.name, other.Node, other.State, other.Modules)
+				return fmt.Errorf("%s sees %s as %s, with %v", n.Name, other.Node, other.State, other.Modules)
 			}
 		}
 		if slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node != running[0] }) {
-			return fmt.Errorf("%s sees the homes %v", n.name, seen.Homes)
+			return fmt.Errorf("%s sees the homes %v", n.Name, seen.Homes)
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func (s *sites) shuttle(shop *steadyShop, module string, a, b *site, times int) 
 func (s *sites) restart(nodes ...*site) {
 	s.t.Helper()
 	for _, n := range nodes {
-		n.stop()
+		n.Stop()
 	}
 	for _, n := range nodes {
 		s.start(n)
@@ -95,11 +95,11 @@ func TestMoveBehindAGateway(t *testing.T) {
 	s.shuttle(shop, "order", a, b, trips(20))
 	s.shuttle(shop, "user", a, b, trips(5))
 
-	service := &person{t: t, url: g.URL, token: leaseKey(t, a.dir)}
+	service := &person{t: t, url: g.URL, token: leaseKey(t, a.Dir)}
 	service.ask(200, "PUT", instancePath("shop", "one"), leaseOf("one", 600))
 	for _, to := range []*site{b, a} {
 		s.move("registry", to)
-		require.Contains(t, string(service.ask(200, "GET", "/registry/services/shop", "").raw), `"rack":"one"`, "the lease has moved to %s", to.name)
+		require.Contains(t, string(service.ask(200, "GET", "/registry/services/shop", "").raw), `"rack":"one"`, "the lease has moved to %s", to.Name)
 	}
 	s.moveTimers(&person{t: t, url: g.URL}, a, b)
 

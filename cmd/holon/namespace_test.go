@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/nodetest"
 )
 
 // machine is a network of its own: nothing else listens there, so that nodes get their usual ports. It is the thread of the
@@ -51,9 +52,7 @@ func onMachine(t *testing.T, test func(*machine)) {
 			t.Errorf("bring the loopback interface up: %v", err)
 			return
 		}
-		m := &machine{t: t, running: make(map[string]*process)}
-		defer m.end()
-		test(m)
+		test(&machine{t: t, running: make(map[string]*process)})
 	}()
 	<-done
 	if errors.Is(skipped, syscall.EPERM) && os.Getenv("CI") != "true" {
@@ -84,17 +83,11 @@ func loopbackUp() error {
 
 // run starts a node with its usual ports in a folder.
 func (m *machine) run(name, folder string, args ...string) {
-	p := &process{t: m.t, dir: filepath.Join(folder, "holon-data"), name: name, output: &lockedBuffer{}, done: make(chan struct{})}
-	p.cmd = exec.Command(cmp.Or(m.release, binary), append([]string{"run", "--config", "none", "--log-format", "text", "--name", name}, args...)...)
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir, p.cmd.Env = p.output, p.output, folder, append(cleanEnv(), m.env...)
-	if err := p.cmd.Start(); err != nil {
-		m.t.Errorf("start %s: %v", name, err)
-		runtime.Goexit()
-	}
-	go func() {
-		defer close(p.done)
-		p.exitErr = p.cmd.Wait()
-	}()
+	c := nodetest.Program{Path: cmp.Or(m.release, binary), Env: m.env}.
+		Command(append([]string{"run", "--config", "none", "--log-format", "text", "--name", name}, args...)...)
+	c.Dir = folder
+	p := spawn(m.t, c)
+	p.Name, p.Dir = name, filepath.Join(folder, "holon-data")
 	m.running[name] = p
 }
 
@@ -102,27 +95,14 @@ func (m *machine) run(name, folder string, args ...string) {
 func (m *machine) stop(name string, sig syscall.Signal) {
 	p := m.running[name]
 	delete(m.running, name)
-	_ = p.cmd.Process.Signal(sig) // it may have ended already, which is seen below
-	select {
-	case <-p.done:
-	case <-time.After(30 * time.Second):
-		m.fail("%s does not end: %s", name, p.output)
-	}
-}
-
-func (m *machine) end() {
-	for _, p := range m.running {
-		p.kill()
-	}
+	_ = p.Cmd.Process.Signal(sig) // it may have ended already, which is seen below
+	p.Wait()
 }
 
 // fail ends the test from a goroutine that is not its own.
 func (m *machine) fail(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	for name, p := range m.running {
-		text += fmt.Sprintf("\n%s: %s", name, p.output)
-	}
-	m.t.Error(text)
+	m.t.Helper()
+	m.t.Errorf(format, args...)
 	runtime.Goexit()
 }
 
@@ -145,7 +125,7 @@ func (m *machine) sees(folder, node string, want ...string) {
 	}
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 		c := exec.Command(binary, "members", "-o", "json", "--config", "none", "--node", node)
-		c.Dir, c.Env = folder, cleanEnv()
+		c.Dir, c.Env = folder, nodetest.CleanEnv()
 		if right(membersOf(folder, node)) && right(c.Output()) { // a process for every try would take most of a core
 			return
 		}

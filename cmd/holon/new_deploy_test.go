@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -38,7 +39,7 @@ func sourceOfHolon(t *testing.T) string {
 func typeIn(t *testing.T, dir string, env []string, args ...string) (string, int) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
-	c.Dir, c.Env = dir, append(cleanEnv(), env...)
+	c.Dir, c.Env = dir, append(nodetest.CleanEnv(), env...)
 	out, err := c.CombinedOutput()
 	require.NotNil(t, c.ProcessState, "%v", err)
 	return string(out), c.ProcessState.ExitCode()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -23,7 +24,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 	home := t.TempDir()
 	host := fmt.Sprintf("git%d.example.com", os.Getpid())
 	source := filepath.Join(home, "holon.git")
-	env := append(cleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GIT_CONFIG_COUNT=1",
+	env := append(nodetest.CleanEnv(), "GOPRIVATE="+host, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GIT_CONFIG_COUNT=1",
 		"GIT_CONFIG_KEY_0=url.file://"+home+"/.insteadOf", "GIT_CONFIG_VALUE_0=https://"+host+"/team/",
 		"GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@example.com", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@example.com")
 	in := func(dir string, args ...string) string {
@@ -55,14 +56,13 @@ func TestProgramOfItsOwn(t *testing.T) {
 	in(shop, "go", "test", "-vet=off", "./...") // vet would analyse all dependencies; make lint vets the patterns
 	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
 
-	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path = filepath.Join(shop, "shop") }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := startBinary(t, filepath.Join(shop, "shop"), t.TempDir())
 	client := &person{t: t, url: node.URL}
 	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
 		client.ask(201, "POST", path, `{"name":"first"}`)
 		require.Contains(t, string(client.ask(200, "GET", path, "").raw), `"name":"first"`)
 	}
-	node.stop()
+	node.Stop()
 
 	database := postgrestest.Database(t)
 	in(shop, "./shop", "db", "init", database)

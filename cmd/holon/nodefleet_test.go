@@ -13,6 +13,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	nodefleet "holon/cmd/internal/fleet"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -23,7 +24,7 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	var err error
-	o.Program, o.Env = tested, append(cleanEnv(), o.Env...)
+	o.Program, o.Env = tested, append(nodetest.CleanEnv(), o.Env...)
 	o.Placement, err = tested.Apart(apart)
 	require.NoError(t, err)
 	o.Settings, err = nodefleet.LoadSettings(tested, from)

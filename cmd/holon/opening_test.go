@@ -3,10 +3,7 @@ package main
 import (
 	"database/sql"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,7 +18,7 @@ func TestLongOpening(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
-	start(t, dir).stop()
+	start(t, dir).Stop()
 	path := filepath.Join(dir, "order.db")
 	db, err := sql.Open("sqlite", path)
 	require.NoError(t, err)
@@ -39,11 +36,8 @@ func TestLongOpening(t *testing.T) {
 	}
 	require.NoError(t, db.Close())
 
-	node := launch(t, dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	require.Eventually(t, func() bool {
-		return strings.Contains(node.output.String(), "storage of order, checking references")
-	},
-		20*time.Second, 10*time.Millisecond)
+	node := launch(t, dir)
+	node.AwaitOutput("storage of order, checking references")
 	recorded, err := admin.RecordedNodes(tested, dir)
 	require.NoError(t, err)
 	require.Len(t, recorded, 1)
@@ -56,13 +50,12 @@ func TestLongOpening(t *testing.T) {
 	require.Contains(t, verbIn(t, dir, exit.Failed, "health"), "checking references")
 	require.Contains(t, verbIn(t, dir, exit.Failed, "why-not-ready", "order"), "checking references")
 	require.Contains(t, verbIn(t, dir, exit.OK, "describe"), "checking references")
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-	require.Zero(t, node.wait(), node.output)
+	node.Stop()
 
 	db, err = sql.Open("sqlite", path)
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), `DROP TABLE many`)
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
-	start(t, dir).stop()
+	start(t, dir).Stop()
 }

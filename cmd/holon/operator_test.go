@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 )
 
 var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
@@ -104,15 +105,15 @@ func (o *operator) enter(code int, line string) string {
 		p := o.launch(strings.Fields(flags)...)
 		if code == exit.OK {
 			o.await(p)
-		} else {
-			require.Equal(o.t, code, p.wait(), "%s: %s", line, p.output)
+			return p.AwaitOutput("node ready")
 		}
-		return p.output.String()
+		require.Equal(o.t, code, p.Wait(), "%s: %s", line, p)
+		return p.FinalOutput()
 	}
 	defer o.hurry()()
 	out := o.sh.must(code, line)
 	if words := strings.Fields(line); slices.Contains(words, "drain") && slices.Contains(words, "--exit") {
-		require.Equal(o.t, exit.OK, o.nodes[words[2]].wait())
+		require.Equal(o.t, exit.OK, o.nodes[words[2]].Wait())
 	}
 	return out
 }
@@ -142,22 +143,17 @@ func (o *operator) launch(flags ...string) *process {
 		dir = flags[i+1]
 	}
 	if i := slices.Index(flags, "127.0.0.1:7946"); i >= 0 {
-		flags[i] = o.running()[0].gossip()
+		flags[i] = o.running()[0].GossipAddr()
 	}
-	return launchWith(o.t, dir, func(c *exec.Cmd) {
-		c.Path = filepath.Join(o.home, "bin", "holon")
-		c.Args[0] = c.Path
-		if o.prepare != nil {
-			o.prepare(c)
-		}
-	}, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...)
+	installed := nodetest.Program{Path: filepath.Join(o.home, "bin", "holon"), Prepare: o.prepare}
+	return &process{installed.Launch(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
 }
 
 // await waits for a node, and sends the customers to it if it is the gateway.
 func (o *operator) await(p *process) {
 	o.t.Helper()
-	p.await()
-	o.nodes[p.name] = p
+	p.AwaitStarted()
+	o.nodes[p.Name] = p
 	if p.runs("gateway") {
 		o.url.Store(&p.URL)
 	}
@@ -165,20 +161,18 @@ func (o *operator) await(p *process) {
 
 // runs reports whether the node was started with a module.
 func (p *process) runs(module string) bool {
-	i := slices.Index(p.cmd.Args, "-m")
-	return i < 0 || slices.Contains(strings.Split(p.cmd.Args[i+1], ","), module)
+	i := slices.Index(p.Cmd.Args, "-m")
+	return i < 0 || slices.Contains(strings.Split(p.Cmd.Args[i+1], ","), module)
 }
 
 // running are the nodes that have not ended, by name.
 func (o *operator) running() (nodes []*process) {
 	for _, p := range o.nodes {
-		select {
-		case <-p.done:
-		default:
+		if !p.Exited() {
 			nodes = append(nodes, p)
 		}
 	}
-	slices.SortFunc(nodes, func(a, b *process) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(nodes, func(a, b *process) int { return cmp.Compare(a.Name, b.Name) })
 	return nodes
 }
 
@@ -206,7 +200,7 @@ func (o *operator) requireSettled() {
 	o.t.Helper()
 	settled := func() {
 		for _, p := range o.running() {
-			p.settled()
+			p.AwaitDelivered()
 		}
 	}
 	settled()

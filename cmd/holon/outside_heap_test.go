@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -32,7 +31,7 @@ func TestOutsideTheHeap(t *testing.T) {
 	ada := &person{t: t, url: one.URL}
 	ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	one.stop()
+	one.Stop()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "order.db"))
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), `INSERT INTO orders WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT $1)
@@ -41,8 +40,7 @@ func TestOutsideTheHeap(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
 
-	one = launchWith(t, dir, func(c *exec.Cmd) { c.Env = append(c.Env, "GOMAXPROCS=64") }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	one.await()
+	one = startWithEnv(t, []string{"GOMAXPROCS=64"}, dir)
 	ada.url = one.URL
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}
 	var readers sync.WaitGroup
@@ -62,7 +60,7 @@ func TestOutsideTheHeap(t *testing.T) {
 // OutsideHeap is what is in memory of the process, less what Go counts to its own limit, in bytes.
 func (p *process) outsideHeap() int64 {
 	p.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 	require.NoError(p.t, err)
 	_, resident, _ := strings.Cut(string(status), "VmRSS:")
 	var kib int64
@@ -74,11 +72,11 @@ func (p *process) outsideHeap() int64 {
 // files is how many files the process has open, its sockets aside.
 func (p *process) files() int {
 	p.t.Helper()
-	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid))
+	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
 	require.NoError(p.t, err)
 	n := 0
 	for _, f := range open {
-		to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.cmd.Process.Pid, f.Name()))
+		to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.PID(), f.Name()))
 		if err == nil && strings.HasPrefix(to, "/") {
 			n++
 		}

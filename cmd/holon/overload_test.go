@@ -10,13 +10,11 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -37,7 +35,7 @@ func (t toll) worth() float64 { return float64(t.Answered) / t.CPU.Seconds() }
 // fire has clients in a process of their own ask a node. What it returns waits for what became of it.
 func (p *process) fire(t testing.TB, v volley, how func(*exec.Cmd)) func() toll {
 	t.Helper()
-	v.Node, v.Address = p.cmd.Process.Pid, strings.TrimPrefix(p.URL, "http://")
+	v.Node, v.Address = p.PID(), strings.TrimPrefix(p.URL, "http://")
 	in, err := json.Marshal(v)
 	require.NoError(t, err)
 	clients := exec.CommandContext(t.Context(), os.Args[0])
@@ -64,8 +62,8 @@ func TestOverload(t *testing.T) {
 		t.Skip("node and clients need a core each, and taskset to get it")
 	}
 	dir := t.TempDir()
-	node := launchWith(t, dir, onCore(0), "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := launchWith(t, dir, onCore(0))
+	node.AwaitStarted()
 	ada := &person{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	for _, kind := range []struct {
@@ -107,10 +105,9 @@ func TestRestartUnderOverload(t *testing.T) {
 	id := ada.register("ada@example.com")
 	over := s.gateway.fire(t, volley{Token: ada.token, User: id, Orders: 5, Clients: 200, For: 5 * time.Second}, func(*exec.Cmd) {})
 	for range 3 {
-		require.NoError(t, s.order.cmd.Process.Signal(syscall.SIGTERM))
-		require.Equal(t, exit.OK, s.order.wait(), "%s", s.order.output)
+		s.order.Stop()
 		s.order = s.launch("order")
-		s.order.await()
+		s.order.AwaitStarted()
 	}
 	all := over()
 	t.Logf("%d answered, %d refused, median %s", all.Answered, all.Refused, all.Median)

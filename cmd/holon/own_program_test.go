@@ -25,6 +25,7 @@ import (
 
 	"holon/cmd"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/telemetry"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
@@ -129,11 +130,7 @@ func blogBinary(t *testing.T) string {
 
 func startBlog(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
-	path := blogBinary(t)
-	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path, c.Args[0], c.Env = path, path, append(c.Env, env...) },
-		append(args, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-format", "json")...)
-	node.await()
-	return node
+	return startProgram(t, nodetest.Program{Path: blogBinary(t), Env: env}, t.TempDir(), append(args, "--log-format", "json")...)
 }
 
 func TestGlobals(t *testing.T) {
@@ -149,15 +146,15 @@ func TestGlobals(t *testing.T) {
 		c := startCollector(t)
 		node := startBlog(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL})
 		view(t, node)
-		node.command("restart", "pages")
+		node.Run("restart", "pages")
 		require.Contains(t, view(t, node), traceID)
 		metrics := string((&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/metrics", "").raw)
 		require.Contains(t, metrics, "\nblog_views_total 1\n", "it is the counter of the second run")
 		require.Contains(t, metrics, "\nholon_build_info{")
 		require.Equal(t, 1, strings.Count(metrics, "\ngo_goroutines "))
-		node.stop()
+		node.Stop()
 
-		out := node.output.String()
+		out := node.FinalOutput()
 		require.Contains(t, out, `"level":"INFO","msg":"page viewed","title":"holon run","trace_id":"`+traceID)
 		require.Contains(t, out, `"level":"INFO","msg":"fetched postgres://`)
 		require.Contains(t, out, `"names_taken":["holon_build_info"]`)
@@ -173,16 +170,16 @@ func TestGlobals(t *testing.T) {
 		require.Contains(t, view(t, node), traceID)
 		_, err := (&person{t: t, url: node.URL}).try("GET", "/pages/?fatal", "")
 		require.Error(t, err)
-		require.Equal(t, 1, node.wait())
-		require.Contains(t, node.output.String(), `"level":"ERROR","msg":"last words"`)
-		require.NotRegexp(t, "page viewed|fetched", node.output.String())
+		require.Equal(t, 1, node.Wait())
+		node.AwaitOutput(`"level":"ERROR","msg":"last words"`)
+		require.NotRegexp(t, "page viewed|fetched", node.FinalOutput())
 	})
 	t.Run("set by the program", func(t *testing.T) {
 		t.Parallel()
 		node := startBlog(t, []string{"BLOG_OWN_GLOBALS=1"})
 		require.Empty(t, view(t, node))
-		node.stop()
-		require.Contains(t, node.output.String(), `level=INFO msg="page viewed"`)
+		node.Stop()
+		node.AwaitOutput(`level=INFO msg="page viewed"`)
 	})
 }
 
@@ -194,10 +191,9 @@ func TestOwnCommands(t *testing.T) {
 	edge, path := startBlog(t, nil, "--modules", "gateway"), blogBinary(t)
 	var at admin.NodeStatus
 	require.NoError(t, admin.Target{Admin: edge.Admin}.Look(t.Context(), "/status", &at))
-	launchWith(t, edge.dir, func(c *exec.Cmd) { c.Path, c.Args[0] = path, path },
-		"--name", "n2", "--modules", "voice", "--admin-addr", "127.0.0.1:0", "--join", at.Addresses["gossip"]).await()
+	startBinary(t, path, edge.Dir, "--name", "n2", "--modules", "voice", "--join", at.Addresses["gossip"])
 
-	dir, here := t.TempDir(), []string{"--data-dir", edge.dir, "--node", "n1"}
+	dir, here := t.TempDir(), []string{"--data-dir", edge.Dir, "--node", "n1"}
 	for _, l := range []struct {
 		code int
 		args []string
@@ -222,7 +218,7 @@ func TestOwnCommands(t *testing.T) {
 		{0, []string{"man", "man1"}, ""},
 	} {
 		c := exec.CommandContext(t.Context(), path, l.args...)
-		c.Env, c.Dir = append(cleanEnv(), "HOLON_CONFIG=none"), dir
+		c.Env, c.Dir = append(nodetest.CleanEnv(), "HOLON_CONFIG=none"), dir
 		out, _ := c.CombinedOutput()
 		require.Equal(t, l.code, c.ProcessState.ExitCode(), "%v: %s", l.args, out)
 		require.Contains(t, string(out), l.says, l.args)
@@ -234,12 +230,12 @@ func TestOwnCommands(t *testing.T) {
 	}
 	require.Regexp(t, `(?s)blog voice say TEXT.*Everybody hears it.*who says it`, read(dir, "man1", "blog-voice-say.1"))
 	require.Contains(t, read(dir, "man1", "blog-run.1"), `blog run \-m gateway`)
-	audit := read(edge.dir, admin.NodesDir, "n1", telemetry.AuditFile)
+	audit := read(edge.Dir, admin.NodesDir, "n1", telemetry.AuditFile)
 	require.Regexp(t, `(?s)command done[^\n]*"voice.shout".*command failed[^\n]*"no_text".*wrong token[^\n]*"call"`, audit)
 	require.NotContains(t, audit, "hunter2")
 
 	// The node checks by itself what the command's client has checked.
-	node := admin.Target{Admin: edge.Admin, Token: read(edge.dir, admin.NodesDir, "n1", admin.TokenFile)}
+	node := admin.Target{Admin: edge.Admin, Token: read(edge.Dir, admin.NodesDir, "n1", admin.TokenFile)}
 	for method, reason := range map[string]string{"voice.whisper": "caller_not_allowed", "node.status": "no_such_method"} {
 		_, err := node.CallMethod(t.Context(), method, []byte{0xa0})
 		require.Equal(t, reason, status.From(err).Reason)

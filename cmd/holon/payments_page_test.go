@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -66,11 +67,8 @@ func TestPaymentsPage(t *testing.T) {
 	data := t.TempDir()
 	shop := func(line string) *process {
 		require.Equal(t, "./shop run\n", line)
-		node := launchWith(t, data, func(c *exec.Cmd) {
-			c.Path, c.Env = filepath.Join(home, "shop", "shop"), append(c.Env, "HOLON_PAYMENT_BANK=http://"+bank)
-		}, "--http-addr", addr, "--admin-addr", "127.0.0.1:0")
-		node.await()
-		return node
+		return startProgram(t, nodetest.Program{Path: filepath.Join(home, "shop", "shop"), Env: []string{"HOLON_PAYMENT_BANK=http://" + bank}},
+			data, "--http-addr", addr)
 	}
 	node := shop(blocks[1].commands[1].line)
 	addr = strings.TrimPrefix(node.URL, "http://")
@@ -83,12 +81,12 @@ func TestPaymentsPage(t *testing.T) {
 	}
 	knows(`"reserved":true,"captured":false`)
 	require.Equal(t, "kill -9 $(pidof shop)\n", blocks[3].commands[0].line)
-	node.kill()
+	node.Kill()
 	node = shop(blocks[3].commands[1].line)
 	knows(`"captured":true`)
 	for _, c := range blocks[4].commands {
 		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
 	}
 	sh.end()
-	node.stop()
+	node.Stop()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres/postgrestest"
@@ -22,31 +23,29 @@ func TestDatabaseOfAPlatform(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(database+"\r\n"), 0o600))
 	verb := func(args ...string) string {
 		c := exec.Command(binary, append(args, "--config", "none")...)
-		c.Env = append(cleanEnv(), "HOLON_DATABASE_FILE="+file)
+		c.Env = append(nodetest.CleanEnv(), "HOLON_DATABASE_FILE="+file)
 		out, err := c.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
 	run := func(env ...string) (*process, *person) {
-		p := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Env = append(c.Env, env...) },
-			"-m", "gateway,user", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-		p.await()
+		p := startWithEnv(t, env, t.TempDir(), "-m", "gateway,user")
 		return p, &person{t: t, url: p.URL}
 	}
 	const signIn = `{"email":"ada@example.com","password":"correct horse"}`
 	require.Contains(t, verb("db", "init"), "next: holon run\n")
 	p, ada := run("HOLON_DATABASE_FILE=" + file)
 	ada.register("ada@example.com")
-	require.Equal(t, "node n1 is ready\n", verb("health", "--data-dir", p.dir))
-	p.stop()
+	require.Equal(t, "node n1 is ready\n", verb("health", "--data-dir", p.Dir))
+	p.Stop()
 
 	p, ada = run("DATABASE_URL="+database, "HOLON_PLATFORM_VARIABLES=true")
 	ada.ask(201, "POST", "/sessions", signIn)
-	p.stop()
+	p.Stop()
 
 	p, ada = run("DATABASE_URL=" + database)
 	ada.ask(401, "POST", "/sessions", signIn)
-	require.FileExists(t, filepath.Join(p.dir, storage.FileOf("user")))
-	require.Contains(t, p.output.String(), "the variable DATABASE_URL is ignored")
-	require.NotContains(t, p.output.String(), database)
+	require.FileExists(t, filepath.Join(p.Dir, storage.FileOf("user")))
+	p.AwaitOutput("the variable DATABASE_URL is ignored")
+	p.RequireNoOutput(database)
 }

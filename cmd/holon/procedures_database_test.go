@@ -47,7 +47,7 @@ func TestRestoreDumpAsWritten(t *testing.T) {
 			_, printed, found := strings.Cut(o.enter(code, procedure(t, "backups.md", "Back up")[0][0]), "pg_dump ")
 			require.True(t, found, "holon backup prints no pg_dump")
 			dump := o.timed([]string{"pg_dump " + strings.TrimSpace(printed)})
-			if stop := during(o.nodes["shop"].stop); c.restored != "user" {
+			if stop := during(o.nodes["shop"].Stop); c.restored != "user" {
 				o.loss = loss{dump, stop}
 			}
 			if c.restored == both {
@@ -75,7 +75,7 @@ func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
 			o.run(flags)
 			o.open()
 			dump := o.timed(procedure(t, "backups.md", "Dump the database")[0])
-			if stop := during(o.nodes["restored"].stop); restored == "order" {
+			if stop := during(o.nodes["restored"].Stop); restored == "order" {
 				o.loss = loss{dump, stop}
 			}
 			o.restoreSchema(restored)
@@ -91,7 +91,7 @@ func TestRestoreDumpOnANewServer(t *testing.T) {
 	o := newOperator(t)
 	o.run("--name shop" + o.useDatabase(newDatabase(t), "order,user"))
 	o.open()
-	o.loss = loss{o.timed(procedure(t, "backups.md", "Dump the database")[0]), during(o.nodes["shop"].stop)}
+	o.loss = loss{o.timed(procedure(t, "backups.md", "Dump the database")[0]), during(o.nodes["shop"].Stop)}
 	database := o.useDatabase(newDatabase(t), "order,user")
 	o.follow(procedure(t, "backups.md", "Restore a dump")[0])
 	o.run("--name shop" + database)

@@ -95,12 +95,12 @@ func TestPointInTimeAsWritten(t *testing.T) {
 		sh.must(exit.OK, strings.ReplaceAll(line, "/backups", backups))
 	}
 	serve()
-	waiting.nodes["user"].stop()
+	waiting.nodes["user"].Stop()
 
 	target := time.Now()
 	serve()
 	waiting.more(50)
-	stopped.nodes["shop"].stop()
+	stopped.nodes["shop"].Stop()
 	words := strings.NewReplacer("/backups", backups, "TIME", target.UTC().Format("2006-01-02 15:04:05.000000+00"))
 	require.Equal(t, "pg_ctl stop", blocks[1][0])
 	lost := loss{period{target.Add(-time.Millisecond), target}, during(func() { sh.must(exit.OK, blocks[1][0]) })}

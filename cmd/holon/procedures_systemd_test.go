@@ -57,7 +57,7 @@ func TestSystemdAsWritten(t *testing.T) {
 			}
 			require.Contains(t, []string{"enable", "start", "restart", "stop", "reset-failed"}, verb)
 			if verb == "stop" || verb == "restart" {
-				lost.stop = during(o.nodes["shop"].stop)
+				lost.stop = during(o.nodes["shop"].Stop)
 			}
 			if slices.Contains([]string{"enable", "start", "restart"}, verb) {
 				o.run("--name shop")
@@ -72,7 +72,7 @@ func TestSystemdAsWritten(t *testing.T) {
 	o.loss = lost
 
 	o.serve()
-	o.nodes["shop"].kill()
+	o.nodes["shop"].Kill()
 	o.enter(exit.OK, "holon restore --from /var/lib/holon-backups/first --only order --dry-run")
 	o.enter(exit.OK, "holon backup --stopped --to /var/lib/holon-backups/stopped")
 	o.enter(exit.OK, "holon backup --move --to /var/lib/holon-backups/moved")

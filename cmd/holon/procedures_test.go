@@ -56,7 +56,7 @@ func TestMoveUndone(t *testing.T) {
 	o.run("--name shop")
 	o.open()
 	o.serve()
-	o.nodes["shop"].kill()
+	o.nodes["shop"].Kill()
 	o.enter(exit.OK, "holon backup --move --to /backups/all")
 	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "the same with -m gateway,registry\n")
 	o.enter(exit.OK, "mv holon-data/replaced-*/*.db* holon-data")
@@ -71,7 +71,7 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 	o.run("--name shop")
 	o.open()
 	o.serve()
-	o.nodes["shop"].kill()
+	o.nodes["shop"].Kill()
 	require.Contains(t, o.enter(exit.Failed, "holon backup --to /backups/monday"), "holon backup --stopped --to ")
 	o.follow(procedure(t, "backups.md", "Back up a stopped node")[0])
 
@@ -83,7 +83,7 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 	o.run("--name shop")
 	o.check()
 
-	o.nodes["shop"].stop()
+	o.nodes["shop"].Stop()
 	o.enter(exit.OK, "holon backup --stopped --to /backups/tuesday")
 	o.run("--name shop")
 	require.Regexp(t, `backup .* ago, in .*backups/tuesday`, o.enter(exit.OK, "holon describe"))
@@ -107,7 +107,7 @@ func TestRestoreAsWritten(t *testing.T) {
 			o.run("--name shop")
 			o.open()
 			backup := o.timed(procedure(t, "backups.md", "Back up")[0])
-			stop := during(o.nodes["shop"].stop)
+			stop := during(o.nodes["shop"].Stop)
 			if c.only != "user" {
 				o.loss = loss{backup, stop}
 			}
@@ -126,7 +126,7 @@ func TestRestoreBesideOtherNodes(t *testing.T) {
 	o.run("--name front -m gateway,registry,user")
 	o.run("--name order -m order" + joined)
 	o.open()
-	o.loss = loss{o.timed(procedure(t, "backups.md", "Back up")[0]), during(o.nodes["order"].stop)}
+	o.loss = loss{o.timed(procedure(t, "backups.md", "Back up")[0]), during(o.nodes["order"].Stop)}
 	require.Regexp(t, `user.orders has handled \d+ events of order`, o.follow(procedure(t, "backups.md", "Restore one module")[0]))
 	o.run("--name order -m order" + joined)
 	o.check()
@@ -138,7 +138,7 @@ func TestCompactAsWritten(t *testing.T) {
 	o.run("--name shop")
 	o.open()
 	o.serve()
-	o.nodes["shop"].stop()
+	o.nodes["shop"].Stop()
 	o.follow(procedure(t, "operations.md", "Data")[0])
 	o.run("--name shop")
 	o.check()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
@@ -36,8 +37,7 @@ func TestProgramOfOneModule(t *testing.T) {
 			path, err := exec.LookPath(name)
 			require.NoError(t, err)
 			dir := t.TempDir()
-			node := launchWith(t, dir, func(c *exec.Cmd) { c.Path, c.Args[0] = path, path }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-			node.await()
+			node := startBinary(t, path, dir)
 			if gateway {
 				require.Equal(t, "page /about", string((&person{t: t, url: node.URL}).ask(200, "GET", "/about", "").raw))
 			}
@@ -63,7 +63,7 @@ func TestProgramOfOneModule(t *testing.T) {
 			}
 			for _, l := range lines {
 				c := exec.CommandContext(t.Context(), path, append(l.args, "--config", "none", "--data-dir", dir)...)
-				c.Env, c.Dir = cleanEnv(), dir
+				c.Env, c.Dir = nodetest.CleanEnv(), dir
 				if l.code == 64 {
 					c.Args = append(c.Args[:1], l.args...)
 				}

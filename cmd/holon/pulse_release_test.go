@@ -3,7 +3,6 @@
 package main
 
 import (
-	"os/exec"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,8 +18,7 @@ func TestPulseOfTheFirstRelease(t *testing.T) {
 	first, dir := buildRelease(t, "47fb551"), t.TempDir()
 	t.Parallel()
 	node := start(t, dir, "-m", "gateway,registry")
-	old := launchWith(t, dir, func(c *exec.Cmd) { c.Path = first }, "--name", "old", "-m", "user", "--admin-addr", "127.0.0.1:0", "--join", node.gossip())
-	old.await()
+	startBinary(t, first, dir, "--name", "old", "-m", "user", "--join", node.GossipAddr())
 	now := node.awaits("the old node is not there", func(now admin.Pulse) bool { return rowIn(now, "old").State == "ready" && rowIn(now, "old").Why != "" })
 	require.Equal(t, "older release", rowIn(now, "old").Why)
 	require.Empty(t, now.Troubles)

@@ -22,7 +22,7 @@ import (
 func (p *process) pulse() admin.Pulse {
 	p.t.Helper()
 	var now admin.Pulse
-	require.NoError(p.t, admin.Target{Name: p.name, Admin: p.Admin}.Look(p.t.Context(), "/pulse", &now))
+	require.NoError(p.t, admin.Target{Name: p.Name, Admin: p.Admin}.Look(p.t.Context(), "/pulse", &now))
 	return now
 }
 
@@ -116,7 +116,7 @@ func TestPulseOfAKilledNode(t *testing.T) {
 	c.lossy = true
 	c.slow.Store(true)
 	s.gateway.awaits("no orders", func(now admin.Pulse) bool { return lineIn(now, "g/gateway", "order/order").PerSecond > 0 })
-	s.order.kill()
+	s.order.Kill()
 
 	now := s.gateway.awaits("nobody waits for order", func(now admin.Pulse) bool {
 		l := lineIn(now, "g/gateway", "order/order")
@@ -132,8 +132,7 @@ func TestPulseOfAKilledNode(t *testing.T) {
 		s.gateway.awaits("the backlog does not grow", func(now admin.Pulse) bool { return lineIn(now, "user/user", "order/order").Open == i+1 })
 	}
 
-	other := launch(t, s.dir, "--name", "another", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
-	other.await()
+	start(t, s.dir, "--name", "another", "-m", "order", "--join", s.gossip())
 	now = s.gateway.awaits("another node does not do its work", func(now admin.Pulse) bool {
 		l := lineIn(now, "g/gateway", "another/order")
 		return l.PerSecond > 0 && l.Waiting == 0 && l.Failed == 0 && len(now.Troubles) == 0 &&
@@ -203,7 +202,7 @@ func TestPulseFeeds(t *testing.T) {
 		require.Equal(t, "n1", now.Rows[0].ID)
 	}
 	node.pulse() // an operator still gets an answer
-	node.stop()
+	node.Stop()
 	for _, lines := range all {
 		for lines.Scan() {
 		}

@@ -24,10 +24,9 @@ func TestOwnPortsAreNoService(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway: {}")
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--health-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file, "--health-addr", "127.0.0.1:0")
 	var now admin.NodeStatus
-	require.NoError(t, admin.Target{Name: node.name, Admin: node.Admin}.Look(t.Context(), "/status", &now))
+	require.NoError(t, admin.Target{Name: node.Name, Admin: node.Admin}.Look(t.Context(), "/status", &now))
 	require.Len(t, now.Addresses, 5)
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
@@ -61,14 +60,13 @@ func TestOwnPortsAreNoService(t *testing.T) {
 
 	// Another node may have it as a service, and the node itself does not start like that.
 	configFile(t, dir, "gateway:\n  routes:\n"+routeTo("first", "/first/{rest...}", node.URL))
-	other := launch(t, t.TempDir(), "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	other.await()
+	other := start(t, t.TempDir(), "--config", file)
 	(&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "")
 	require.Contains(t, string((&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "").raw), "no route for /first/nothing")
-	node.stop()
-	again := launch(t, dir, "--config", file, "--http-addr", now.Addresses["http"], "--admin-addr", "127.0.0.1:0")
-	require.Equal(t, exit.Config, again.wait())
-	require.Contains(t, again.output.String(), "is the http port of this holon node itself")
+	node.Stop()
+	again := launch(t, dir, "--config", file, "--http-addr", now.Addresses["http"])
+	require.Equal(t, exit.Config, again.Wait())
+	again.AwaitOutput("is the http port of this holon node itself")
 }
 
 // TestRevokedKeysEndTheirStreams has one that watches with a key, one with a route's stream, and one without a key.
@@ -82,8 +80,7 @@ func TestRevokedKeysEndTheirStreams(t *testing.T) {
 	t.Cleanup(up.Close)
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file)
 	(&person{t: t, url: node.URL}).register("ada@example.com")
 	made := holon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "streams", "--scope", "registry:shop", "--scope", "service:tail", "--data-dir", dir)
 	key := apiKeys.FindString(made)
@@ -111,6 +108,6 @@ func TestRevokedKeysEndTheirStreams(t *testing.T) {
 	holon(t, "apikey", "revoke", strings.Split(key, "_")[1], "--data-dir", dir)
 	require.ElementsMatch(t, []string{"watch", "tail"}, []string{<-ended, <-ended})
 	require.Empty(t, ended)
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
+	node.Signal(syscall.SIGTERM)
 	require.Equal(t, "anybody", <-ended)
 }

@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -84,7 +84,7 @@ type shell struct {
 func openShell(t *testing.T, dir string, variables ...string) *shell {
 	t.Helper()
 	bash := exec.CommandContext(t.Context(), "bash")
-	bash.Env, bash.Dir = append(cleanEnv(), append(variables, "HOLON_CONFIG=none")...), dir
+	bash.Env, bash.Dir = append(nodetest.CleanEnv(), append(variables, "HOLON_CONFIG=none")...), dir
 	return startShell(t, bash)
 }
 
@@ -147,8 +147,7 @@ func TestReadme(t *testing.T) {
 	dir := t.TempDir()
 	node := start(t, dir, "--name", "laptop")
 	addr := strings.TrimPrefix(node.URL, "http://")
-	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), "Ctrl-C") }, 5*time.Second, time.Millisecond)
-	require.Contains(t, steady(strings.ReplaceAll(node.output.String(), dir, "./holon-data")), steady(readmeBanner(t)))
+	require.Contains(t, steady(strings.ReplaceAll(node.AwaitOutput("node ready"), dir, "./holon-data")), steady(readmeBanner(t)))
 
 	sh := openShell(t, checkout(t), "HOLON_DATA_DIR="+dir)
 	killed, split := false, false
@@ -157,13 +156,12 @@ func TestReadme(t *testing.T) {
 		case strings.HasPrefix(first, "kill -9 "):
 			killed = true
 			require.Empty(t, steady(sh.run(strings.ReplaceAll(strings.TrimSpace(first), "holon-data", dir))))
-			node.wait()
-			node = launch(t, dir, "--name", "laptop", "--http-addr", addr, "--admin-addr", "127.0.0.1:0")
-			node.await()
+			node.Wait()
+			node = start(t, dir, "--name", "laptop", "--http-addr", addr)
 			continue
 		case strings.HasPrefix(first, "./bin/holon run "):
 			split = true
-			node.stop()
+			node.Stop()
 			splitAsShown(t, dir, addr, block.commands)
 			continue
 		}
@@ -183,10 +181,9 @@ func splitAsShown(t *testing.T, dir, addr string, commands []shownCommand) {
 	for i, c := range commands {
 		line := strings.Replace(strings.TrimPrefix(c.line, "./bin/holon run "), "127.0.0.1:7946", gossip, 1)
 		args := append(strings.Fields(line), "--name", "n"+strconv.Itoa(i), "--admin-addr", "127.0.0.1:0", "--http-addr", addr)
-		node := launch(t, dir, args...)
-		node.await()
+		node := start(t, dir, args...)
 		if i == 0 {
-			gossip = node.gossip()
+			gossip = node.GossipAddr()
 		}
 	}
 }

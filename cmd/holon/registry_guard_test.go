@@ -4,7 +4,6 @@ package main
 
 import (
 	"maps"
-	"strings"
 	"testing"
 	"time"
 
@@ -44,8 +43,7 @@ func TestRegistryGuard(t *testing.T) {
 	<-time.After(window(0, time.Until(silent.Add(ttl*time.Second+5*time.Second))))
 	for i, p := range r.nodes {
 		require.Equal(t, map[string]int{"overdue": size}, states(i))
-		require.Contains(t, p.output.String(), "REGISTRY GUARD HOLDS")
-		require.Contains(t, p.output.String(), `ERR`)
+		p.AwaitOutput("REGISTRY GUARD HOLDS", `ERR`)
 	}
 
 	h = startLessees(t, r, size/3, ttl, 2*time.Second)
@@ -54,7 +52,7 @@ func TestRegistryGuard(t *testing.T) {
 		return
 	}
 	for _, p := range r.nodes {
-		require.Eventually(t, func() bool { return strings.Contains(p.output.String(), "registry guard has ended") }, 15*time.Second, 50*time.Millisecond)
+		p.AwaitOutput("registry guard has ended")
 	}
 	h.quit(false, h.all[:size/3]...)
 	stopped := time.Now()

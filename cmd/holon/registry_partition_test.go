@@ -80,7 +80,7 @@ func startCut(m *machine) *cut {
 	}
 	account := `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`
 	c.ask(0, 201, "POST", "/users", account)
-	holon(m.t, "user", "promote", "ada@example.com", "--data-dir", c.running["r0"].dir, "--node", "r0")
+	holon(m.t, "user", "promote", "ada@example.com", "--data-dir", c.running["r0"].Dir, "--node", "r0")
 	var session struct {
 		Token string `json:"access_token"`
 	}

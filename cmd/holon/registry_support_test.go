@@ -43,8 +43,7 @@ func startRegistries(t *testing.T, n int) *registries {
 func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *registries {
 	t.Helper()
 	r := &registries{t: t, dir: t.TempDir(), nodes: make([]*process, n), at: make([]atomic.Pointer[string], n), client: keepAlive(t), change: change}
-	r.user = launch(t, r.dir, "--name", "user", "-m", "user", "--admin-addr", "127.0.0.1:0")
-	r.user.await()
+	r.user = start(t, r.dir, "--name", "user", "-m", "user")
 	for i := range n {
 		r.start(i)
 	}
@@ -65,21 +64,21 @@ func keepAlive(t *testing.T) *http.Client {
 func (r *registries) start(i int) {
 	r.t.Helper()
 	r.nodes[i] = launchWith(r.t, r.dir, func(c *exec.Cmd) { r.change(i, c) }, "--name", fmt.Sprintf("r%d", i+1), "-m", "gateway,registry",
-		"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--join", r.gossip(r.user))
-	r.nodes[i].await()
+		"--join", r.user.GossipAddr())
+	r.nodes[i].AwaitStarted()
 	r.at[i].Store(&r.nodes[i].URL)
 }
 
 // kill is kill -9.
 func (r *registries) kill(i int) {
 	r.at[i].Store(new(string))
-	r.nodes[i].kill()
+	r.nodes[i].Kill()
 }
 
 func (r *registries) gossip(p *process) string {
 	r.t.Helper()
 	var now admin.NodeStatus
-	require.NoError(r.t, admin.Target{Name: p.name, Admin: p.Admin}.Look(r.t.Context(), "/status", &now))
+	require.NoError(r.t, admin.Target{Name: p.Name, Admin: p.Admin}.Look(r.t.Context(), "/status", &now))
 	return now.Addresses["gossip"]
 }
 

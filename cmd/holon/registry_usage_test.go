@@ -32,7 +32,7 @@ func (u spent) add(before spent) spent {
 
 // spentBy looks at a process that runs. What cannot be seen is 0.
 func spentBy(p *process) (u spent) {
-	proc := fmt.Sprintf("/proc/%d/", p.cmd.Process.Pid)
+	proc := fmt.Sprintf("/proc/%d/", p.PID())
 	raw, _ := os.ReadFile(proc + "stat")
 	_, behind, _ := strings.Cut(string(raw), ") ")
 	if f := strings.Fields(behind); len(f) > 13 {

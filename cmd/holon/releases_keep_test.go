@@ -51,7 +51,7 @@ func TestKeepRelease(t *testing.T) {
 	k, node := leaveBehind(t, old, dir)
 	release("backup", "--to", saved, "--data-dir", dir, "--config", "none")
 	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
-	node.kill()
+	node.Kill()
 	release("cluster", "bundle", "edge=gateway", "--ttl", "876000h", "--to", root, "--data-dir", dir, "--config", "none")
 
 	require.NoError(t, os.MkdirAll(folder, 0o755))
@@ -63,7 +63,7 @@ func TestKeepRelease(t *testing.T) {
 	release("db", "init", database)
 	k, node = leaveBehind(t, old, t.TempDir(), "--database", database)
 	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
-	node.kill()
+	node.Kill()
 	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
 	require.NoError(t, err)
 	dump = regexp.MustCompile(`(?m)^(--.*|\\.*|)\n`).ReplaceAll(dump, nil) // comments, and what only psql understands
@@ -90,8 +90,8 @@ func leaveBehind(t *testing.T, old, dir string, args ...string) (kept, *process)
 	second := bob.ask(201, "POST", "/orders", oneBook)
 	bob.ask(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
 	k.Planned = new(plan(t, ada, node))
-	node.settled()
-	release("drain", node.name, "--data-dir", dir, "--config", "none") // from here on events wait
+	node.AwaitDelivered()
+	release("drain", node.Name, "--data-dir", dir, "--config", "none") // from here on events wait
 	bob.ask(201, "POST", "/orders", oneBook)
 	bob.ask(201, "POST", "/orders", oneBook)
 	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/users", "").raw, &struct {

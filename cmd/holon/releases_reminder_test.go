@@ -74,7 +74,7 @@ func plan(t *testing.T, client *person, node *process) planned {
 	t.Helper()
 	client.remind("fired", time.Now())
 	client.remind("waiting", time.Now().AddDate(100, 0, 0))
-	node.command("schedules", "run", reminder.Sweep)
+	node.Run("schedules", "run", reminder.Sweep)
 	client.requireReminded("fired", reminder.Sweep)
 	require.Eventually(t, func() bool { return !node.planned().Schedules.Items[0].Ended.IsZero() }, 10*time.Second, 10*time.Millisecond)
 	return node.planned()
@@ -86,7 +86,7 @@ func (was planned) requireKept(t *testing.T, client *person, node *process, due 
 	due = append(due, "fired", reminder.Sweep)
 	client.requireReminded(due...)
 	require.Equal(t, was, node.planned())
-	node.command("events", "due", reminder.IsDue.Name, "waiting", "--now")
-	node.command("schedules", "run", reminder.Sweep)
+	node.Run("events", "due", reminder.IsDue.Name, "waiting", "--now")
+	node.Run("schedules", "run", reminder.Sweep)
 	client.requireReminded(append(due, "waiting", reminder.Sweep)...)
 }

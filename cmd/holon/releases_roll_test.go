@@ -48,7 +48,7 @@ func TestRollingUpgrade(t *testing.T) {
 		o.open()
 		backup := o.timed(upgrade[0])
 		o.follow(slices.Concat(upgrade[1], upgrade[2]))
-		o.loss = loss{backup, during(o.nodes["shop"].stop)}
+		o.loss = loss{backup, during(o.nodes["shop"].Stop)}
 		o.follow(back[0])
 		o.means(" /backups/monday", " backups/before-shop")
 		o.follow(procedure(t, "backups.md", "Restore")[0])

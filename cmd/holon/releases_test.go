@@ -115,13 +115,13 @@ func (k *kept) binary(t *testing.T) string {
 // so the proof is that it renews the certificate.
 func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
 	t.Helper()
-	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.gossip())
+	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.GossipAddr())
 	(&person{t: t, url: edge.URL, token: k.Key}).ask(200, "GET", "/orders", "")
 	text, err := os.ReadFile(bundle)
 	require.NoError(t, err)
 	old, err := trust.ParseBundle(text)
 	require.NoError(t, err)
-	renewed, err := old.Renew(t.Context(), new(net.Dialer).DialContext, node.gossip())
+	renewed, err := old.Renew(t.Context(), new(net.Dialer).DialContext, node.GossipAddr())
 	require.NoError(t, err)
 	require.Equal(t, old.Subject, renewed.Subject)
 }
@@ -129,7 +129,7 @@ func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
 // requireWhole holds a node to all that was answered, and to what follows from it once the events have had their effect.
 func (k *kept) requireWhole(t *testing.T, node *process) {
 	t.Helper()
-	node.settled()
+	node.AwaitDelivered()
 	ada := &person{t: t, url: node.URL}
 	ada.signIn("ada@example.com")
 	list := func(path string) (items []map[string]any) {

@@ -74,11 +74,11 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	t.Parallel()
 	ca, to := t.TempDir(), t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry", "--insecure-network")
-	seed := first.gossip()
+	seed := first.GossipAddr()
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "runs=registry", "down=registry", "--to", to)
 	var made command.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
-	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).stop()
+	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).Stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
 	issued, err := os.ReadFile(filepath.Join(ca, folder.AuthorityDir, credentials.IssuedFile))
 	require.NoError(t, err)
@@ -186,8 +186,8 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		change("rotate")
 		change("remove", "c", "--ttl", ttl.String())
 		change("remove", "d", "--ttl", ttl.String())
-		f.await("b", "certificate renewed", 1)
-		f.await("d", "node d was removed at", 1)
+		f.running["b"].AwaitOutput("certificate renewed")
+		f.running["d"].AwaitOutput("node d was removed at")
 		f.ask(f.web("a"), 201, "POST", "/orders", ada, oneBook)
 		if !testenv.Proving() {
 			return
@@ -196,7 +196,7 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		<-time.After(ttl + 15*time.Second)
 		f.sees(f.folders["a"], "a", "a", "b")
 		f.run("c", f.folders["c"], "-m", theyRun["c"], "--listen", "10.9.0.3", "--http-addr", f.web("c"))
-		f.await("c", "node c was removed at", 1) // it asks a, although it has no seed and sees only d
+		f.running["c"].AwaitOutput("node c was removed at") // it asks a, although it has no seed and sees only d
 		f.ask(f.web("c"), 503, "POST", "/orders", ada, oneBook)
 		f.ask(f.web("a"), 201, "POST", "/orders", ada, oneBook)
 		f.sees(f.folders["b"], "b", "a", "b")
@@ -211,20 +211,20 @@ func TestRemovalEndsTokens(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	ca := t.TempDir()
-	seed := start(t, ca, "--name", "first", "-m", "registry").gossip()
+	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()
 	create := func() string {
 		var made command.NewTokenReply
 		require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
 		return made.Token
 	}
 	old := create()
-	start(t, t.TempDir(), "--name", "lost", "-m", "registry", "--join", seed, "--token", old).stop()
+	start(t, t.TempDir(), "--name", "lost", "-m", "registry", "--join", seed, "--token", old).Stop()
 	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "lost"), "These tokens have ended")
 	fresh := create()
 	start(t, t.TempDir(), "--name", "new", "-m", "registry", "--join", seed, "--token", fresh)
 
 	patched := old[:strings.LastIndex(old, ".")] + fresh[strings.LastIndex(fresh, "."):]
-	back := launch(t, t.TempDir(), "--name", "back", "-m", "registry", "--admin-addr", "127.0.0.1:0", "--join", seed, "--token", patched)
-	require.Equal(t, exit.Config, back.wait())
-	require.Contains(t, back.output.String(), "the token ended at")
+	back := launch(t, t.TempDir(), "--name", "back", "-m", "registry", "--join", seed, "--token", patched)
+	require.Equal(t, exit.Config, back.Wait())
+	back.AwaitOutput("the token ended at")
 }

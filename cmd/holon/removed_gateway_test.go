@@ -29,7 +29,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	ada, to := &person{t: t, url: nodes[0].URL}, t.TempDir()
 	ada.register("ada@example.com")
 	cluster := func(args ...string) {
-		code, out := marketVerb(t, append([]string{"cluster", "--data-dir", nodes[0].dir}, args...)...)
+		code, out := marketVerb(t, append([]string{"cluster", "--data-dir", nodes[0].Dir}, args...)...)
 		require.Zero(t, code, out)
 	}
 	cluster("bundle", "--group", "edge=gateway", "--to", to)

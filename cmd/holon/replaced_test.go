@@ -24,8 +24,8 @@ func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
 	ada := &person{t: t, url: one.URL}
 	ada.register("ada@example.com")
 	id := ada.ask(201, "POST", "/orders", oneBook).field(t, "id")
-	one.settled()
-	one.stop()
+	one.AwaitDelivered()
+	one.Stop()
 
 	taken := &cluster.TakenError{
 		Module: "order",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -21,16 +20,13 @@ func TestRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
-	node := launchWith(t, dir, func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_GATEWAY_SLOW_REQUEST=1us") },
-		"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := startWithEnv(t, []string{"HOLON_GATEWAY_SLOW_REQUEST=1us"}, dir)
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
 	ada.ask(201, "POST", "/orders", oneBook, "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01")
 
-	alone := launch(t, dir, "-m", "gateway", "--name", "n2", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	alone.await()
+	alone := start(t, dir, "-m", "gateway", "--name", "n2")
 	lost := (&person{t: t, url: alone.URL, token: ada.token}).ask(503, "GET", "/orders?secret=1", "")
 
 	verb := func(code int, args ...string) string {

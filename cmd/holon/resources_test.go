@@ -22,9 +22,9 @@ func TestFewDescriptors(t *testing.T) {
 		c.Args = append([]string{"sh", "-c", `ulimit -n 300; exec "$0" "$@"`, c.Path}, c.Args[1:]...)
 		c.Path = "/bin/sh"
 	}
-	node := launchWith(t, t.TempDir(), limited, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
-	require.Contains(t, node.output.String(), "fewer connections than configured")
+	node := launchWith(t, t.TempDir(), limited)
+	node.AwaitStarted()
+	node.AwaitOutput("fewer connections than configured")
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
 
@@ -49,5 +49,5 @@ func TestFewDescriptors(t *testing.T) {
 	require.True(t, ada.once(fresh, "GET", "/orders", "", 200))
 	leave()
 	ada.ask(201, "POST", "/orders", oneBook)
-	require.NotContains(t, node.output.String(), "too many open files")
+	node.RequireNoOutput("too many open files")
 }

@@ -71,21 +71,21 @@ func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
 			}
 		}
 	})
-	token, err := os.ReadFile(filepath.Join(node.dir, admin.NodesDir, node.name, admin.TokenFile))
+	token, err := os.ReadFile(filepath.Join(node.Dir, admin.NodesDir, node.Name, admin.TokenFile))
 	require.NoError(t, err)
-	operator := admin.Target{Name: node.name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
+	operator := admin.Target{Name: node.Name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
 	var took []float64
 	for range 99 {
 		var r admin.Restarted
-		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node.output)
+		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
 		require.Empty(t, r.StopError)
 		took = append(took, r.TookMS)
 		s.awaitAnswers(4)
 	}
 	var last admin.Restarted
-	out := runBinary(t, binary, "restart", "order", node.name, "-o", "json", "--config", "none", "--data-dir", node.dir, "--node", nodes[0].name)
+	out := runBinary(t, binary, "restart", "order", node.Name, "-o", "json", "--config", "none", "--data-dir", node.Dir, "--node", nodes[0].Name)
 	require.NoError(t, json.Unmarshal(out, &last))
-	require.Equal(t, node.name, last.Node, "another node passes the command on")
+	require.Equal(t, node.Name, last.Node, "another node passes the command on")
 
 	s.awaitAnswers(200)
 	stop()
@@ -98,15 +98,14 @@ func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
 	const slack = 10 // for connections that open with the load; what each run left behind would be 100
 	require.Less(t, after["process_open_fds"], series["process_open_fds"]+64+slack, "64 clients may keep a connection")
 	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
-	require.NotContains(t, node.output.String(), "level=ERROR")
-	require.NotContains(t, node.output.String(), "level=WARN")
+	node.RequireNoOutput("level=ERROR", "level=WARN")
 	slices.Sort(took)
 	slowest := slices.MaxFunc(s.responses, func(a, b clientResponse) int { return int(a.ended.Sub(a.began) - b.ended.Sub(b.began)) })
 	t.Logf("a restart took %.0f ms (median), at most %.0f; slowest request %s; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",
 		took[len(took)/2], took[len(took)-1], slowest.ended.Sub(slowest.began), goroutines, node.goroutines(),
 		series["process_open_fds"], after["process_open_fds"], len(series), len(after))
 	for _, n := range nodes {
-		n.stop()
+		n.Stop()
 	}
 }
 

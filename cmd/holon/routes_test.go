@@ -79,8 +79,7 @@ func TestReloadUnderLoad(t *testing.T) {
 	dir := t.TempDir()
 	head := "gateway:\n  routes:\n" + routeTo("kept", "/kept", up.URL)
 	file := configFile(t, dir, head)
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file)
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	var mu sync.Mutex
@@ -112,7 +111,7 @@ func TestReloadUnderLoad(t *testing.T) {
 		}
 		configFile(t, dir, text)
 		if i%10 == 9 {
-			require.NoError(t, node.cmd.Process.Signal(syscall.SIGHUP))
+			node.Signal(syscall.SIGHUP)
 			continue
 		}
 		require.Contains(t, typedWith(t, exit.OK, "routes", "reload", "--config", file, "--data-dir", dir), " unchanged")
@@ -124,8 +123,8 @@ func TestReloadUnderLoad(t *testing.T) {
 
 	configFile(t, dir, head+"    - {name: kept, path: /again, upstreams: [{url: '"+up.URL+"'}]}\n")
 	require.Contains(t, typedWith(t, exit.Config, "routes", "reload", "--config", file, "--data-dir", dir), `is "kept", as is that of`)
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGHUP))
-	require.Eventually(t, func() bool { return strings.Contains(node.output.String(), "routes not reloaded") }, 10*time.Second, time.Millisecond)
+	node.Signal(syscall.SIGHUP)
+	node.AwaitOutput("routes not reloaded")
 	require.NoError(t, os.Truncate(file, 0))
 	require.Contains(t, typedWith(t, exit.Failed, "routes", "reload", "--config", "none", "--data-dir", dir), "is missing or empty")
 	resp, err := client.Get(node.URL + "/kept")
@@ -157,8 +156,7 @@ func TestExplainOutside(t *testing.T) {
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: shop, path: '/shop/{rest...}', auth: none, upstreams: [{url: '"+
 		good.URL+"'}, {url: '"+bad.URL+"'}, {url: '"+gone.URL+"'}]}\n")
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file)
 	require.Eventually(t, func() bool {
 		getOnce(http.DefaultClient, node.URL+"/shop/x")
 		out := typedWith(t, exit.OK, "explain", "GET", "/shop/x", "--config", file, "--data-dir", dir)
@@ -179,8 +177,7 @@ func TestTLS(t *testing.T) {
 	dir := t.TempDir()
 	first := certify(t, dir, "first.example")
 	file := configFile(t, dir, "gateway: {tls: {cert_file: '"+filepath.Join(dir, "tls.crt")+"', key_file: '"+filepath.Join(dir, "tls.key")+"'}}")
-	node := launch(t, dir, "--config", file, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := start(t, dir, "--config", file)
 	addr := strings.TrimPrefix(node.URL, "http://")
 	ask := func(pool *x509.CertPool, name string) error {
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool, ServerName: name}}}
@@ -195,7 +192,7 @@ func TestTLS(t *testing.T) {
 	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, 10*time.Second, 50*time.Millisecond)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "tls.crt"), []byte("garbage"), 0o600))
 	require.Eventually(t, func() bool {
-		return ask(second, "second.example") == nil && strings.Contains(node.output.String(), "cannot use the new certificate")
+		return ask(second, "second.example") == nil && node.CountSoFar("cannot use the new certificate") > 0
 	}, 10*time.Second, 50*time.Millisecond)
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -94,13 +93,12 @@ func TestMistypedTracingVariables(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := launchWith(t, t.TempDir(), func(cmd *exec.Cmd) { cmd.Env = append(cmd.Env, c.env...) },
-				"-m", "gateway,registry", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--log-format", "json", "--log-level", "debug")
-			n.await()
+			n := startWithEnv(t, c.env, t.TempDir(),
+				"-m", "gateway,registry", "--log-format", "json", "--log-level", "debug")
 			(&person{t: t, url: n.URL}).ask(401, "GET", "/orders", "")
-			require.NotContains(t, verbIn(t, n.dir, exit.OK, "describe", "-o", "json"), canary)
-			n.stop()
-			log := n.output.String()
+			require.NotContains(t, verbIn(t, n.Dir, exit.OK, "describe", "-o", "json"), canary)
+			n.Stop()
+			log := n.FinalOutput()
 			require.NotContains(t, log, canary)
 			for line := range strings.Lines(log) {
 				require.True(t, json.Valid([]byte(line)), line)

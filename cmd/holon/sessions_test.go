@@ -22,7 +22,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	one := start(t, dir)
-	second := []string{"--name", "n2", "-m", "gateway", "--join", one.gossip()}
+	second := []string{"--name", "n2", "-m", "gateway", "--join", one.GossipAddr()}
 	two := start(t, dir, second...)
 	ada := &person{t: t, url: one.URL}
 	ada.register("ada@example.com")
@@ -74,11 +74,12 @@ func TestOperatorEndsAccess(t *testing.T) {
 	// A gateway that was down meanwhile refuses the token at once.
 	ada.signIn("ada@example.com")
 	at(two, ada.token).ask(200, "GET", "/orders", "")
-	two.stop()
+	two.Stop()
 	verbIn(t, dir, exit.OK, "user", "sign-out", "--everybody")
 	require.Equal(t, "token_revoked", at(start(t, dir, second...), ada.token).ask(401, "GET", "/orders", "").field(t, "code"))
 
-	log := one.output.String() + two.output.String()
+	one.Stop()
+	log := one.FinalOutput() + two.FinalOutput()
 	require.Regexp(t, `user set-password.*ada@example.com`, log)
 	for _, secret := range []string{"battery", "correct horse", "list_revocations"} {
 		require.NotContains(t, log, secret)

@@ -3,9 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,13 +26,11 @@ func TestGoingBackWithLaterSettings(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("http:\n  zone: eu\n"), 0o600))
 	for range 2 {
 		node := start(t, dir, "--config", file)
-		require.Eventually(t, func() bool {
-			return strings.Contains(node.output.String(), "http.zone (file "+file+":2:3) is a setting of release 0.9.0")
-		}, 5*time.Second, time.Millisecond, "%s", node.output)
-		node.stop()
+		node.AwaitOutput("http.zone (file " + file + ":2:3) is a setting of release 0.9.0")
+		node.Stop()
 	}
 	require.NoError(t, os.WriteFile(file, []byte("http:\n  zoen: eu\n"), 0o600))
 	node := launch(t, dir, "--config", file)
-	require.Equal(t, exit.Config, node.wait())
-	require.Contains(t, node.output.String(), `unknown key "zoen" in http`)
+	require.Equal(t, exit.Config, node.Wait())
+	node.AwaitOutput(`unknown key "zoen" in http`)
 }

@@ -22,10 +22,9 @@ func TestShippedBinary(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "holon 9.8.7 ")
-	node := launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Path = shipped }, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := startBinary(t, shipped, t.TempDir())
 	(&person{t: t, url: node.URL}).register("ada@example.com")
-	node.stop()
+	node.Stop()
 }
 
 func TestVersionOfTheBuild(t *testing.T) {

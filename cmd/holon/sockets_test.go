@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -44,6 +45,9 @@ func (s *socket) handOver(name string) func(*exec.Cmd) { return handOver(name, s
 // a shell finds out.
 func handOver(names string, files ...*os.File) func(*exec.Cmd) {
 	return func(c *exec.Cmd) {
+		for name := range strings.SplitSeq(names, ":") {
+			nodetest.RemoveFlags(c, "--"+name+"-addr")
+		}
 		c.ExtraFiles = files
 		c.Env = append(c.Env, fmt.Sprintf("LISTEN_FDS=%d", len(files)), "LISTEN_FDNAMES="+names)
 		c.Args = append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`, c.Path}, c.Args[1:]...)
@@ -59,8 +63,8 @@ func TestRestarts(t *testing.T) {
 	const restarts = 16
 	dir, s := t.TempDir(), openSocket(t)
 	begin := func() *process {
-		p := launchWith(t, dir, s.handOver("http"), "--admin-addr", "127.0.0.1:0")
-		p.await()
+		p := launchWith(t, dir, s.handOver("http"))
+		p.AwaitStarted()
 		return p
 	}
 	node := begin()
@@ -72,13 +76,12 @@ func TestRestarts(t *testing.T) {
 	slowest := time.Duration(0)
 	for range restarts {
 		began := time.Now()
-		require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
-		require.Equal(t, exit.OK, node.wait(), "%s", node.output)
+		node.Stop()
 		node = begin()
 		slowest = max(slowest, time.Since(began))
 	}
 	placed := load.end()
-	node.settled()
+	node.AwaitDelivered()
 	require.Len(t, ada.allOrders(), placed)
 	t.Logf("%s: none lost over %d restarts; the slowest restart took %s", load, restarts, slowest.Round(time.Millisecond))
 }
@@ -120,18 +123,14 @@ func TestSocketsThatDoNotFit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openSocket(t)
-			args := []string{"--admin-addr", "127.0.0.1:0", "-m", c.modules}
-			if c.socket != "http" {
-				args = append(args, "--http-addr", "127.0.0.1:0")
-			}
-			p := launchWith(t, t.TempDir(), s.handOver(c.socket), args...)
+			p := launchWith(t, t.TempDir(), s.handOver(c.socket), "-m", c.modules)
 			if c.want == "" {
-				p.await()
+				p.AwaitStarted()
 				(&person{t: t, url: s.URL}).ask(200, "GET", "/readyz", "")
 				return
 			}
-			require.Equal(t, exit.Config, p.wait())
-			require.Contains(t, p.output.String(), c.want)
+			require.Equal(t, exit.Config, p.Wait())
+			p.AwaitOutput(c.want)
 		})
 	}
 }
@@ -159,7 +158,7 @@ func TestSeveralSockets(t *testing.T) {
 	_, admin := unixSocket(t, dir, "admin.sock")
 	configFile(t, dir, "gateway:\n  trusted_proxies: [unix]\n  rate_limits: [{name: few, requests: 2, per: 1h}]\n")
 	p := launchWith(t, dir, handOver("http:http:http:admin", one.file, api, two.file, admin), "--config", filepath.Join(dir, "holon.yaml"))
-	p.await()
+	p.AwaitStarted()
 
 	proxy := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
@@ -178,20 +177,19 @@ func TestSeveralSockets(t *testing.T) {
 	(&person{t: t, url: one.URL}).ask(200, "GET", "/health", "")
 	(&person{t: t, url: two.URL}).ask(200, "GET", "/health", "")
 	for _, at := range []string{strings.TrimPrefix(one.URL, "http://"), strings.TrimPrefix(two.URL, "http://"), path} {
-		require.Contains(t, p.output.String(), at, "it says where it is")
+		p.AwaitOutput(at) // it says where it is
 	}
-	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
-	require.Equal(t, exit.OK, p.wait())
+	p.Stop()
 }
 
 // TestServiceManager hears what the node says to whoever started it.
 func TestServiceManager(t *testing.T) {
 	t.Parallel()
 	m := startManager(t)
-	p := launchWith(t, t.TempDir(), m.hear, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+	p := launchWith(t, t.TempDir(), m.hear)
 	require.Equal(t, "READY=1", m.next(t))
-	p.await()
-	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	p.AwaitStarted()
+	p.Signal(syscall.SIGTERM)
 	require.Equal(t, "STOPPING=1", m.next(t))
-	require.Equal(t, exit.OK, p.wait())
+	require.Equal(t, exit.OK, p.Wait())
 }

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -27,11 +26,10 @@ type split struct {
 func startSplit(t *testing.T, dir string) *split {
 	t.Helper()
 	s := &split{t: t, dir: dir}
-	s.gateway = launch(t, dir, "--name", "g", "-m", "gateway,registry", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	s.gateway.await()
+	s.gateway = start(t, dir, "--name", "g", "-m", "gateway,registry")
 	s.user, s.order = s.launch("user"), s.launch("order")
-	s.user.await()
-	s.order.await()
+	s.user.AwaitStarted()
+	s.order.AwaitStarted()
 	s.order.URL, s.user.URL = s.gateway.URL, s.gateway.URL
 	return s
 }
@@ -39,16 +37,16 @@ func startSplit(t *testing.T, dir string) *split {
 // launch starts the node of a module, on ports that nobody knows before.
 func (s *split) launch(module string) *process {
 	s.t.Helper()
-	return launch(s.t, s.dir, "--name", module, "-m", module, "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
+	return launch(s.t, s.dir, "--name", module, "-m", module, "--join", s.gossip())
 }
 
 func (s *split) stop() {
 	for _, p := range []*process{s.gateway, s.user, s.order} {
-		p.stop()
+		p.Stop()
 	}
 }
 
-func (s *split) gossip() string { return s.gateway.gossip() }
+func (s *split) gossip() string { return s.gateway.GossipAddr() }
 
 // TestSplitOut stops a monolith and starts three nodes in its folder: they find its data.
 func TestSplitOut(t *testing.T) {
@@ -59,8 +57,8 @@ func TestSplitOut(t *testing.T) {
 	ada := &person{t: t, url: whole.URL}
 	id := ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
-	whole.settled()
-	whole.stop()
+	whole.AwaitDelivered()
+	whole.Stop()
 
 	s := startSplit(t, dir)
 	ada.url = s.gateway.URL
@@ -68,7 +66,7 @@ func TestSplitOut(t *testing.T) {
 	again := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
 	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.settled()
+	s.order.AwaitDelivered()
 	require.Len(t, ada.exact(id), 2)
 	s.stop()
 
@@ -85,7 +83,7 @@ func TestVerbsSpeakForTheCluster(t *testing.T) {
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.settled()
+	s.order.AwaitDelivered()
 
 	list := verbIn(t, s.dir, 0, "events", "ls")
 	require.Contains(t, list, "backlog of the nodes g, order, user\n  FROM   NODE   SUBSCRIBER")
@@ -100,7 +98,7 @@ func TestVerbsSpeakForTheCluster(t *testing.T) {
 	require.NotContains(t, verbIn(t, s.dir, 0, "events", "ls", "--node", "user"), "order.created")
 	require.Contains(t, verbIn(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `announces topic "order.made"`)
 
-	s.order.stop()
+	s.order.Stop()
 	list = verbIn(t, s.dir, 0, "events", "ls", "--topic", "order.created")
 	require.Contains(t, list, "some events are missing from this list\n  !! module order: its data is on node order, which does not run now\n")
 	why := verbIn(t, s.dir, 1, "why-not-ready", "order")
@@ -128,7 +126,7 @@ func TestKilledNodes(t *testing.T) {
 		{&s.user, "user", "/users/" + c.id, c.first},
 	} {
 		c.awaitOrders(100)
-		(*victim.process).kill()
+		(*victim.process).Kill()
 		c.slow.Store(true)
 		began := time.Now()
 		a, err := c.try("GET", victim.gone, "")
@@ -147,7 +145,7 @@ func TestKilledNodes(t *testing.T) {
 		c.ask(200, "GET", victim.works, "")
 
 		*victim.process = s.launch(victim.name)
-		(*victim.process).await()
+		(*victim.process).AwaitStarted()
 		ready := time.Now()
 		require.Eventually(t, func() bool {
 			a, err := c.try("GET", victim.gone, "")
@@ -158,7 +156,7 @@ func TestKilledNodes(t *testing.T) {
 	}
 	c.awaitOrders(100)
 	c.leave()
-	s.order.settled()
+	s.order.AwaitDelivered()
 	c.requireExact(s.order)
 }
 
@@ -173,13 +171,12 @@ func TestRestartOfTheOnlyNode(t *testing.T) {
 	load := startStream(ada)
 	for range 4 {
 		load.asked(t, 50)
-		require.NoError(t, s.order.cmd.Process.Signal(syscall.SIGTERM))
-		require.Equal(t, exit.OK, s.order.wait(), "%s", s.order.output)
+		s.order.Stop()
 		s.order = s.launch("order")
-		s.order.await()
+		s.order.AwaitStarted()
 	}
 	placed := load.end()
-	s.order.settled()
+	s.order.AwaitDelivered()
 	require.Len(t, ada.allOrders(), placed)
 	t.Log(load)
 }
@@ -190,10 +187,9 @@ func TestTakenNameEndsAStart(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--admin-addr", "127.0.0.1:0", "--join", s.gossip())
-	require.Equal(t, exit.Taken, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), `a node named "user" already runs at 127.0.0.1:`)
-	require.Contains(t, p.output.String(), "the same with --name user-2")
+	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossip())
+	require.Equal(t, exit.Taken, p.Wait(), "%s", p)
+	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "the same with --name user-2")
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 }
@@ -207,19 +203,17 @@ func TestOtherDataIsRefused(t *testing.T) {
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.ask(201, "POST", "/orders", oneBook)
-	s.order.stop()
+	s.order.Stop()
 	elsewhere := filepath.Join(t.TempDir(), "empty")
-	args := []string{"--name", "order2", "-m", "order", "--admin-addr", "127.0.0.1:0", "--join", s.gossip()}
+	args := []string{"--name", "order2", "-m", "order", "--join", s.gossip()}
 	p := launch(t, elsewhere, args...)
-	require.Equal(t, exit.Corrupt, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), "on node order at ")
-	require.Contains(t, p.output.String(), "the same with --new-store order")
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("on node order at ", "the same with --new-store order")
 	require.NoDirExists(t, elsewhere, "a refused start leaves nothing")
 
-	p = launch(t, elsewhere, append(args, "--new-store", "order")...)
-	p.await()
+	p = start(t, elsewhere, append(args, "--new-store", "order")...)
 	require.Empty(t, ada.allOrders(), "as was asked for")
 	p = s.launch("order") // and the former data has no home any more
-	require.Equal(t, exit.Taken, p.wait(), "%s", p.output)
-	require.Contains(t, p.output.String(), "module order already runs on node order2 at ")
+	require.Equal(t, exit.Taken, p.Wait(), "%s", p)
+	p.AwaitOutput("module order already runs on node order2 at ")
 }

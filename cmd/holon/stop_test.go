@@ -37,7 +37,7 @@ func TestStopCountsDown(t *testing.T) {
 	}
 	require.Eventually(t, inFlight, 5*time.Second, 5*time.Millisecond)
 
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM))
+	node.Signal(syscall.SIGTERM)
 	notReady := func() bool {
 		a, err := admin.try("GET", "/readyz", "")
 		return err == nil && a.code == http.StatusServiceUnavailable
@@ -50,7 +50,7 @@ func TestStopCountsDown(t *testing.T) {
 	require.True(t, ada.once(fresh, "GET", "/orders", "", 200), "on a new one")
 
 	for _, says := range []string{"stopping: waiting for=readiness left=", `stopping: waiting for=requests left=1`, "requests=1"} {
-		require.Eventually(t, func() bool { return strings.Contains(node.output.String(), says) }, 10*time.Second, 10*time.Millisecond, says)
+		node.AwaitOutput(says)
 	}
 	_, err = conn.Write([]byte(oneBook))
 	require.NoError(t, err)
@@ -58,7 +58,7 @@ func TestStopCountsDown(t *testing.T) {
 	_, err = conn.Read(answer)
 	require.NoError(t, err)
 	require.Equal(t, "HTTP/1.1 201", string(answer))
-	require.Equal(t, exit.OK, node.wait())
+	require.Equal(t, exit.OK, node.Wait())
 	node = start(t, dir)
 	ada.url = node.URL
 	require.Len(t, ada.allOrders(), 1)

@@ -23,7 +23,7 @@ func TestStrangersOnTheMachine(t *testing.T) {
 		t.Skip("only root can run a program as another user")
 	}
 	node := start(t, t.TempDir())
-	host, port, err := net.SplitHostPort(node.nodeAddr())
+	host, port, err := net.SplitHostPort(node.NodeAddr())
 	require.NoError(t, err)
 	say := func(who uint32, script string) string {
 		c := exec.CommandContext(t.Context(), "bash", "-c", script, host, port)
@@ -40,6 +40,6 @@ func TestStrangersOnTheMachine(t *testing.T) {
 	web := say(65534, `exec 3<>/dev/tcp/$0/$1 && printf 'GET / HTTP/1.1\r\nHost: a\r\n\r\n' >&3 && cat <&3`)
 	require.Contains(t, web, "HTTP/1.1 403 Forbidden")
 	require.Contains(t, web, "belongs to user 65534")
-	require.Contains(t, node.output.String(), "reason=unproved")
-	node.stop()
+	node.AwaitOutput("reason=unproved")
+	node.Stop()
 }

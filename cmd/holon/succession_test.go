@@ -10,9 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -104,16 +102,6 @@ func (f *five) under(gateway string, do func()) {
 	f.t.Logf("%d requests to %s, median %s", sum.Answered, gateway, sum.Median)
 }
 
-// await waits until a node has said something so many times.
-func (f *five) await(name, says string, times int) {
-	for over := time.Now().Add(time.Minute); time.Now().Before(over); <-time.After(20 * time.Millisecond) {
-		if strings.Count(f.running[name].output.String(), says) >= times {
-			return
-		}
-	}
-	f.fail("%s did not say %q %d times", name, says, times)
-}
-
 // TestNewKeysUnderLoad: certificates end, all keys of a cluster are replaced, and a node is removed, while clients ask. None of them notices,
 // and the others lose no node of sight.
 func TestNewKeysUnderLoad(t *testing.T) {
@@ -143,7 +131,7 @@ func TestNewKeysUnderLoad(t *testing.T) {
 		renewed := func(names ...string) {
 			renewals++
 			for _, name := range names {
-				f.await(name, "certificate renewed", renewals)
+				f.running[name].AwaitCount("certificate renewed", renewals)
 			}
 			if testenv.Proving() { // until nobody believes the former ones, and connections that rest on them have ended
 				<-time.After(shortest + 15*time.Second)
@@ -157,7 +145,7 @@ func TestNewKeysUnderLoad(t *testing.T) {
 			}
 			f.stopped["e"]++
 			f.verb(f.folders["a"], "cluster", "remove", "e", "--ttl", shortest.String())
-			f.await("e", "node e was removed at", 1)
+			f.running["e"].AwaitOutput("node e was removed at")
 			renewed("b", "c", "d")
 		})
 		if testenv.Proving() {
@@ -171,10 +159,9 @@ func TestNewKeysUnderLoad(t *testing.T) {
 
 // keptSight fails when a node has seen another go more often than that was stopped. It is asked once for each run of a node.
 func (f *five) keptSight(p *process) {
-	gone := make(map[string]int)
-	for _, m := range regexp.MustCompile(`node is gone node=(\w+)`).FindAllStringSubmatch(p.output.String(), -1) {
-		if gone[m[1]]++; gone[m[1]] > f.stopped[m[1]] {
-			f.fail("%s has lost %s", p.name, m[1])
+	for _, name := range theFive {
+		if p.CountSoFar("node is gone node="+name) > f.stopped[name] {
+			f.fail("%s has lost %s", p.Name, name)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -38,23 +37,23 @@ func TestLifeOfTokens(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "token")
 		require.NoError(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
 		return launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_TOKEN_FILE="+file) },
-			"--name", name, "-m", "registry", "--admin-addr", "127.0.0.1:0", "--join", first.gossip())
+			"--name", name, "-m", "registry", "--join", first.GossipAddr())
 	}
 	refused := func(token, why string) {
 		t.Helper()
 		p := join("late", token)
-		require.Equal(t, exit.Config, p.wait())
-		require.Contains(t, p.output.String(), why)
+		require.Equal(t, exit.Config, p.Wait())
+		p.AwaitOutput(why)
 	}
 	two, revoked, last := create("2"), create("9"), create("9")
 
 	require.NotContains(t, verbIn(t, ca, exit.OK, "cluster", "rotate"), "tokens")
-	join("b", two.Token).await()
+	join("b", two.Token).AwaitStarted()
 	warning := "token " + two.ID + " has 1 of 2 uses left"
-	require.Eventually(t, func() bool { return strings.Contains(first.output.String(), warning) }, 30*time.Second, 20*time.Millisecond)
+	first.AwaitOutput(warning)
 	require.Contains(t, verbIn(t, ca, exit.OK, "describe"), "!! "+warning)
 	require.Contains(t, string((&person{t: t, url: "http://" + first.Admin}).ask(200, "GET", "/metrics", "").raw), "\nholon_join_tokens_ending 1\n")
-	join("c", two.Token).await()
+	join("c", two.Token).AwaitStarted()
 	refused(two.Token, "the token was used by b, c, and is used up")
 
 	cut := revoked.Token[:30]
@@ -124,7 +123,7 @@ func TestTokenAndANameWithManyAddresses(t *testing.T) {
 		m.run("b", m.t.TempDir(), "-m", "registry", "--listen", "10.9.0.3", "--gossip-addr", "10.9.0.3:7946", "--join", "10.9.0.4",
 			"--token", m.invite(first, "registry").Token)
 		m.sees(first, "a", "a", "b")
-		if err := m.running["frozen"].freeze(); err != nil {
+		if err := m.running["frozen"].Freeze(); err != nil {
 			m.fail("freeze: %v", err)
 		}
 		token := m.invite(first, "registry").Token
@@ -230,8 +229,8 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	require.NoError(t, err)
 	defer silent.Close()
 	p := launch(t, t.TempDir(), "-m", "registry", "--join", silent.Addr().String(), "--token", made.Token)
-	require.Eventually(t, func() bool { return strings.Contains(p.output.String(), "no certificate yet") }, 20*time.Second, 20*time.Millisecond)
-	p.stop()
+	p.AwaitOutput("no certificate yet")
+	p.Stop()
 }
 
 // TestKeyPutBackIntoAnotherCluster is the restore that does not work, and the node says so.
@@ -243,8 +242,8 @@ func TestKeyPutBackIntoAnotherCluster(t *testing.T) {
 	lost, dir := t.TempDir(), t.TempDir()
 	verbIn(t, lost, exit.OK, "cluster", "init")
 	p := start(t, dir, "-m", "registry")
-	p.stop()
-	require.NotContains(t, p.output.String(), warning)
+	p.Stop()
+	p.RequireNoOutput(warning)
 	require.NoError(t, os.Rename(credentials.AuthorityPath(lost), credentials.AuthorityPath(dir)))
-	require.Contains(t, start(t, dir, "-m", "registry").output.String(), warning)
+	start(t, dir, "-m", "registry").AwaitOutput(warning)
 }

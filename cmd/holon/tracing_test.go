@@ -5,9 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -15,7 +13,6 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"holon/cmd/internal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -73,17 +70,13 @@ func TestTraces(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := startCollector(t)
-	node := launchWith(t, t.TempDir(), func(cmd *exec.Cmd) {
-		cmd.Env = append(cmd.Env, "OTEL_EXPORTER_OTLP_ENDPOINT="+c.URL, "OTEL_SERVICE_NAME=shop")
-	}, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
-	node.await()
+	node := startWithEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL, "OTEL_SERVICE_NAME=shop"}, t.TempDir())
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 	ada.ask(201, "POST", "/orders", oneBook, "Traceparent", "00-"+trace+"-"+parent+"-01")
-	node.settled()
-	require.NoError(t, node.cmd.Process.Signal(syscall.SIGTERM)) // which sends out what is left
-	require.Equal(t, exit.OK, node.wait(), "%s", node.output)
+	node.AwaitDelivered()
+	node.Stop() // which sends out what is left
 
 	require.Equal(t, "shop", c.service)
 	spans := c.find(trace)

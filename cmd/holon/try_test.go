@@ -50,7 +50,6 @@ func TestTry(t *testing.T) {
 		require.NoError(t, err)
 		operator.ask(422, "POST", "/try", string(order))
 	}
-	require.Contains(t, node.output.String(), `order="POST /orders"`)
-	require.NotContains(t, node.output.String(), ada.token)
-	require.NotContains(t, node.output.String(), "limit=7")
+	node.AwaitOutput(`order="POST /orders"`)
+	node.RequireNoOutput(ada.token, "limit=7")
 }

@@ -64,7 +64,7 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	path, err := exec.LookPath("holon-live")
 	require.NoError(t, err)
 	nodes := startGroups(t, path, []string{"all", "all"}, "--database", newDatabase(t))
-	start(t, nodes[0].dir, "--name", "old", "-m", "gateway", "--join", nodes[0].gossip())
+	start(t, nodes[0].Dir, "--name", "old", "-m", "gateway", "--join", nodes[0].GossipAddr())
 	ada := &person{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	place := func(on *process) string {
@@ -98,9 +98,9 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	}
 	requireAll(20, nodes...)
 
-	nodes[0].command("restart", "live")
-	nodes[0].command("restart", "order")
-	nodes[1].command("drain")
+	nodes[0].Run("restart", "live")
+	nodes[0].Run("restart", "order")
+	nodes[1].Run("drain")
 	requireAll(4, nodes...)
 
 	described := string(runBinary(t, path, "describe", "--config", "none", "--data-dir", t.TempDir()))
@@ -110,7 +110,7 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	for _, node := range nodes {
 		require.NotContains(t, node.metrics(), "holon_watch_dropped_total")
 	}
-	nodes[0].stop() // with open streams
+	nodes[0].Stop() // with open streams
 }
 
 // openEvents returns the lines of a stream of server-sent events that has begun.

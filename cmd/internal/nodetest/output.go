@@ -1,0 +1,94 @@
+package nodetest
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The output of a running process lags behind what the process does: a node may log after it has responded, and a goroutine copies
+// the pipe. So the methods that read the output wait, either for a text or for the exit.
+
+// AwaitOutput waits until the output contains all the texts, and returns the output so far.
+func (n *Node) AwaitOutput(text string, more ...string) string {
+	n.t.Helper()
+	n.AwaitCount(text, 1)
+	for _, text := range more {
+		n.AwaitCount(text, 1)
+	}
+	return n.output.String()
+}
+
+// AwaitCount waits until the output contains a text at least count times, and returns how often it does.
+func (n *Node) AwaitCount(text string, count int) (found int) {
+	n.t.Helper()
+	n.await(func() error {
+		if found = n.CountSoFar(text); found < count {
+			return fmt.Errorf("the output contains %q %d times, want %d", text, found, count)
+		}
+		return nil
+	})
+	return found
+}
+
+// AwaitMatch waits until the output matches a regular expression, and returns the first match and its groups.
+func (n *Node) AwaitMatch(pattern string) (match []string) {
+	n.t.Helper()
+	re := regexp.MustCompile(pattern)
+	n.await(func() error {
+		if match = re.FindStringSubmatch(n.output.String()); match == nil {
+			return fmt.Errorf("the output does not match %q", pattern)
+		}
+		return nil
+	})
+	return match
+}
+
+// FinalOutput waits until the process exits, and returns all of its output.
+func (n *Node) FinalOutput() string {
+	n.t.Helper()
+	n.Wait()
+	return n.output.String()
+}
+
+// RequireNoOutput fails the test if the output so far contains one of the texts. It can miss the latest lines of a running process.
+// To rule that out, first stop the process or await a later line.
+func (n *Node) RequireNoOutput(texts ...string) {
+	n.t.Helper()
+	for _, text := range texts {
+		require.NotContains(n.t, n.output.String(), text)
+	}
+}
+
+// CountSoFar returns how often the output contains a text, without waiting. Use it for an upper limit or in a polling loop. For a
+// lower limit, use AwaitCount.
+func (n *Node) CountSoFar(text string) int { return strings.Count(n.output.String(), text) }
+
+// Format writes the output so far, for failure messages.
+func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }
+
+// OutputWriter returns a writer that adds to the output. It serves a process whose streams Spawn could not capture, such as one on a
+// terminal.
+func (n *Node) OutputWriter() io.Writer { return &n.output }
+
+// output can be read while the process writes it.
+type output struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(p)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
+}

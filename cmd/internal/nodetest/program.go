@@ -1,0 +1,112 @@
+// Package nodetest runs the nodes of a program as processes, for tests.
+//
+//	holon := nodetest.Program{Path: binary}
+//	node := holon.Start(t, t.TempDir(), "-m", "gateway,user")
+//	// Send requests to node.URL.
+//	node.AwaitOutput("user registered")
+//	node.Stop()
+//
+// The system chooses each port when the node opens it, so tests can run in parallel. Every process is killed when its test ends.
+// The package talks to a node only through its data directory and its admin port, so it can run any program and any release.
+package nodetest
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Program says how to run a binary.
+type Program struct {
+	Path string
+	// Env is added to CleanEnv for every node and command.
+	Env []string
+	// Prepare, if set, changes the command of each node just before it starts.
+	Prepare func(*exec.Cmd)
+}
+
+// CleanEnv returns the environment without the settings that developers have for their own nodes.
+func CleanEnv() []string {
+	return slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") || strings.HasPrefix(e, "OTEL_") })
+}
+
+// Command returns a command of the program that has not started.
+func (p Program) Command(args ...string) *exec.Cmd {
+	cmd := exec.Command(p.Path, args...)
+	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
+	return cmd
+}
+
+// Run runs a command that must succeed, and returns its standard output.
+func (p Program) Run(t testing.TB, args ...string) []byte {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), p.Path, args...)
+	cmd.Env, cmd.Stderr = p.Command().Env, &stderr
+	out, err := cmd.Output()
+	require.NoError(t, err, "%v: %s%s", args, out, &stderr)
+	return out
+}
+
+// Start is Launch followed by AwaitStarted.
+func (p Program) Start(t testing.TB, dir string, args ...string) *Node {
+	t.Helper()
+	n := p.Launch(t, dir, args...)
+	n.AwaitStarted()
+	return n
+}
+
+// Launch runs a node in the data directory dir, and does not wait for it. Unless args say otherwise, the node is called n1, reads no
+// configuration file, logs text, and listens on free loopback ports.
+func (p Program) Launch(t testing.TB, dir string, args ...string) *Node {
+	t.Helper()
+	const freePort = "127.0.0.1:0"
+	cmd := p.Command("run")
+	for _, flag := range [][]string{
+		{"--config", "none"}, {"--log-format", "text"}, {"--data-dir", dir}, {"--name", "n1"},
+		{"--http-addr", freePort}, {"--admin-addr", freePort}, {"--node-addr", freePort}, {"--gossip-addr", freePort},
+	} {
+		if !slices.Contains(args, flag[0]) {
+			cmd.Args = append(cmd.Args, flag...)
+		}
+	}
+	cmd.Args, cmd.Dir = append(cmd.Args, args...), t.TempDir()
+	name := cmd.Args[slices.Index(cmd.Args, "--name")+1]
+	if p.Prepare != nil {
+		p.Prepare(cmd)
+	}
+	n := Spawn(t, cmd)
+	n.Name, n.Dir, n.program = name, dir, p
+	return n
+}
+
+// StartCluster starts a node for each comma-separated list of modules, and returns when all are ready. The nodes are called n1, n2
+// and so on, share the data directory, and join the first.
+func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ...string) []*Node {
+	t.Helper()
+	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", groups[0]}, args)...)}
+	for i, modules := range groups[1:] {
+		own := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
+		nodes = append(nodes, p.Launch(t, dir, append(own, args...)...))
+	}
+	for _, n := range nodes {
+		n.AwaitReady()
+	}
+	return nodes
+}
+
+// RemoveFlags removes flags and their values from a command. Call it in Prepare when a node must get a setting from somewhere else
+// than Launch: from its configuration file, an inherited socket or its own default.
+func RemoveFlags(cmd *exec.Cmd, flags ...string) {
+	for _, flag := range flags {
+		if i := slices.Index(cmd.Args, flag); i >= 0 {
+			cmd.Args = slices.Delete(cmd.Args, i, i+2)
+		}
+	}
+}
