@@ -1,7 +1,7 @@
 # The image of `make image`, for who has an engine and no Go toolchain: docker build -t holon .
 # A static binary on nothing. The data dir is a volume; the process is nobody. cmd/release/image/image.go says the same.
 FROM golang:1.26 AS build
-ARG VERSION=0.1.0-dev
+ARG VERSION=dev
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
@@ -10,7 +10,7 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -buildid= -X main.version=$
  && mkdir -p /data && chown 65532:65532 /data
 
 FROM scratch
-ARG VERSION=0.1.0-dev
+ARG VERSION=dev
 ARG REVISION=unknown
 COPY --from=build /holon /holon
 COPY --from=build --chown=65532:65532 /data /data

@@ -3,7 +3,10 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 0.1.0-dev)
+# A build is named after its tag, or else after the release that it follows and its commit: 0.3-1a2b3c4d.
+FOLLOWS := $(shell sed -n 's/^const Release = "\(.*\)"/\1/p' cmd/internal/program/program.go)
+COMMIT  := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(if $(findstring .,$(COMMIT)),,$(FOLLOWS)-)$(COMMIT)
 LDFLAGS := -s -w -buildid= -X main.version=$(VERSION)
 BUILD   := go build -ldflags '$(LDFLAGS)'
 
@@ -190,7 +193,8 @@ sbom: build ## list what is linked into ./bin/holon, as CycloneDX: bin/holon.cdx
 	$(RELEASE) -binary $(CURDIR)/bin/holon -sbom $(CURDIR)/bin/holon.cdx.json
 
 # Package managers compare versions, and rpm takes no hyphen in one. A hash says nothing of its age, so the commit's time comes first.
-PACKAGE_VERSION = $(if $(findstring .,$(VERSION)),,0.$(shell date -u -d @$(SOURCE_DATE_EPOCH) +%Y%m%d%H%M%S).)$(subst -,.,$(subst -rc,~rc,$(VERSION:v%=%)))
+BUILD_NAME      = $(patsubst v%,%,$(VERSION:$(FOLLOWS)-%=%))
+PACKAGE_VERSION = $(if $(findstring .,$(BUILD_NAME)),,$(FOLLOWS)+git$(shell date -u -d @$(SOURCE_DATE_EPOCH) +%Y%m%d%H%M%S).)$(subst -,.,$(subst -rc,~rc,$(BUILD_NAME)))
 PACKAGES        ?= amd64 arm64
 
 package: $(PACKAGES:%=package-%) ## build .deb, .rpm and .tar.gz for linux in bin/packages (PACKAGES=arm64 for that alone)

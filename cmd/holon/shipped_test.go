@@ -29,9 +29,10 @@ func TestShippedBinary(t *testing.T) {
 
 func TestVersionOfTheBuild(t *testing.T) {
 	t.Parallel()
-	nameless := tested
-	nameless.Version = ""
-	var out lockedBuffer
-	require.Equal(t, exit.OK, command.Run(t.Context(), []string{"version"}, program.Environment{Program: nameless, Out: &out, Err: &out}))
-	require.Regexp(t, `^holon \S+  go`, out.String())
+	for version, want := range map[string]string{"": `\S+`, "2.0": `2\.0`} {
+		var out lockedBuffer
+		team := program.Program{Name: "shop", Version: version}
+		require.Equal(t, exit.OK, command.Run(t.Context(), []string{"version"}, program.Environment{Program: team, Out: &out, Err: &out}))
+		require.Regexp(t, `^shop `+want+`  go.*  follows holon `+program.Release+`\n$`, out.String())
+	}
 }

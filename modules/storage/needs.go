@@ -150,7 +150,7 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 
 // demand notes what a binary must know of a part from now on, 0 for nothing.
 //
-// The release of commit 47fb551 does not look at holon_needs, nor do those up to 86a1bbc on a server, but they refuse a store that is
+// Release 0.1 does not look at holon_needs, nor does 0.2 on a server, but they refuse a store that is
 // another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
 func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var was int64
@@ -184,7 +184,7 @@ func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version
 	return nil
 }
 
-// ofRelease is between a module's name and the release in the owner of a store that 47fb551 must not write.
+// ofRelease is between a module's name and the release in the owner of a store that release 0.1 must not write.
 const ofRelease = " of release "
 
 // readNeeds returns what a file demands. It refuses one of a later format, of which nothing else can be read either.

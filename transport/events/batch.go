@@ -11,7 +11,7 @@ import (
 )
 
 // Messages cross to other nodes in batches, and what became of them comes back in answers. Both are CBOR maps with numbers for
-// keys, so that a release may add fields that others do not know. The release of commit 47fb551 reads and writes arrays, to which
+// keys, so that a release may add fields that others do not know. Release 0.1 reads and writes arrays, to which
 // nothing can be added: its nodes are told of by their Carrier, and are spoken to in that form.
 
 // batchFormat is the newest format of batches that is read, and the one written. Fields that may be missed make no new one.
@@ -53,7 +53,7 @@ type (
 	}
 )
 
-// The same of commit 47fb551.
+// The same messages in release 0.1.
 type (
 	firstParcel struct {
 		_        struct{} `cbor:",toarray"`
@@ -165,7 +165,7 @@ func decodeAnswers(raw []byte) (a answers, err error) {
 	return a, err
 }
 
-// firstUnknownTopic is in the words with which nodes of 47fb551 refuse a topic for good that only later releases know.
+// firstUnknownTopic is in the words with which nodes of 0.1 refuse a topic for good that only later releases know.
 const firstUnknownTopic = " does not know topic "
 
 // What is read of a batch: its events and their attributes are few.

@@ -237,7 +237,7 @@ func answerOf(failure error) answer {
 	return a
 }
 
-// ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, commit 47fb551.
+// ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, 0.1.
 var ErrFirstRelease = errors.New("the subscriber's node is of the first release")
 
 // FirstCarrier is a Carrier that reaches nodes of the first release too. They are upgraded one by one, beside others.

@@ -24,7 +24,7 @@ func newCompact(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "compact", Short: "shrink the database files of a stopped node",
 		Long: "compact rewrites the database files of a stopped node without their free space. Running nodes do so\n" +
-			"by themselves, a little at a time, except for files created before commit 7e2db36, which need compact once.\n" +
+			"by themselves, a little at a time, except for files that release 0.1 created, which need compact once.\n" +
 			"The disk needs room for two more copies of the largest module. A crash damages no file.",
 		Example: "  holon compact --data-dir /var/lib/holon\n" +
 			"  holon compact --only order",

@@ -14,6 +14,7 @@ import (
 // build is what `version -o json` promises.
 type build struct {
 	Version  string `json:"version"`
+	Follows  string `json:"follows"`
 	Revision string `json:"revision,omitempty"`
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
@@ -22,9 +23,9 @@ type build struct {
 func newVersion(p program.Program) *cobra.Command {
 	var output text.Format
 	c := &cobra.Command{
-		Use: "version", Short: "print the version", Args: cobra.NoArgs,
+		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			b := build{Version: p.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+			b := build{Version: p.Version, Follows: program.Release, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 			if info, ok := debug.ReadBuildInfo(); ok {
 				for _, s := range info.Settings {
 					if s.Key == "vcs.revision" {
@@ -35,7 +36,7 @@ func newVersion(p program.Program) *cobra.Command {
 			if output == "json" {
 				return text.PrintJSON(c, b)
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s %s  %s  %s\n", p.Name, b.Version, b.Go, b.Platform)
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s %s  %s  %s  follows holon %s\n", p.Name, b.Version, b.Go, b.Platform, b.Follows)
 			return err
 		},
 	}

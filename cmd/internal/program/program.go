@@ -35,6 +35,9 @@ func (p Program) Has(module string) bool { return slices.Contains(p.Names(), mod
 // version is set at link time by the Dockerfile of holon new deploy, whose build has no repository.
 var version string
 
+// Release is the latest release of holon that this source includes. The Makefile reads this line.
+const Release = "0.3"
+
 // BuiltVersion is the version that the linker was given, or that Go stamps into what is built from a repository or by go install.
 func BuiltVersion() string {
 	if version != "" {

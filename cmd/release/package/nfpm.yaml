@@ -2,6 +2,8 @@
 name: holon
 version: ${PACKAGE_VERSION}
 version_schema: none
+# Packages up to release 0.3 were numbered 0.TIME.COMMIT. Without an epoch they would count as newer than every 0.x.
+epoch: 1
 arch: ${PACKAGE_ARCH}
 section: net
 maintainer: holon <holon@localhost>
