@@ -154,10 +154,10 @@ generated: ## fail when generated code is not what its source gives
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
-compat: build ## hold the Go API, the OpenAPI document and a program of the first release against what is here
+compat: build ## check the Go API and the OpenAPI document against the latest release, and run a program written for 0.1
 	cd cmd/release/compat && $(TEST_NESTED)
 
-keep: ## write down what has been added to both APIs, so that later releases keep it
+keep: ## when you make a release: record both APIs, so that make compat guards them
 	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
 
 # compiled fills the build cache for make race and make fuzz.

@@ -3,6 +3,7 @@ package compat_test
 import (
 	"flag"
 	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,44 +14,33 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-var update = flag.Bool("update", false, "write down what has been added, to keep it from now on")
+var update = flag.Bool("update", false, "record the present API as that of a new release")
 
-// advice ends what a failed test says.
-const advice = `
-Programs written for an earlier release would no longer compile. Keep what they use, and add the new beside it.
-Where it is certain that nobody does, change %s by hand.`
-
-// TestAPI holds that what compiled with an earlier release compiles with this one.
+// TestAPI checks that programs which compiled with the latest release still compile.
 func TestAPI(t *testing.T) {
 	imports, err := holon()
 	require.NoError(t, err)
 	paths, err := importable()
 	require.NoError(t, err)
-	texts, err := declareAll(imports, paths)
-	require.NoError(t, err)
-
 	files, err := filepath.Glob(apiFile("*"))
 	require.NoError(t, err)
-	for path, text := range texts {
-		file := apiFile(path)
-		files = slices.DeleteFunc(files, func(f string) bool { return f == file })
-		t.Run(strings.TrimPrefix(path, "holon/"), func(t *testing.T) {
-			now, err := imports.Import(path)
-			require.NoError(t, err)
-			before, err := os.ReadFile(file)
-			if !os.IsNotExist(err) {
-				require.NoError(t, err)
-				require.Empty(t, broken(t, path, before, now, imports), "%s has changed."+advice, path, file)
-			}
-			if *update {
-				require.NoError(t, os.WriteFile(file, text, 0o644))
-				return
-			}
-			require.Equal(t, string(before), string(text),
-				"%s exports more than %s lists. Move the new names under internal, or promise them to programs: make keep", path, file)
-		})
+	require.NotEmpty(t, files)
+	released := make(map[string][]byte)
+	for _, file := range files {
+		path := "holon/" + strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".go"), "_", "/")
+		released[path], err = os.ReadFile(file)
+		require.NoError(t, err)
 	}
-	require.Empty(t, files, "Programs can no longer reach these packages."+advice, "testdata/api")
+	require.Empty(t, broken(t, released, imports, paths), `Programs written for the latest release would no longer compile.
+Keep the names that they use, and add the new ones beside them. A type may move if it leaves an alias.`)
+	if *update {
+		for _, file := range files {
+			require.NoError(t, os.Remove(file))
+		}
+		for path, text := range declareAll(t, imports, paths, false) {
+			require.NoError(t, os.WriteFile(apiFile(path), text, 0o644))
+		}
+	}
 }
 
 // apiFile is where the released API of a package is kept.
@@ -58,14 +48,50 @@ func apiFile(path string) string {
 	return filepath.Join("testdata", "api", strings.ReplaceAll(strings.TrimPrefix(path, "holon/"), "/", "_")+".go")
 }
 
-// broken says what of an API is no longer there.
-func broken(t *testing.T, path string, before []byte, now *types.Package, imports types.Importer) []string {
+// broken lists the incompatible changes from a released API to the present packages, which have these paths.
+func broken(t *testing.T, released map[string][]byte, now types.Importer, paths []string) (faults []string) {
 	t.Helper()
-	old, faults := check(t, path, before, imports)
-	for _, change := range apidiff.Changes(old, now).Changes {
+	before := parsed(t, released, now)
+	oldPaths := slices.DeleteFunc(slices.Collect(maps.Keys(released)), isInternal)
+	for _, path := range oldPaths {
+		if !slices.Contains(paths, path) {
+			faults = append(faults, "package "+path+": removed")
+		}
+	}
+	for _, change := range apidiff.Changes(merged(t, before, oldPaths), merged(t, now, paths)).Changes {
 		if !change.Compatible {
 			faults = append(faults, change.Message)
 		}
 	}
 	return faults
+}
+
+// merged returns the API of several packages as one package, because apidiff follows aliases only within a package. The merged
+// declarations are unexported. Each name that programs can import gets an exported entry, such as "Exported holon/cmd.Main".
+func merged(t *testing.T, imports types.Importer, paths []string) *types.Package {
+	t.Helper()
+	all, err := parsed(t, declareAll(t, imports, paths, true), imports).Import(mergedPath)
+	require.NoError(t, err)
+	for _, path := range paths {
+		for _, original := range exported(t, imports, path) {
+			name := "Exported " + path + "." + original.Name()
+			switch o := all.Scope().Lookup(mergedName(original)).(type) {
+			case *types.Const:
+				all.Scope().Insert(types.NewConst(0, all, name, o.Type(), o.Val()))
+			case *types.Var:
+				all.Scope().Insert(types.NewVar(0, all, name, o.Type()))
+			case *types.Func:
+				all.Scope().Insert(types.NewFunc(0, all, name, o.Signature()))
+			case *types.TypeName:
+				typ := types.Unalias(o.Type())
+				if alias, ok := o.Type().(*types.Alias); ok && alias.TypeParams().Len() > 0 {
+					if named, ok := typ.(*types.Named); ok {
+						typ = named.Origin() // apidiff does not match a generic type with an instance
+					}
+				}
+				all.Scope().Insert(types.NewTypeName(0, all, name, typ))
+			}
+		}
+	}
+	return all
 }

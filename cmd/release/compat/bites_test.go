@@ -1,6 +1,9 @@
 package compat_test
 
 import (
+	"go/types"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,8 +12,6 @@ import (
 
 // TestAPIBites plants faults: a test that cannot fail holds nothing.
 func TestAPIBites(t *testing.T) {
-	imports, err := holon()
-	require.NoError(t, err)
 	const before = `package shop
 
 import "context"
@@ -51,7 +52,7 @@ type Kind string
 		"a parameter's name":            {"name string", "called string", ""},
 		"a method more of an interface": {"Buy(", "Sell()\nBuy(", "Service.Sell: added"},
 		"a method less of an interface": {"Buy(", "Sell(", "Service.Buy: removed"},
-		"a method less of a type":       {") Put(", ") put(", "(*Box[T]).Put: removed"},
+		"a method less of a type":       {") Put(", ") put(", "Box[T]).Put: removed"},
 		"a function less":               {"func New", "func Make", "New: removed"},
 		"a parameter more":              {"name string", "name string, size int", "New: changed from"},
 		"a variadic parameter more":     {"name string", "name string, more ...int", "New: changed from"},
@@ -65,24 +66,56 @@ type Kind string
 		"a variable that is a function": {"var Default Request", "func Default() {}", "Default: changed from var to func"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			old, faults := check(t, "holon/shop", []byte(before), imports)
-			require.Empty(t, faults)
-			kept, err := api{}.addExported(old).source()
-			require.NoError(t, err)
 			require.Contains(t, before, c.old)
-			now, faults := check(t, "holon/shop", []byte(strings.ReplaceAll(before, c.old, c.now)), imports)
-			require.Empty(t, faults)
-			said := broken(t, "holon/shop", kept, now, imports)
-			if c.says == "" {
-				require.Empty(t, said)
-				return
-			}
-			require.Contains(t, strings.Join(said, "\n"), c.says)
+			requireChange(t, c.says, map[string]string{"shop": before}, map[string]string{"shop": strings.ReplaceAll(before, c.old, c.now)})
 		})
 	}
-	t.Run("a type of another package that is gone", func(t *testing.T) {
-		text := "package shop\n\nimport \"holon/modules\"\n\nvar M modules.Gone\n"
-		now, _ := check(t, "holon/shop", []byte("package shop\n\nvar M int\n"), imports)
-		require.Contains(t, broken(t, "holon/shop", []byte(text), now, imports)[0], "undefined: modules.Gone")
-	})
+}
+
+// TestAliases moves types to other packages. The users of shop and till notice only if a member is missing.
+func TestAliases(t *testing.T) {
+	const (
+		moving = "type Cart struct{ Size int }\nfunc (Cart) Add(Cart) {}\ntype Box[T any] struct{}\nfunc (Box[T]) Put(T) {}\n"
+		till   = "package till\nimport \"holon/shop\"\ntype Till struct{ shop.Cart }\nfunc Pay(shop.Box[shop.Cart])\n"
+	)
+	at := func(path, declarations string) map[string]string {
+		return map[string]string{"till": till, path: "package goods\n" + declarations,
+			"shop": "package shop\nimport \"holon/" + path + "\"\ntype Cart = goods.Cart\ntype Box[T any] = goods.Box[T]\n"}
+	}
+	for _, before := range []map[string]string{{"till": till, "shop": "package shop\n" + moving}, at("internal/old/goods", moving)} {
+		for _, path := range []string{"goods", "internal/goods"} {
+			requireChange(t, "", before, at(path, moving))
+			requireChange(t, "Cart.Add: removed", before, at(path, strings.ReplaceAll(moving, "Add", "add")))
+			requireChange(t, "Put: removed", before, at(path, strings.ReplaceAll(moving, "Put", "put")))
+			requireChange(t, "Cart.Size: removed", before, at(path, strings.ReplaceAll(moving, "Size", "size")))
+		}
+		requireChange(t, "package holon/till: removed", before, map[string]string{"shop": "package shop\n" + moving})
+		copied := at("goods", moving)
+		copied["till"] = strings.NewReplacer("holon/shop", "holon/goods", "shop.", "goods.").Replace(till)
+		requireChange(t, "", before, copied)
+		copied["shop"] = "package shop\n" + moving // a copy is another type, which Pay does not take
+		requireChange(t, "till.Pay: changed from", before, copied)
+	}
+}
+
+// requireChange records the packages before as a release, and compares them with those of now. If want is empty, nothing may break.
+func requireChange(t *testing.T, want string, before, now map[string]string) {
+	t.Helper()
+	rest, err := holon()
+	require.NoError(t, err)
+	load := func(sources map[string]string) (types.Importer, []string) {
+		texts := make(map[string][]byte)
+		for path, text := range sources {
+			texts["holon/"+path] = []byte(text)
+		}
+		return parsed(t, texts, rest), slices.DeleteFunc(slices.Collect(maps.Keys(texts)), isInternal)
+	}
+	imports, paths := load(before)
+	released := declareAll(t, imports, paths, false)
+	imports, paths = load(now)
+	if faults := broken(t, released, imports, paths); want == "" {
+		require.Empty(t, faults)
+	} else {
+		require.Contains(t, strings.Join(faults, "\n"), want)
+	}
 }

@@ -10,12 +10,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // declarations are a package's exported API in Go, without bodies and without what is unexported: text that people can review
 // and the type checker can read.
 type declarations struct {
-	of *types.Package
+	name string
 	// texts has the declaration of each name.
 	texts   map[string]string
 	imports map[string]string
@@ -23,57 +26,80 @@ type declarations struct {
 }
 
 // api has the declarations of several packages, by their paths.
-type api map[string]*declarations
+type api struct {
+	packages map[string]*declarations
+	// merge puts the declarations of all of holon's packages into the one package mergedPath.
+	merge bool
+}
+
+const mergedPath = "merged"
+
+// mergedName is unique among all of holon's packages, and unexported.
+func mergedName(o types.Object) string {
+	return strings.ReplaceAll(o.Pkg().Path(), "/", "_") + "_" + o.Name()
+}
 
 // declareAll writes the API of these packages, by path. It adds the types of internal packages that this API hands out, because
 // programs can use their fields and methods too.
-func declareAll(imports types.Importer, paths []string) (map[string][]byte, error) {
-	all := api{}
+func declareAll(t *testing.T, imports types.Importer, paths []string, merge bool) map[string][]byte {
+	t.Helper()
+	all := api{packages: make(map[string]*declarations), merge: merge}
 	for _, path := range paths {
 		p, err := imports.Import(path)
-		if err != nil {
-			return nil, err
+		require.NoError(t, err)
+		all.of(p) // also if it exports nothing
+		for _, o := range exported(t, imports, path) {
+			all.add(o)
 		}
-		all.addExported(p)
 	}
 	texts := make(map[string][]byte)
-	for path, d := range all {
+	for path, d := range all.packages {
 		var err error
-		if texts[path], err = d.source(); err != nil {
-			return nil, fmt.Errorf("declare %s: %w", path, err)
+		texts[path], err = d.source()
+		require.NoError(t, err, path)
+	}
+	return texts
+}
+
+func exported(t *testing.T, imports types.Importer, path string) (objects []types.Object) {
+	t.Helper()
+	p, err := imports.Import(path)
+	require.NoError(t, err)
+	for _, name := range p.Scope().Names() {
+		if token.IsExported(name) {
+			objects = append(objects, p.Scope().Lookup(name))
 		}
 	}
-	return texts, nil
+	return objects
 }
 
 func (a api) of(p *types.Package) *declarations {
-	if a[p.Path()] == nil {
-		a[p.Path()] = &declarations{of: p, texts: make(map[string]string), imports: make(map[string]string), all: a}
+	path, name := p.Path(), p.Name()
+	if a.merge {
+		path, name = mergedPath, mergedPath
 	}
-	return a[p.Path()]
+	if a.packages[path] == nil {
+		a.packages[path] = &declarations{name: name, texts: make(map[string]string), imports: make(map[string]string), all: a}
+	}
+	return a.packages[path]
 }
 
-func (a api) addExported(p *types.Package) *declarations {
-	d := a.of(p)
-	for _, name := range p.Scope().Names() {
-		if token.IsExported(name) {
-			d.add(name)
-		}
+// add declares an object, and the types that its declaration names. It returns the declared name.
+func (a api) add(o types.Object) string {
+	d, name := a.of(o.Pkg()), o.Name()
+	if a.merge {
+		name = mergedName(o)
 	}
-	return d
-}
-
-// add declares a name, and the types that its declaration names.
-func (d *declarations) add(name string) {
 	if _, has := d.texts[name]; !has {
 		d.texts[name] = "" // a type may name itself
-		d.texts[name] = d.object(d.of.Scope().Lookup(name))
+		d.texts[name] = d.object(name, o)
 	}
+	return name
 }
 
 func (d *declarations) source() ([]byte, error) {
 	text := new(strings.Builder)
-	fmt.Fprintf(text, "package %s\n\n", d.of.Name())
+	fmt.Fprintf(text, "package %s\n\n", d.name)
 	for _, name := range slices.Sorted(maps.Keys(d.imports)) {
 		as := name
 		if path.Base(d.imports[name]) == name {
@@ -87,33 +113,37 @@ func (d *declarations) source() ([]byte, error) {
 	return format.Source([]byte(text.String()))
 }
 
-func (d *declarations) object(o types.Object) string {
+func (d *declarations) object(name string, o types.Object) string {
 	switch o := o.(type) {
 	case *types.Const:
 		if b, ok := o.Type().(*types.Basic); ok && b.Info()&types.IsUntyped != 0 {
-			return fmt.Sprintf("const %s = %s", o.Name(), o.Val().ExactString())
+			return fmt.Sprintf("const %s = %s", name, o.Val().ExactString())
 		}
-		return fmt.Sprintf("const %s %s = %s", o.Name(), d.typ(o.Type()), o.Val().ExactString())
+		return fmt.Sprintf("const %s %s = %s", name, d.typ(o.Type()), o.Val().ExactString())
 	case *types.Var:
-		return fmt.Sprintf("var %s %s", o.Name(), d.typ(o.Type()))
+		return fmt.Sprintf("var %s %s", name, d.typ(o.Type()))
 	case *types.Func:
-		return "func " + o.Name() + d.signature(o)
+		return "func " + name + d.signature(o)
 	case *types.TypeName:
 		if alias, ok := o.Type().(*types.Alias); ok {
-			return fmt.Sprintf("type %s = %s", o.Name(), d.typ(alias.Rhs()))
+			return fmt.Sprintf("type %s%s = %s", name, d.typeParams(alias.TypeParams()), d.typ(alias.Rhs()))
 		}
-		return d.defined(o, o.Type().(*types.Named))
+		return d.defined(name, o.Type().(*types.Named))
 	}
 	panic(fmt.Sprintf("what is %v?", o))
 }
 
-func (d *declarations) defined(o types.Object, t *types.Named) string {
-	var parameters, names []string
-	for p := range t.TypeParams().TypeParams() {
-		parameters, names = append(parameters, p.Obj().Name()+" "+d.typ(p.Constraint())), append(names, p.Obj().Name())
+func (d *declarations) typeParams(list *types.TypeParamList) string {
+	var parameters []string
+	for p := range list.TypeParams() {
+		parameters = append(parameters, p.Obj().Name()+" "+d.typ(p.Constraint()))
 	}
+	return brackets(parameters)
+}
+
+func (d *declarations) defined(name string, t *types.Named) string {
 	text := new(strings.Builder)
-	fmt.Fprintf(text, "type %s%s %s", o.Name(), brackets(parameters), d.underlying(t))
+	fmt.Fprintf(text, "type %s%s %s", name, d.typeParams(t.TypeParams()), d.underlying(t))
 	if types.IsInterface(t) {
 		return text.String()
 	}
@@ -131,7 +161,7 @@ func (d *declarations) defined(o types.Object, t *types.Named) string {
 		for p := range of.RecvTypeParams().TypeParams() {
 			own = append(own, p.Obj().Name())
 		}
-		fmt.Fprintf(text, "\nfunc (%s%s%s) %s%s", star, o.Name(), brackets(own), m.Name(), d.signature(m))
+		fmt.Fprintf(text, "\nfunc (%s%s%s) %s%s", star, name, brackets(own), m.Name(), d.signature(m))
 	}
 	return text.String()
 }
@@ -148,6 +178,9 @@ func (d *declarations) underlying(t *types.Named) string {
 				continue
 			case f.Embedded():
 				lines = append(lines, d.typ(f.Type()))
+				if d.all.merge && f.Exported() && strings.HasPrefix(strings.TrimPrefix(d.typ(f.Type()), "*"), "holon_") { // merging has renamed the field
+					lines = append(lines, f.Name()+" "+d.typ(f.Type()))
+				}
 			default:
 				lines = append(lines, f.Name()+" "+d.typ(f.Type()))
 			}
@@ -184,11 +217,10 @@ func (d *declarations) typ(t types.Type) string {
 	return qualified.ReplaceAllStringFunc(invented.ReplaceAllString(text, ""), func(match string) string {
 		parts := qualified.FindStringSubmatch(match)
 		p, name := named[parts[1]], parts[2]
-		if p == d.of || isInternal(p.Path()) {
-			d.all.of(p).add(name)
-		}
-		if p == d.of {
-			return name
+		if strings.HasPrefix(p.Path(), "holon/") {
+			if name = d.all.add(p.Scope().Lookup(name)); d.all.of(p) == d {
+				return name
+			}
 		}
 		as := p.Name()
 		for i := 2; d.imports[as] != "" && d.imports[as] != p.Path(); i++ {

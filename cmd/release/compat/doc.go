@@ -1,6 +1,5 @@
-// Package compat holds what programs count on that were written for an earlier release, and the tests that fail when one of
-// them would break: testdata/api is the Go API of every package that a program can import, testdata/openapi.json the public
-// HTTP API, testdata/program a team's modules as they were written for the first release.
+// Package compat tests that programs and clients written for the latest release still work. testdata/api is that release's Go API,
+// testdata/openapi.json is its public HTTP API, and testdata/program has a team's modules as they were written for release 0.1.
 //
-// Every commit on main is a release, so an addition fails the tests too, until `make keep` has written it down.
+// Names that were added since the release may change or vanish. `make keep` records them when the next release is made.
 package compat

@@ -71,18 +71,32 @@ var holon = sync.OnceValues(func() (types.Importer, error) {
 	}), nil
 })
 
-// check reads the API of a package from text. What it says of types that other packages no longer have comes beside it.
-func check(t *testing.T, path string, text []byte, imports types.Importer) (p *types.Package, gone []string) {
+type importerFunc func(path string) (*types.Package, error)
+
+func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
+
+// parsed imports packages from their declarations, which texts has by path. It leaves all other packages to rest.
+func parsed(t *testing.T, texts map[string][]byte, rest types.Importer) types.Importer {
 	t.Helper()
-	files := token.NewFileSet()
-	f, err := parser.ParseFile(files, path, text, parser.SkipObjectResolution)
-	require.NoError(t, err)
-	for _, d := range f.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok {
-			f.Body = &ast.BlockStmt{} // generic ones must have one
+	done := make(map[string]*types.Package)
+	var imports importerFunc
+	imports = func(path string) (*types.Package, error) {
+		if texts[path] == nil {
+			return rest.Import(path)
 		}
+		if done[path] == nil {
+			files := token.NewFileSet()
+			f, err := parser.ParseFile(files, path, texts[path], parser.SkipObjectResolution)
+			require.NoError(t, err)
+			for _, d := range f.Decls {
+				if f, ok := d.(*ast.FuncDecl); ok {
+					f.Body = &ast.BlockStmt{} // generic ones must have one
+				}
+			}
+			done[path], err = (&types.Config{Importer: imports, IgnoreFuncBodies: true}).Check(path, files, []*ast.File{f}, nil)
+			require.NoError(t, err)
+		}
+		return done[path], nil
 	}
-	config := types.Config{Importer: imports, IgnoreFuncBodies: true, Error: func(err error) { gone = append(gone, err.Error()) }}
-	p, _ = config.Check(path, files, []*ast.File{f}, nil)
-	return p, gone
+	return imports
 }
