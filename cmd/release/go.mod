@@ -4,7 +4,7 @@ go 1.26.0
 
 replace holon => ../..
 
-// oasdiff asks for later versions than holon has. With those, Go would compile holon a second time for this module.
+// oasdiff and apidiff ask for later versions than holon has. With those, Go would compile holon a second time for this module.
 exclude (
 	github.com/spf13/pflag v1.1.0
 	go.yaml.in/yaml/v3 v3.0.6
@@ -25,7 +25,7 @@ require (
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/fx v1.24.0
-	golang.org/x/exp v0.0.0-20261011100332-faecfb24eb49
+	golang.org/x/exp v0.0.0-20261121134650-e1094eeca1b5
 	google.golang.org/grpc v1.85.0
 	google.golang.org/protobuf v1.36.12
 	holon v0.0.0
@@ -157,3 +157,7 @@ require (
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.12.1 // indirect
 )
+
+exclude golang.org/x/tools v0.53.0
+
+exclude golang.org/x/sync v0.25.0
