@@ -39,11 +39,20 @@ func Listen() (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 }
 
-// FreePort returns a port that was free a moment ago.
+// FreePort returns a port for a server that is about to start. It leaves a connection to that port in TIME_WAIT. For a minute, the
+// system then gives the port to no other test, while a server that asks for it by number gets it.
 func FreePort() (int, error) {
-	free, err := Listen()
+	listener, err := Listen()
 	if err != nil {
 		return 0, err
 	}
-	return free.Addr().(*net.TCPAddr).Port, free.Close()
+	client, err := new(net.Dialer).DialContext(context.Background(), "tcp", listener.Addr().String())
+	if err != nil {
+		return 0, errors.Join(err, listener.Close())
+	}
+	server, err := listener.Accept()
+	if err == nil {
+		err = server.Close() // the side that closes first gets TIME_WAIT
+	}
+	return listener.Addr().(*net.TCPAddr).Port, errors.Join(err, client.Close(), listener.Close())
 }

@@ -38,6 +38,40 @@ var shared struct {
 	mu    sync.Mutex
 	users int
 	*Server
+	// emptyData is a tar archive of what initdb wrote. The server starts anew for every test that is not parallel, and unpacking takes
+	// a tenth of the time of initdb.
+	emptyData []byte
+}
+
+// fillShared makes the data folder of the shared server. The caller holds shared.mu.
+func fillShared(s *Server) error {
+	if shared.emptyData != nil {
+		unpack := Command(s.dir, "tar", "-x", "-f", "-")
+		unpack.Stdin = bytes.NewReader(shared.emptyData)
+		return run(unpack)
+	}
+	if err := fillWith(initdb)(s); err != nil {
+		return err
+	}
+	archive, err := Command(s.dir, "tar", "-c", "-f", "-", "data").Output()
+	if err == nil {
+		shared.emptyData = archive
+	}
+	return err
+}
+
+// fillWith returns a function that makes a server's data folder with a program of PostgreSQL.
+func fillWith(args []string) func(*Server) error {
+	return func(s *Server) error {
+		return run(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
+	}
+}
+
+func run(c *exec.Cmd) error {
+	if out, err := c.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", filepath.Base(c.Path), err, out)
+	}
+	return nil
 }
 
 // Shared returns the server that the tests of this process share. It runs at least until the test ends.
@@ -46,7 +80,7 @@ func Shared(t testing.TB, bin string) *Server {
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
-		s, err := start(bin, initdb)
+		s, err := start(bin, fillShared)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +106,7 @@ func Start(t testing.TB, bin string, fill []string, settings ...string) *Server 
 	if fill == nil {
 		fill = initdb
 	}
-	s, err := start(bin, fill, settings...)
+	s, err := start(bin, fillWith(fill), settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,8 +156,8 @@ func Missing(t testing.TB, program, advice string) {
 // initdb is the command that makes the data folder of a new server.
 var initdb = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
-// start runs a server on the data folder that the command fill makes.
-func start(bin string, fill []string, settings ...string) (_ *Server, err error) {
+// start runs a server on the data folder that fill makes.
+func start(bin string, fill func(*Server) error, settings ...string) (_ *Server, err error) {
 	s := &Server{Bin: bin, settings: settings}
 	if s.dir, err = TempDir(); err != nil {
 		return nil, err
@@ -133,9 +167,8 @@ func start(bin string, fill []string, settings ...string) (_ *Server, err error)
 			err = errors.Join(err, os.RemoveAll(s.dir))
 		}
 	}()
-	data := filepath.Join(s.dir, "data")
-	if out, err := s.command(fill[0], slices.Concat(fill[1:], []string{"-D", data, "--no-sync"})...).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", fill[0], err, out)
+	if err := fill(s); err != nil {
+		return nil, err
 	}
 	if s.Port, err = FreePort(); err != nil {
 		return nil, err
