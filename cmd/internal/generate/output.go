@@ -126,7 +126,7 @@ func (c *model) methodsFile(src *source) ([]byte, error) {
 }
 
 // callsNames are the top-level names of callsFile. The compiler prints the last two when a step was forgotten.
-var callsNames = []string{"NewClient", "Methods", "generatedClient", "everyMethodOfTheContract", "outdatedClient"}
+var callsNames = []string{"NewClient", "Methods", "generatedHandlers", "generatedClient", "everyMethodOfTheContract", "outdatedClient"}
 
 // callsFile writes the client and the handlers into another package.
 func (c *model) callsFile(src, target *source) ([]byte, error) {
@@ -153,7 +153,9 @@ func (c *model) callsFile(src, target *source) ([]byte, error) {
 	o.printf("func outdatedClient(string) *generatedClient { return nil }\n")
 
 	o.printf("// Methods returns the handlers of module %s. Name the type that implements them: modules.Methods(Methods[*T]).", c.module)
-	o.printf("func Methods[T everyMethodOfTheContract](impl T) []%s {\nreturn []%[1]s{", name(rpcPath, "Handler"))
+	o.printf("func Methods[T everyMethodOfTheContract](impl T) []%s { return generatedHandlers(impl) }\n", name(rpcPath, "Handler"))
+	o.printf("// generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.")
+	o.printf("func generatedHandlers(impl everyMethodOfTheContract) []%s {\nreturn []%[1]s{", name(rpcPath, "Handler"))
 	for _, m := range c.methods {
 		more := ""
 		if m.noMiddleware {

@@ -20,7 +20,10 @@ var _ everyMethodOfTheContract = outdatedClient("run go generate ./...")
 func outdatedClient(string) *generatedClient { return nil }
 
 // Methods returns the handlers of module order. Name the type that implements them: modules.Methods(Methods[*T]).
-func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler {
+func Methods[T everyMethodOfTheContract](impl T) []rpc.Handler { return generatedHandlers(impl) }
+
+// generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.
+func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 	return []rpc.Handler{
 		rpc.Handle(order.Place, impl.Place),
 		rpc.Handle(order.Get, impl.Get),

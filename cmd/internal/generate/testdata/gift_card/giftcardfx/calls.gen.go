@@ -23,7 +23,10 @@ var _ everyMethodOfTheContract = outdatedClient("run go generate ./...")
 func outdatedClient(string) *generatedClient { return nil }
 
 // Methods returns the handlers of module gift_card. Name the type that implements them: modules.Methods(Methods[*T]).
-func Methods[T everyMethodOfTheContract](impl T) []rpc2.Handler {
+func Methods[T everyMethodOfTheContract](impl T) []rpc2.Handler { return generatedHandlers(impl) }
+
+// generatedHandlers is not generic, because Go compiles a generic function again in each package that uses it.
+func generatedHandlers(impl everyMethodOfTheContract) []rpc2.Handler {
 	return []rpc2.Handler{
 		rpc2.Handle(giftcard2.ListAPIKeyIDs, impl.ListAPIKeyIDs).WithoutMiddleware(),
 		rpc2.Handle(giftcard2.Void, impl.Void),
