@@ -37,8 +37,9 @@ var off = calltree.Rate{Interval: time.Hour}
 // BenchmarkMeter reports what measuring adds to a request over a socket. "busy" is a real node under load, and "quiet" one whose route has
 // under 20 requests a second. "every" measures each request, as a node does for a route's first 64 and below one a second. "none" shows the noise.
 func BenchmarkMeter(b *testing.B) {
-	defer calltree.Shipped.Set()
-	perCall := 2 * calltree.Shipped.PerCall // the requests without the meter are skipped too
+	shipped := calltree.Sampling
+	defer func() { calltree.Sampling = shipped }()
+	perCall := 2 * shipped.PerCall // the requests without the meter are skipped too
 	for _, placement := range []string{"together", "split"} {
 		for _, route := range []string{"read", "place", "several", "parallel"} {
 			for _, c := range []struct {
@@ -46,12 +47,12 @@ func BenchmarkMeter(b *testing.B) {
 				rate calltree.Rate
 			}{
 				{"none", off},
-				{"busy", calltree.Rate{Burst: calltree.Shipped.Burst, Interval: calltree.Shipped.Interval, PerCall: perCall}},
+				{"busy", calltree.Rate{Burst: shipped.Burst, Interval: shipped.Interval, PerCall: perCall}},
 				{"quiet", calltree.Rate{Burst: 1, PerCall: perCall}},
 				{"every", calltree.Rate{Burst: 1}},
 			} {
 				b.Run(placement+"/"+route+"/"+c.name, func(b *testing.B) {
-					off.Set()
+					calltree.Sampling = off
 					compare(b, request(b, route, placement == "split"), c.rate)
 				})
 			}
@@ -63,7 +64,7 @@ func BenchmarkMeter(b *testing.B) {
 // a minority of measured requests. There a difference counts for at most one median request, so that other work on the machine changes little.
 func compare(b *testing.B, request func(), on calltree.Rate) {
 	timed := func(rate calltree.Rate) time.Duration {
-		rate.Set()
+		calltree.Sampling = rate
 		began := time.Now()
 		request()
 		return time.Since(began)

@@ -7,14 +7,17 @@ import (
 	"time"
 )
 
-// Only benchmarks change these.
-var (
-	// A route measures burst requests in a row, and then one in each interval.
-	burst    time.Duration = 64
-	interval               = 50 * time.Millisecond
-	// perCall is how much of a route's time pays for one measured call. Such a call costs up to 15 µs, which is under 1 % of it.
-	perCall = 2 * time.Millisecond
-)
+// Rate says how many requests each route measures.
+type Rate struct {
+	// A route measures Burst requests in a row, and then one in each Interval.
+	Burst, Interval time.Duration
+	// PerCall is how much of a route's time pays for one measured call. Such a call costs up to 15 µs, which is under 1 % of 2 ms.
+	PerCall time.Duration
+}
+
+// Sampling is the rate of all routes. Only benchmarks change it, while no request runs. It is not in an export_test.go, because Go
+// would then compile every package between this one and the gateway a second time for the tests.
+var Sampling = Rate{Burst: 64, Interval: 50 * time.Millisecond, PerCall: 2 * time.Millisecond}
 
 // longestPause limits the pause after a measured request, so that the meter sees each request that somebody sends by hand.
 const longestPause = time.Second
@@ -44,7 +47,7 @@ func (s *Sampler) Takes(now time.Time) bool {
 		if was == 0 {
 			full = at
 		}
-		if full += int64(interval); full-at > int64(burst*interval) {
+		if full += int64(Sampling.Interval); full-at > int64(Sampling.Burst*Sampling.Interval) {
 			return false
 		}
 		if s.full.CompareAndSwap(was, full) {
@@ -56,8 +59,8 @@ func (s *Sampler) Takes(now time.Time) bool {
 // Charge accounts for a measured request. Once the route has had its first burst, it skips as many requests as it takes to pay for the
 // calls. So a quick route measures few of its requests, and a slow one measures all.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
-	if s.measured.Add(1) >= int64(burst) {
+	if s.measured.Add(1) >= int64(Sampling.Burst) {
 		s.resume.Store(int64(began.Sub(epoch) + longestPause))
-		s.skip.Store(int64(time.Duration(calls) * perCall / max(took, 1)))
+		s.skip.Store(int64(time.Duration(calls) * Sampling.PerCall / max(took, 1)))
 	}
 }
