@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"holon/modules/broker"
 	"holon/transport/contract"
@@ -27,6 +28,9 @@ import (
 	"holon/transport/status"
 	"holon/transport/wire"
 )
+
+// Tests that need a running node are in modules/inlets_*_test.go. Here they would make Go compile the kernel and the gateway again.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // scripted is a broker whose Receive is a function of the number of the call.
 type scripted struct {

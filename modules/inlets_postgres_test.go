@@ -1,4 +1,4 @@
-package inlets_test
+package modules_test
 
 import (
 	"bytes"

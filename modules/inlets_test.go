@@ -1,4 +1,4 @@
-package inlets_test
+package modules_test
 
 import (
 	"context"
@@ -17,7 +17,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
-	"go.uber.org/goleak"
 
 	"holon/modules"
 	"holon/modules/broker"
@@ -29,8 +28,6 @@ import (
 	"holon/transport/events"
 	"holon/transport/status"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	within = 30 * time.Second
