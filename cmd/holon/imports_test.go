@@ -44,6 +44,10 @@ func internal(name, mayImport, why string) rule {
 	return r
 }
 
+// optionalModules are the packages of the modules that a program may leave out, apart from their contracts.
+var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...", "github.com/wneessen/go-mail",
+	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
+
 var rules = []rule{
 	{of: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it"},
 	{of: "holon/transport/status", onlyStdlib: true, why: "every contract imports it"},
@@ -63,6 +67,8 @@ var rules = []rule{
 	{of: "holon/cmd", neverDeep: []string{"holon/modules/broker/kafka", "holon/modules/broker/rabbitmq", "holon/modules/broker/eventbridge",
 		"holon/modules/broker/webhook", "github.com/twmb/...", "github.com/rabbitmq/...", "github.com/aws/..."},
 		why: "a program links only the brokers that it lists"},
+	{of: "holon/cmd", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
+	{of: "holon/modules/gateway/gatewayfx", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
 	{of: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
 	{of: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
 		why: "transport carries for modules, it does not know them"},
@@ -80,6 +86,8 @@ var rules = []rule{
 	{of: "holon/cmd/internal/generate", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
 	{of: "holon/cmd/generate", onlyStdlib: true, but: []string{"holon/cmd/internal/generate"}, why: "it builds in a second in any program"},
 	internal("admin", "exit program text", "both sides speak it"),
+	{of: "holon/cmd/internal/settings", neverDeep: []string{"holon/modules/X/Xfx"},
+		why: "most of cmd imports it and admin, and the gateway would double the size of each test binary"},
 	internal("folder", "admin exit text", "settings are read from a node's folder, so it cannot depend on them"),
 	internal("telemetry", "admin program text", "commands log without a node"),
 	internal("archive/target", "", "it knows files, not what a backup has"),
@@ -260,6 +268,7 @@ func TestImportRulesBite(t *testing.T) {
 	}
 	require.True(t, refused("holon/modules/order/orderfx", "holon/cluster"))
 	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
+	require.True(t, refused("holon/cmd", "holon/modules/registry/internal/core"))
 	require.True(t, refused("holon/cmd/internal/adminapi", "holon/cmd/internal/node"))
 	require.True(t, refused("holon/cmd/internal/folder", "holon/cmd/internal/settings"))
 }

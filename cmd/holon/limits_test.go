@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/node"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules/modulestest/testenv"
@@ -30,7 +31,7 @@ func TestLimitsOfTheReadme(t *testing.T) {
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
-	limits := settings.LimitsOf(web.DefaultLimits(), s)
+	limits := node.LimitsOf(web.DefaultLimits(), s)
 	for _, l := range limits {
 		now := l.Now
 		if l.Name == "user.hashes" {

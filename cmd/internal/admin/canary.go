@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/text"
-	"holon/modules/gateway/gatewayfx"
+	"holon/modules/gateway"
 	"holon/transport/balance"
 )
 
@@ -46,7 +46,7 @@ func (all Pulls) OfModule(name string) Pulls {
 }
 
 // OfRoute returns those of a route, and of the handler module that it goes to.
-func (all Pulls) OfRoute(r gatewayfx.RouteState) Pulls {
+func (all Pulls) OfRoute(r gateway.RouteState) Pulls {
 	return slices.DeleteFunc(slices.Clone(all), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
 			return !r.Handler || p.Name != r.Service

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
-	"holon/modules/registry/registryfx"
+	"holon/modules/gateway"
+	"holon/modules/registry"
 	"holon/modules/storage/schedule"
 	"holon/transport/web"
 )
@@ -33,9 +33,9 @@ type NodeStatus struct {
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
 	// Gateway and Registry are there where one runs.
-	Gateway  *gatewayfx.Status `json:"gateway,omitempty"`
-	Registry *registryfx.State `json:"registry,omitempty"`
-	Events   []BacklogStatus   `json:"events"`
+	Gateway  *GatewayStatus  `json:"gateway,omitempty"`
+	Registry *registry.State `json:"registry,omitempty"`
+	Events   []BacklogStatus `json:"events"`
 	// EventsFault says why Events is empty.
 	EventsFault string `json:"events_fault,omitempty"`
 	Brokers
@@ -57,6 +57,15 @@ type NodeStatus struct {
 	Moved []Moved `json:"moved,omitempty"`
 	// ClockJump is how far the clock has jumped while the node ran, as long as nothing is forgotten by it.
 	ClockJump string `json:"clock_jump,omitempty"`
+}
+
+// GatewayStatus has the fields of gatewayfx.Status. It is declared again here, so that users of this package do not link the gateway.
+type GatewayStatus struct {
+	Traffic      []web.Traffic         `json:"traffic"`
+	Routes       []gateway.RouteState  `json:"routes"`
+	Crowds       []gateway.Crowd       `json:"crowds"`
+	Issuers      []gateway.IssuerState `json:"issuers"`
+	Certificates []gateway.Certificate `json:"certificates,omitempty"`
 }
 
 // TrustStatus is a node's certificate.

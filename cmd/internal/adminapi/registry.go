@@ -10,7 +10,6 @@ import (
 	"holon/cmd/internal/readiness"
 	"holon/modules"
 	"holon/modules/registry"
-	"holon/modules/registry/registryfx"
 	"holon/transport/status"
 )
 
@@ -18,7 +17,7 @@ import (
 type RegistryHandler struct {
 	// Client is nil where the program has no registry, and Local returns nil while this node runs none.
 	Client  registry.Service
-	Local   func() *registryfx.Desk
+	Local   func() *registry.Admin
 	Modules []modules.Module
 	State   *readiness.State
 }
@@ -53,7 +52,7 @@ func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error
 	if local == nil {
 		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")
 	}
-	return local.Release(ctx), nil
+	return (*local).Release(ctx), nil
 }
 
 // neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.

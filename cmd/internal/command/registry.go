@@ -14,7 +14,6 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
 	"holon/modules/registry"
-	"holon/modules/registry/registryfx"
 )
 
 func newRegistry(e program.Environment) *cobra.Command {
@@ -69,7 +68,7 @@ func newRegistryRelease(e program.Environment) *cobra.Command {
 			"release tells all registry nodes that the overdue instances are really gone, and removes them.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var r registryfx.Released
+			var r registry.Released
 			if err := at.change(c, e, "/registry/release", nil, &r); err != nil {
 				return err
 			}

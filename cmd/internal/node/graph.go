@@ -15,7 +15,6 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/registry"
-	"holon/modules/registry/registryfx"
 	"holon/modules/user"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -50,7 +49,7 @@ type graph struct {
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
 	// Registry has that of this node, nil while none runs.
-	Registry *atomic.Pointer[registryfx.Desk]
+	Registry *atomic.Pointer[registry.Admin]
 }
 
 // assemble makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
@@ -60,7 +59,7 @@ func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...f
 		// The API is optional to the node, and to fx an optional value is absent also when something in it is missing.
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
-	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registryfx.Desk])), fx.Provide(newMetrics), fx.Options(extra...))
+	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registry.Admin])), fx.Provide(newMetrics), fx.Options(extra...))
 }
 
 // operator has the clients that the admin API uses. A client is nil where the program has no such module.

@@ -215,7 +215,7 @@ func (m *membership) watchView() {
 		m.checkFiles()
 		if _, here := v.Self.Module("user"); here && !hashing {
 			hashing = true
-			warnOfMemory(m.log, memlimit.FromCgroup, settings.HashesOf(m.settings))
+			warnOfMemory(m.log, memlimit.FromCgroup, hashesOf(m.settings))
 		}
 	}
 }

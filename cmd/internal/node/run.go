@@ -39,7 +39,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 	log = slog.New(telemetry.Audited{Handler: log.Handler(), Audit: kept})
 	hashes := 0
 	if slices.Contains(s.Placed, "user") {
-		hashes = settings.HashesOf(s)
+		hashes = hashesOf(s)
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
 	folder.WarnOfNetwork(log, s.Config.Data.Dir)

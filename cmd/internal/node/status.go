@@ -12,7 +12,6 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/adminapi"
 	"holon/cmd/internal/moves"
-	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/transport/web"
 )
@@ -38,17 +37,17 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	out.Trust = n.credentials.Status(n.settings.Config.InsecureNetwork)
 	out.TokenWarnings = n.member.renewer.TokenWarnings()
 	if n.graph.API != nil {
-		out.Limits = settings.LimitsOf(n.public.Limits(), n.settings)
+		out.Limits = LimitsOf(n.public.Limits(), n.settings)
 	}
 	if n.graph.Routes != nil {
-		s := n.graph.Routes.Status()
+		s := admin.GatewayStatus(n.graph.Routes.Status())
 		for i, c := range s.Certificates {
 			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // it names the URL of the issuer
 		}
 		out.Gateway = &s
 	}
 	if local := n.graph.Registry.Load(); local != nil {
-		s := local.State()
+		s := (*local).State()
 		out.Registry = &s
 	}
 	n.modules.Report(ctx, &out, faults)

@@ -10,7 +10,6 @@ import (
 	"holon/cmd/internal/program"
 	"holon/configs"
 	"holon/modules"
-	"holon/modules/gateway/gatewayfx"
 	"holon/transport/events"
 )
 
@@ -71,7 +70,7 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 	}
 	out.Loaded = loaded
 	out.Warnings = append(out.Warnings, out.warnings(p)...)
-	if g, ok := out.Sections["gateway"].(*gatewayfx.Settings); ok {
+	if g, ok := out.Sections["gateway"].(interface{ Warnings() []string }); ok {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
 	}
 	out.Placed = slices.Sorted(slices.Values(loaded.Config.Modules))

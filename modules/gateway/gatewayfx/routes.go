@@ -1,6 +1,7 @@
 package gatewayfx
 
 import (
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/core"
 	"holon/modules/gateway/internal/edge"
 )
@@ -41,13 +42,13 @@ func (s *Settings) Warnings() (all []string) {
 // What a gateway tells those who operate it.
 type (
 	Status      = edge.Status
-	RouteState  = edge.RouteState
-	Instance    = edge.Instance
-	Crowd       = edge.Crowd
-	IssuerState = edge.IssuerState
-	Certificate = edge.Certificate
+	RouteState  = gateway.RouteState
+	Instance    = gateway.Instance
+	Crowd       = gateway.Crowd
+	IssuerState = gateway.IssuerState
+	Certificate = gateway.Certificate
 	Diff        = edge.Diff
 )
 
 // Closed is the state of an instance's breaker when requests go through.
-const Closed = edge.Closed
+const Closed = gateway.Closed

@@ -24,6 +24,7 @@ import (
 
 // Module is the registry module. Its graph also gives the node a *Desk, but a node that takes it cannot restart or move the registry. A node
 // that supplies an *atomic.Pointer[Desk] instead finds the Desk of the present run there, and nil while the registry does not run.
+// An *atomic.Pointer[registry.Admin] works the same way, for a node that must not import this package.
 func Module() modules.Module {
 	return modules.Module{
 		Name:     "registry",
@@ -94,13 +95,13 @@ type Desk struct{ core *core.Core }
 func newDesk(c *core.Core) *Desk { return &Desk{c} }
 
 // State is how the registry of this node is.
-type State = core.State
+type State = registry.State
 
 // State looks at it.
 func (d *Desk) State() State { return d.core.State() }
 
 // Released is what came of a release.
-type Released = core.Released
+type Released = registry.Released
 
 // Release ends the leases that the guards keep, on all registry nodes.
 func (d *Desk) Release(ctx context.Context) Released { return d.core.Release(ctx) }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/modules"
+	"holon/modules/registry"
 )
 
 // runID tells the runs of the registry apart. Each run numbers its changes anew, and a follower must notice that.
@@ -29,11 +30,18 @@ func (r *runs) next(n modules.Node) (runID, error) {
 type present struct {
 	fx.In
 
-	Desk *atomic.Pointer[Desk] `optional:"true"`
+	Desk  *atomic.Pointer[Desk]           `optional:"true"`
+	Admin *atomic.Pointer[registry.Admin] `optional:"true"`
 }
 
 func showDesk(l fx.Lifecycle, d *Desk, node present) {
-	if node.Desk != nil {
-		l.Append(fx.StartStopHook(func() { node.Desk.Store(d) }, func() { node.Desk.Store(nil) }))
+	admin := registry.Admin(d)
+	storeWhileRunning(l, node.Desk, d)
+	storeWhileRunning(l, node.Admin, &admin)
+}
+
+func storeWhileRunning[T any](l fx.Lifecycle, p *atomic.Pointer[T], value *T) {
+	if p != nil {
+		l.Append(fx.StartStopHook(func() { p.Store(value) }, func() { p.Store(nil) }))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"holon/modules/gateway"
 	"holon/transport/status"
 )
 
@@ -102,21 +103,11 @@ func (is *Issuers) Stop() {
 	}
 }
 
-// IssuerState is what an operator may want to know of an issuer.
-type IssuerState struct {
-	Name string `json:"name"`
-	// Keys is how many keys are good now, and Skipped how many of the last answer were of no use.
-	Keys    int `json:"keys"`
-	Skipped int `json:"keys_of_no_use,omitempty"`
-	// Asked is when the answer in use was asked for, zero without one.
-	Asked time.Time `json:"asked,omitzero"`
-}
-
 // States returns a state for each issuer, as they were listed.
-func (is *Issuers) States() []IssuerState {
-	states := make([]IssuerState, 0, len(is.all))
+func (is *Issuers) States() []gateway.IssuerState {
+	states := make([]gateway.IssuerState, 0, len(is.all))
 	for _, i := range is.all {
-		state := IssuerState{Name: i.Name, Keys: len(i.ring.held())}
+		state := gateway.IssuerState{Name: i.Name, Keys: len(i.ring.held())}
 		if s := i.ring.set.Load(); s != nil {
 			state.Skipped, state.Asked = s.skipped, s.asked
 		}

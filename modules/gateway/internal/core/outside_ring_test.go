@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/core"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
@@ -333,11 +334,11 @@ func TestIssuerStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := serving(slowly(2*time.Second, saying(jwks(edKey.jwk(), object{"kty": "oct", "k": "AAAA"}, object{}))))
 		is := newIssuers(t, server.fetch, t.TempDir(), time.Now, acme())
-		require.Equal(t, []core.IssuerState{{Name: "acme"}}, is.States())
+		require.Equal(t, []gateway.IssuerState{{Name: "acme"}}, is.States())
 		runs(t, is)
 		began := time.Now()
 		pass(3 * time.Second)
-		require.Equal(t, []core.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.States())
+		require.Equal(t, []gateway.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.States())
 		server.will(down)
 		pass(25 * time.Hour)
 		require.Zero(t, is.States()[0].Keys)

@@ -3,6 +3,7 @@ package edge
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 )
 
@@ -36,11 +37,11 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, s := range c.door.Services() {
 		to <- prometheus.MustNewConstMetric(retried, prometheus.CounterValue, float64(s.Retried), s.Route)
 		to <- prometheus.MustNewConstMetric(ejected, prometheus.CounterValue, float64(s.Ejected), s.Route)
-		by := make(map[proxy.Breaker]int)
+		by := make(map[gateway.Breaker]int)
 		for _, i := range s.Instances {
 			by[i.Breaker]++
 		}
-		for _, b := range []proxy.Breaker{proxy.Closed, proxy.Open, proxy.HalfOpen} {
+		for _, b := range []gateway.Breaker{gateway.Closed, gateway.Open, gateway.HalfOpen} {
 			to <- prometheus.MustNewConstMetric(instances, prometheus.GaugeValue, float64(by[b]), s.Route, string(b))
 		}
 	}

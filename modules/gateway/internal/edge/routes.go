@@ -11,6 +11,7 @@ import (
 
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/core"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/proxy"
@@ -113,7 +114,7 @@ func (r *Routes) builtins() (own []routes.Builtin) {
 }
 
 // Find returns the route that takes a request, nil for none and for one that goes to a module's own. Path is as in a request.
-func (r *Routes) Find(method, host, path string) *RouteState {
+func (r *Routes) Find(method, host, path string) *gateway.RouteState {
 	u, err := url.ParseRequestURI(path)
 	if err != nil {
 		return nil

@@ -5,19 +5,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/limit"
 )
-
-// Crowd is how one target bears its load.
-type Crowd struct {
-	Target string `json:"target"`
-	// Limit is how many requests it may have at once, by what it bears; 0 is any number.
-	Limit    int `json:"limit"`
-	InFlight int `json:"in_flight"`
-	Queued   int `json:"queued"`
-	// Shed is how many requests were not let in.
-	Shed uint64 `json:"shed"`
-}
 
 // refused counts those who were not let in.
 type refused struct{ limited, shed atomic.Uint64 }
@@ -44,18 +34,18 @@ func (g *Guard) Forget(service string) {
 }
 
 // Crowds are the targets that were asked so far, by name.
-func (g *Guard) Crowds() []Crowd {
-	out := []Crowd{}
+func (g *Guard) Crowds() []gateway.Crowd {
+	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
 		if s := n.Snapshot(); s.Limit > 0 || s.Shed() > 0 {
-			out = append(out, Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed()})
+			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed()})
 		}
 	}
 	g.targets.Range(func(name, c any) bool {
 		s := c.(*limit.Concurrency).Snapshot()
-		out = append(out, Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.Shed(name.(string))})
+		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.Shed(name.(string))})
 		return true
 	})
-	slices.SortFunc(out, func(a, b Crowd) int { return strings.Compare(a.Target, b.Target) })
+	slices.SortFunc(out, func(a, b gateway.Crowd) int { return strings.Compare(a.Target, b.Target) })
 	return out
 }

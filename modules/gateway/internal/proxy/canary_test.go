@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	rpcstatus "google.golang.org/grpc/status"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest/testenv"
@@ -65,7 +66,7 @@ func (f canaryFront) pulls(name string, send func()) bool {
 	// An instance gets no requests until the gateway has reached it once, and a guard compares nothing meanwhile.
 	require.Eventually(f.t, func() bool {
 		for _, s := range f.door.Services() {
-			if slices.ContainsFunc(s.Instances, func(i proxy.Instance) bool { return i.Away }) {
+			if slices.ContainsFunc(s.Instances, func(i gateway.Instance) bool { return i.Away }) {
 				return false
 			}
 		}

@@ -31,6 +31,7 @@ import (
 	rpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest/testenv"
@@ -155,7 +156,7 @@ func requireStatus(t *testing.T, err error, code codes.Code, message string) {
 }
 
 // settled returns the first instance of a route once no call is in flight: a client has its status a moment before.
-func (f *front) settled(route string) (in proxy.Instance) {
+func (f *front) settled(route string) (in gateway.Instance) {
 	f.t.Helper()
 	require.Eventually(f.t, func() bool {
 		for _, s := range f.door.Services() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
@@ -48,13 +49,13 @@ func silent(t *testing.T) (u *upstream, wake func()) {
 }
 
 // instanceAt is what the gateway knows of an instance of its first route.
-func (f *front) instanceAt(u *upstream) proxy.Instance {
+func (f *front) instanceAt(u *upstream) gateway.Instance {
 	for _, i := range f.door.Services()[0].Instances {
 		if i.Address == u.URL {
 			return i
 		}
 	}
-	return proxy.Instance{}
+	return gateway.Instance{}
 }
 
 // TestSilentInstancesCostNobodyTime holds that who has gone is found out beside the requests, and is back by itself.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest/testenv"
@@ -72,7 +73,7 @@ func TestVersionsStandForEachOther(t *testing.T) {
 		}
 	}
 	require.Equal(t, 5, failed)
-	require.NotEqual(t, proxy.Closed, f.door.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
+	require.NotEqual(t, gateway.Closed, f.door.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
 }
 
 // TestTLSThatFailsIsNothingSent holds that another instance is asked where one's certificate is not good.
@@ -102,7 +103,7 @@ func TestHandshakeThatTimesOut(t *testing.T) {
 		r.Upstreams = append(r.Upstreams, routes.Upstream{URL: "https://" + silent.Addr().String()})
 	}))
 	failed := func() bool {
-		return slices.ContainsFunc(f.door.Services()[0].Instances, func(i proxy.Instance) bool { return i.Failures > 0 })
+		return slices.ContainsFunc(f.door.Services()[0].Instances, func(i gateway.Instance) bool { return i.Failures > 0 })
 	}
 	for i := 0; i < 100 && !failed(); i++ {
 		require.Equal(t, 200, f.ask("POST", "/s", "x").code)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"reflect"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
 	"holon/transport/trust"
@@ -41,12 +42,12 @@ func (s *Service) live() bool {
 }
 
 // ownInstance is this process as an instance, where it takes requests.
-func (s *Service) ownInstance() []Instance {
+func (s *Service) ownInstance() []gateway.Instance {
 	live, well := s.serves()
 	if !live {
 		return nil
 	}
-	return []Instance{{Address: "this node", Version: s.adapted.version, Here: true, Weight: 1, Last: !well, Breaker: Closed}}
+	return []gateway.Instance{{Address: "this node", Version: s.adapted.version, Here: true, Weight: 1, Last: !well, Breaker: gateway.Closed}}
 }
 
 // othersAreWell reports whether another node would be chosen gladly.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway/internal/proxy"
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 )
 
@@ -161,8 +161,8 @@ func TestAnotherInstance(t *testing.T) {
 	for range 20 {
 		require.Equal(t, 200, f.ask("POST", "/half", "body").code, "what nobody has got goes to another")
 	}
-	instances := func(route string) map[string]proxy.Instance {
-		byAddress := make(map[string]proxy.Instance)
+	instances := func(route string) map[string]gateway.Instance {
+		byAddress := make(map[string]gateway.Instance)
 		for _, s := range f.door.Services() {
 			for _, i := range s.Instances {
 				if s.Route == route {
@@ -187,11 +187,11 @@ func TestAnotherInstance(t *testing.T) {
 			break // the gateway may try it again
 		}
 		require.Equal(t, 200, a.code)
-		require.Equal(t, proxy.Open, ejected.Breaker)
+		require.Equal(t, gateway.Open, ejected.Breaker)
 		require.Equal(t, int32(5), bad.Load(), "after five failures it is left alone")
 	}
 	require.False(t, ejected.Away)
-	state := func(i proxy.Instance) string { return fmt.Sprint(i.Breaker, " ", i.Away) }
+	state := func(i gateway.Instance) string { return fmt.Sprint(i.Breaker, " ", i.Away) }
 	require.Equal(t, "closed true", state(instances("half")[gone.URL]))
 	require.Equal(t, "closed false", state(instances("half")[good.URL]))
 	require.Equal(t, "closed false", state(instances("bad")[good.URL]))
@@ -361,7 +361,7 @@ func TestReload(t *testing.T) {
 	require.Equal(t, "on its way", (<-under).body)
 	for _, s := range f.door.Services() {
 		if s.Route == "b" {
-			require.GreaterOrEqual(t, s.Instances[0].Failures+map[proxy.Breaker]int{proxy.Open: 5, proxy.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
+			require.GreaterOrEqual(t, s.Instances[0].Failures+map[gateway.Breaker]int{gateway.Open: 5, gateway.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
 		}
 	}
 }
@@ -401,6 +401,6 @@ func TestClientThatHangsUp(t *testing.T) {
 	}
 	require.Eventually(t, func() bool {
 		i := f.door.Services()[0].Instances[0]
-		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == proxy.Closed
+		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == gateway.Closed
 	}, 5*time.Second, time.Millisecond)
 }

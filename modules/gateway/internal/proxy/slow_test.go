@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/modules/gateway/internal/proxy"
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
@@ -57,7 +57,7 @@ func TestSlowUploadsAreNotTheUpstreams(t *testing.T) {
 	for _, s := range f.door.Services() {
 		for _, i := range s.Instances {
 			require.Zero(t, i.Failures)
-			require.Equal(t, proxy.Closed, i.Breaker)
+			require.Equal(t, gateway.Closed, i.Breaker)
 		}
 	}
 }

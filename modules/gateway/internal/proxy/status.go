@@ -1,14 +1,18 @@
 package proxy
 
-import "holon/transport/balance"
+import (
+	"holon/transport/balance"
+
+	"holon/modules/gateway"
+)
 
 // ServiceState is a route's service as people see it.
 type ServiceState struct {
 	Route string `json:"route"`
 	// Retried counts requests that were made again, Ejected how often an instance was left alone.
-	Retried   uint64     `json:"retried"`
-	Ejected   uint64     `json:"ejected"`
-	Instances []Instance `json:"instances"`
+	Retried   uint64             `json:"retried"`
+	Ejected   uint64             `json:"ejected"`
+	Instances []gateway.Instance `json:"instances"`
 	// Why says why there is no instance.
 	Why string `json:"why,omitempty"`
 }

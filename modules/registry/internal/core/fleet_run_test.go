@@ -130,7 +130,7 @@ func TestGuardHolds(t *testing.T) {
 		put(t, a, 7)
 		pass(time.Second)
 		require.Equal(t, map[string]int{"overdue": 999, "ready": 1}, leased(t, b))
-		require.Equal(t, core.Released{Ended: map[string]int{"a": 999, "b": 999}, Unasked: map[string]string{}}, a.Release(t.Context()))
+		require.Equal(t, registry.Released{Ended: map[string]int{"a": 999, "b": 999}, Unasked: map[string]string{}}, a.Release(t.Context()))
 		require.Contains(t, f.logged(), "registry guard has ended")
 		pass(time.Second)
 		for _, at := range []*core.Core{a, b} {

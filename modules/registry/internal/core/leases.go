@@ -176,15 +176,3 @@ const maxNamed = 10
 func (c *Core) mine(k lease.Key) bool {
 	return rendezvous.Owner(k.Service, k.ID, *c.registries.Load()) == c.params.Node
 }
-
-// State is how the registry of this node is.
-type State struct {
-	Leases  int `json:"leases"`
-	Overdue int `json:"overdue"`
-	// Guard says that no lease ends, since Since.
-	Guard    bool           `json:"guard_holds"`
-	Since    string         `json:"guard_since,omitempty"`
-	Seq      uint64         `json:"seq"`
-	Learning bool           `json:"learning"`
-	Peers    []spread.State `json:"peers"`
-}

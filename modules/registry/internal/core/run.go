@@ -129,15 +129,9 @@ func (c *Core) refresh() {
 	c.registries.Store(&registries)
 }
 
-// Released is what came of a release: how many leases have ended on each registry node, and which nodes could not be asked.
-type Released struct {
-	Ended   map[string]int    `json:"ended"`
-	Unasked map[string]string `json:"unasked,omitempty"`
-}
-
 // Release ends the leases that the guards keep, on all registry nodes.
-func (c *Core) Release(ctx context.Context) Released {
-	out := Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
+func (c *Core) Release(ctx context.Context) registry.Released {
+	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
 	for _, a := range c.spreader.Ask(ctx, registry.SyncRequest{Release: true}) {
 		if a.Err != nil {
 			out.Unasked[a.Node] = a.Err.Error()
@@ -149,9 +143,11 @@ func (c *Core) Release(ctx context.Context) Released {
 }
 
 // State looks at how it is.
-func (c *Core) State() State {
+func (c *Core) State() registry.State {
 	g := c.table.Guard()
-	s := State{Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.isLearning(), Peers: c.spreader.States()}
+	s := registry.State{
+		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.isLearning(), Peers: c.spreader.States(),
+	}
 	if g.Holding {
 		s.Since = g.Since.Format(time.RFC3339)
 	}

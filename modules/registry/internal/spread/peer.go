@@ -168,23 +168,16 @@ func (p *peer) call(ctx context.Context, r registry.SyncRequest) (registry.SyncR
 	return p.s.params.Sync(ctx, p.Node, r)
 }
 
-// State is how it stands with another node, for people.
-type State struct {
-	Node string `json:"node"`
-	// Behind says that it does not know everything yet that this node does.
-	Behind bool `json:"behind"`
-}
-
 // States are those of all other registry nodes, by name.
-func (s *Spreader) States() []State {
+func (s *Spreader) States() []registry.PeerState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := []State{}
+	out := []registry.PeerState{}
 	for _, p := range s.peers {
 		p.mu.Lock()
-		out = append(out, State{p.Node, p.all || p.whole})
+		out = append(out, registry.PeerState{Node: p.Node, Behind: p.all || p.whole})
 		p.mu.Unlock()
 	}
-	slices.SortFunc(out, func(a, b State) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(out, func(a, b registry.PeerState) int { return strings.Compare(a.Node, b.Node) })
 	return out
 }

@@ -1,20 +1,22 @@
-package settings
+package node
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"runtime"
 	"strconv"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/settings"
 	"holon/cmd/internal/text"
 	"holon/modules/gateway/gatewayfx"
-	"holon/modules/user/userfx"
 	"holon/transport/web"
 	"holon/transport/wire"
 )
 
 // LimitsOf lists the limits of a node with its present settings: those of the edge, and what holds beyond it.
-func LimitsOf(edge web.Limits, s *Settings) []admin.NodeLimit {
+func LimitsOf(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	var out []admin.NodeLimit
 	for _, l := range edge.Describe() {
 		out = append(out, admin.NodeLimit{Limit: l, Metric: fmt.Sprintf("holon_http_refused_total{limit=%q}", l.Name)})
@@ -28,9 +30,9 @@ func LimitsOf(edge web.Limits, s *Settings) []admin.NodeLimit {
 	const refused = "holon_events_refused_total"
 	add("delivery.max_backlog", strconv.Itoa(s.Config.Delivery.MaxBacklog), "503 event_backlog_full", refused)
 	add("data.min_free", s.Config.Data.MinFree.String(), "507 storage_full", refused)
-	add("user.hashes", strconv.Itoa(HashesOf(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
-	if u, ok := s.Sections["user"].(*userfx.Settings); ok && u.Guesses > 0 {
-		add("user.guesses", strconv.Itoa(u.Guesses)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
+	add("user.hashes", strconv.Itoa(hashesOf(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
+	if guesses := userSetting(s, "Guesses"); guesses > 0 {
+		add("user.guesses", strconv.Itoa(guesses)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
 	}
 	between := wire.DefaultLimits()
 	for _, l := range []struct{ name, now, reason string }{
@@ -44,11 +46,17 @@ func LimitsOf(edge web.Limits, s *Settings) []admin.NodeLimit {
 	return out
 }
 
-// HashesOf is how many passwords are hashed at once.
-func HashesOf(s *Settings) int {
-	u, ok := s.Sections["user"].(*userfx.Settings)
-	if ok && u.Hashes > 0 {
-		return u.Hashes
+// hashesOf is how many passwords are hashed at once.
+func hashesOf(s *settings.Settings) int {
+	return cmp.Or(userSetting(s, "Hashes"), runtime.GOMAXPROCS(0))
+}
+
+// userSetting returns an int field of userfx.Settings, or 0 if the program lacks that module. It uses reflection, because an import of
+// userfx would compile the module into every program.
+func userSetting(s *settings.Settings, field string) int {
+	section := reflect.Indirect(reflect.ValueOf(s.Sections["user"]))
+	if !section.IsValid() || section.Type().PkgPath() != "holon/modules/user/userfx" {
+		return 0
 	}
-	return runtime.GOMAXPROCS(0)
+	return int(section.FieldByName(field).Int())
 }
