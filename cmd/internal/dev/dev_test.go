@@ -220,8 +220,12 @@ func splitAndKill(t *testing.T, dir string) {
 	save(t, dir, "holon.yaml", "split")
 	seed := out.await(`changed.*?\na       \| pid [^\n]* --gossip-addr=(127.0.0.1:[1-9]\d+) [^\n]* --join= [^\n]* --log-format=text --modules=a `)
 	out.await(`dev: ready`)
-	require.Regexp(t, `\nb       \| pid .* --health-addr= --http-addr=`+addr+` --join=`+seed+` .* --new-store=b `, out.String())
-	require.Regexp(t, `\ngateway \| pid .* --health-addr=127.0.0.1:1 --http-addr=`+addr+` --join=`+seed, out.String())
+	for _, line := range []string{ // the output of the nodes is copied asynchronously, so it can come after "ready"
+		`\nb       \| pid .* --health-addr= --http-addr=` + addr + ` --join=` + seed + ` .* --new-store=b `,
+		`\ngateway \| pid .* --health-addr=127.0.0.1:1 --http-addr=` + addr + ` --join=` + seed,
+	} {
+		require.Eventually(t, func() bool { return regexp.MustCompile(line).MatchString(out.String()) }, time.Minute, 5*time.Millisecond, "%s", out)
+	}
 	require.Equal(t, 1, strings.Count(out.String(), "--new-store"))
 	require.NoError(t, syscall.Kill(out.pids()[1], syscall.SIGKILL))
 	out.await(`node a has ended \(signal: killed\); it starts again at the next change`)
