@@ -31,6 +31,6 @@ func runWithEnv(t testing.TB, env []string, args ...string) string {
 func (p *process) backup() *admin.ContinuousBackup {
 	p.t.Helper()
 	var s admin.NodeStatus
-	require.NoError(p.t, admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &s))
+	p.Get("/status", &s)
 	return s.Continuous
 }

@@ -31,7 +31,7 @@ func BenchmarkEventsAcross(b *testing.B) {
 	b.Run("two-nodes", func(b *testing.B) {
 		dir := b.TempDir()
 		front := start(b, dir, "--name", "front", "-m", "gateway,registry")
-		gossip := gossipOf(b, front)
+		gossip := front.GossipAddr()
 		user := launch(b, dir, "--name", "user", "-m", "user", "--join", gossip)
 		order := launch(b, dir, "--name", "order", "-m", "order", "--join", gossip)
 		user.AwaitStarted()

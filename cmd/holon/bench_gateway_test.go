@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // earlierVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.
@@ -165,14 +167,6 @@ func cpuOfFamily(b *testing.B, pid int) time.Duration {
 	return sum
 }
 
-// freeAddr is where nobody listens.
-func freeAddr(b testing.TB) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(b, err)
-	require.NoError(b, ln.Close())
-	return ln.Addr().String()
-}
-
 // startGateway runs a binary of holon with the text of a configuration.
 func startGateway(b *testing.B, name, path, text string) contender {
 	dir := b.TempDir()
@@ -182,7 +176,7 @@ func startGateway(b *testing.B, name, path, text string) contender {
 
 // startNginx puts an nginx with kept connections and no logs in front of an address.
 func startNginx(b *testing.B, to string) contender {
-	dir, at := b.TempDir(), freeAddr(b)
+	dir, at := b.TempDir(), nodetest.ReserveAddr(b)
 	conf := fmt.Sprintf(`daemon off; worker_processes auto; pid %[1]s/pid; error_log /dev/null;
 events { worker_connections 1024; }
 http { access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s; fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
@@ -220,7 +214,7 @@ func startCaddy(b *testing.B, scheme, directives string) (contender, bool) {
 		b.Logf("without Caddy, which could not be built: %v", err)
 		return contender{}, false
 	}
-	dir, at := b.TempDir(), freeAddr(b)
+	dir, at := b.TempDir(), nodetest.ReserveAddr(b)
 	conf := fmt.Sprintf(`{
 	admin off
 	auto_https off

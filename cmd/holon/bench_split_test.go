@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"holon/cmd/internal/admin"
 )
 
 const (
@@ -31,7 +29,7 @@ func BenchmarkSplit(b *testing.B) {
 	whole := start(b, b.TempDir())
 	dir := b.TempDir()
 	front := start(b, dir, "--name", "front", "-m", "gateway,registry")
-	back := start(b, dir, "--name", "back", "-m", "user,order", "--join", gossipOf(b, front))
+	back := start(b, dir, "--name", "back", "-m", "user,order", "--join", front.GossipAddr())
 	sides := []*side{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
 	for _, s := range sides {
 		s.person = &person{t: b, url: s.nodes[0].URL}
@@ -83,13 +81,6 @@ type side struct {
 }
 
 // gossipOf is what other nodes name to join a node.
-func gossipOf(b *testing.B, p *process) string {
-	b.Helper()
-	var s admin.NodeStatus
-	require.NoError(b, admin.Target{Name: p.Name, Admin: p.Admin}.Look(b.Context(), "/status", &s))
-	return s.Addresses["gossip"]
-}
-
 // wrkGet has wrk read from an address. token may be empty.
 func wrkGet(b *testing.B, url, token string, seconds int, more ...string) float64 {
 	b.Helper()

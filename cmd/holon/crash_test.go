@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -23,8 +24,8 @@ func TestCrashes(t *testing.T) {
 	const clients, kills, users = 32, 10, 4
 	dir := t.TempDir()
 	// One address for all lives of the node, so that clients find it again.
-	node := start(t, dir)
-	addr := node.URL[len("http://"):]
+	addr := nodetest.ReserveAddr(t)
+	node := start(t, dir, "--http-addr", addr)
 	people := make([]*person, users)
 	ids := make([]string, users)
 	for i := range people {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -33,7 +34,7 @@ func hostedDatabase(t *testing.T) string {
 // startAtOnce starts three nodes with all modules and default settings.
 func startAtOnce(t *testing.T, database string) (nodes []*process) {
 	t.Helper()
-	dir, seed := t.TempDir(), freeAddr(t)
+	dir, seed := t.TempDir(), nodetest.ReserveAddr(t)
 	for i, flag := range []string{"--gossip-addr", "--join", "--join"} {
 		nodes = append(nodes, launch(t, dir, "--name", fmt.Sprint("n", i+1), "--database", database, flag, seed))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -137,8 +138,8 @@ func lowDisk(t *testing.T) {
 func fullDisk(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t)
-	node := start(t, dir, "--data-min-free", "0")
-	addr := node.URL[len("http://"):]
+	addr := nodetest.ReserveAddr(t)
+	node := start(t, dir, "--data-min-free", "0", "--http-addr", addr)
 	crowd := newCrowd(t, node)
 	fill := filler{t, dir}
 	for range 2 {

@@ -85,6 +85,7 @@ type office struct {
 	program program.Program
 	// admin is the host:port of its admin port, key the token of that one, which lies in the data dir.
 	admin, key, dir string
+	gossip          string
 	stop            func() int
 }
 
@@ -97,8 +98,9 @@ func openOffice(t *testing.T) *office {
 	return o
 }
 
-// open runs the program in this process, with a configuration, until the test ends.
-func (o *office) open(t *testing.T, config string) {
+// open runs the program with a configuration until the test ends. Unlike nodetest it runs the node in this process, so that a test can
+// reach into its modules.
+func (o *office) open(t *testing.T, config string, args ...string) {
 	t.Helper()
 	o.dir = t.TempDir()
 	file := configFile(t, t.TempDir(), config)
@@ -106,8 +108,8 @@ func (o *office) open(t *testing.T, config string) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	code := make(chan int, 1)
 	go func() {
-		code <- command.Run(ctx, []string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1", "--log-level", "error",
-			"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"},
+		code <- command.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1", "--log-level", "error",
+			"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"}, args...),
 			program.Environment{Program: o.program, Out: &output, Err: &output})
 	}()
 	o.stop = sync.OnceValue(func() int { cancel(); return <-code })
@@ -118,7 +120,7 @@ func (o *office) open(t *testing.T, config string) {
 		if err != nil || len(recorded) == 0 || recorded[0].Look(t.Context(), "/status", &s) != nil || !s.Started() {
 			return false
 		}
-		o.url, o.admin, o.key = "http://"+s.Addresses["http"], s.Addresses["admin"], recorded[0].Token
+		o.url, o.admin, o.gossip, o.key = "http://"+s.Addresses["http"], s.Addresses["admin"], s.Addresses["gossip"], recorded[0].Token
 		return true
 	}, 30*time.Second, 10*time.Millisecond, "%s", &output)
 }

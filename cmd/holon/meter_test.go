@@ -38,7 +38,7 @@ func TestMeter(t *testing.T) {
 	path, dir := shapesBinary(t), t.TempDir()
 	first := startBinary(t, path, dir, "-m", "gateway,back")
 	var status admin.NodeStatus
-	require.NoError(t, admin.Target{Admin: first.Admin}.Look(t.Context(), "/status", &status))
+	first.Get("/status", &status)
 	asked := startBinary(t, path, dir, "-m", "front,deep", "--name", "n2", "--join", status.Addresses["gossip"])
 	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
 	require.Eventually(t, func() bool {

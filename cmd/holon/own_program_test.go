@@ -190,7 +190,7 @@ func TestOwnCommands(t *testing.T) {
 	t.Parallel()
 	edge, path := startBlog(t, nil, "--modules", "gateway"), blogBinary(t)
 	var at admin.NodeStatus
-	require.NoError(t, admin.Target{Admin: edge.Admin}.Look(t.Context(), "/status", &at))
+	edge.Get("/status", &at)
 	startBinary(t, path, edge.Dir, "--name", "n2", "--modules", "voice", "--join", at.Addresses["gossip"])
 
 	dir, here := t.TempDir(), []string{"--data-dir", edge.Dir, "--node", "n1"}

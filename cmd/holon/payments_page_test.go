@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,7 +40,7 @@ func TestPaymentsPage(t *testing.T) {
 	in := filepath.Join(home, "holon")
 	require.NoError(t, os.MkdirAll(filepath.Join(in, "bin"), 0o755))
 	require.NoError(t, os.Symlink(binary, filepath.Join(in, "bin", "holon")))
-	bank, addr := "127.0.0.1:0", "127.0.0.1:0"
+	bank, addr := nodetest.ReserveAddr(t), nodetest.ReserveAddr(t)
 	here := func(line string) string {
 		return strings.NewReplacer("--from .", "--from "+source, "cmd/shop", source+"/cmd/shop", "127.0.0.1:8080", addr, "127.0.0.1:9090", bank).
 			Replace(strings.TrimSpace(line))
@@ -53,17 +52,8 @@ func TestPaymentsPage(t *testing.T) {
 	}
 
 	t.Parallel()
-	free, err := net.Listen("tcp", bank)
-	require.NoError(t, err)
-	bank = free.Addr().String()
-	require.NoError(t, free.Close())
 	require.Equal(t, "./teller\n", blocks[1].commands[0].line)
-	teller := exec.CommandContext(t.Context(), filepath.Join(home, "shop", "teller"), "--addr", bank, "--silent", "5s")
-	require.NoError(t, teller.Start())
-	defer func() {
-		require.NoError(t, teller.Process.Kill())
-		_ = teller.Wait()
-	}()
+	spawn(t, exec.Command(filepath.Join(home, "shop", "teller"), "--addr", bank, "--silent", "5s"))
 	data := t.TempDir()
 	shop := func(line string) *process {
 		require.Equal(t, "./shop run\n", line)
@@ -71,7 +61,6 @@ func TestPaymentsPage(t *testing.T) {
 			data, "--http-addr", addr)
 	}
 	node := shop(blocks[1].commands[1].line)
-	addr = strings.TrimPrefix(node.URL, "http://")
 	for _, c := range slices.Concat(readmeJourney(t)[0].commands[:2], blocks[2].commands) {
 		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
 	}

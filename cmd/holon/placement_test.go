@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,14 +12,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
-	"holon/cmd/internal/program"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -67,8 +69,7 @@ func TestPlacements(t *testing.T) {
 			room <- struct{}{}
 			defer func() { <-room }()
 			t.Run(nameOf(groups), func(t *testing.T) {
-				f := startFleet(t, t.TempDir(), groups)
-				s := travel(t, f, "http://"+f.gateway().http)
+				s := travel(t, groups)
 				mu.Lock()
 				defer mu.Unlock()
 				stories[nameOf(groups)] = s
@@ -113,16 +114,36 @@ type story struct {
 	events  map[string]int
 }
 
-func (f *fleet) promote(email string) {
-	f.t.Helper()
-	var out lockedBuffer
-	require.Equal(f.t, exit.OK, command.Run(f.t.Context(), []string{"user", "promote", email, "--node", f.members[0].name, "--config", "none", "--data-dir", f.dir},
-		program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+// announced counts the events in the logs of all nodes, by topic and state of a delivery. Nodes that share a log list the same events,
+// so each module's are counted on one node only.
+func announced(t *testing.T, nodes []*nodetest.Node) map[string]int {
+	t.Helper()
+	counts, countedOn := make(map[string]int), make(map[string]*nodetest.Node)
+	for _, n := range nodes {
+		var page admin.EventPage
+		n.Get(fmt.Sprintf("/events?limit=%d", admin.MaxRows), &page)
+		require.Empty(t, page.Next)
+		for _, row := range page.Items {
+			module, _, _ := strings.Cut(row.Topic, ".")
+			if countedOn[module] = cmp.Or(countedOn[module], n); countedOn[module] == n {
+				counts[row.Topic+" "+row.Subscriber+" "+string(row.State)]++
+			}
+		}
+	}
+	return counts
 }
 
-// travel registers, signs in, orders, cancels, pages, deletes, and errs in every way that the document knows.
-func travel(t *testing.T, to *fleet, base string) story {
+// travel starts a node for each group of modules. It registers, signs in, orders, cancels, pages, deletes, and errs in every way that
+// the document knows. Then it stops all nodes at once.
+func travel(t *testing.T, groups [][]string, args ...string) story {
 	t.Helper()
+	var lists []string
+	for _, g := range groups {
+		lists = append(lists, strings.Join(g, ","))
+	}
+	dir := t.TempDir()
+	nodes := nodetest.Program{Path: binary}.StartCluster(t, dir, lists, args...)
+	base := nodes[slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "gateway") })].URL
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}}
 	t.Cleanup(client.CloseIdleConnections)
 	c := newCensus(t, operations(t, get(t, client, base+"/openapi.json")))
@@ -131,17 +152,25 @@ func travel(t *testing.T, to *fleet, base string) story {
 	var s story
 	c.told = func(r request, w *httptest.ResponseRecorder) {
 		if r.method != "GET" && w.Code < 300 {
-			to.settled()
+			for _, n := range nodes {
+				n.AwaitDelivered()
+			}
 		}
 		s.answers = append(s.answers, fmt.Sprintf("%s %s %d %s", r.method, m.text(r.path), w.Code, m.body(w.Body.Bytes())))
 	}
-	p := c.outcomes(to.promote)
+	p := c.outcomes(func(email string) { typed(t, exit.OK, dir, "user", "promote", email, "--node", "n1") })
 	c.repeats(p)
 	c.pages(p)
 	c.badRequests(p)
-	c.links(to.dir)
+	c.links(dir)
 	c.completeBut(408, 429, 500, 503, 504, 507, 499)
-	s.events = to.announced()
+	s.events = announced(t, nodes)
+	for _, n := range nodes {
+		n.Signal(syscall.SIGTERM)
+	}
+	for _, n := range nodes {
+		require.Equal(t, exit.OK, n.Wait(), "%s", n)
+	}
 	return s
 }
 

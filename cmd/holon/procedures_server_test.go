@@ -3,13 +3,9 @@
 package main
 
 import (
-	"errors"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 )
 
 // serverMachine returns a shell of the user that runs a new PostgreSQL server, with a folder for its backups, and the server's address.
@@ -28,7 +25,7 @@ func serverMachine(t *testing.T) (sh *shell, backups, addr string) {
 		require.Empty(t, os.Getenv("CI"), "CI needs PostgreSQL")
 		t.Skip("no PostgreSQL server is installed (Debian: postgresql)")
 	}
-	addr, home := lastingAddr(t), sharedFolder(t)
+	addr, home := nodetest.ReserveAddr(t), sharedFolder(t)
 	host, port, _ := strings.Cut(addr, ":")
 
 	bash := exec.Command("bash") // it outlasts the test's context, to stop the server
@@ -45,19 +42,6 @@ func serverMachine(t *testing.T) (sh *shell, backups, addr string) {
 	sh.must(exit.OK, `printf '%s\n' "listen_addresses='`+host+`'" "unix_socket_directories=''" max_connections=300 fsync=off >>data/postgresql.conf`)
 	sh.must(exit.OK, "pg_ctl start -l backups/server.log")
 	return sh, filepath.Join(home, "backups"), addr
-}
-
-// lastingAddr returns a free address below the ports that the system hands out, so that no other test gets it while a server restarts.
-func lastingAddr(t *testing.T) string {
-	t.Helper()
-	for port := 20000 + rand.IntN(10000); ; port++ {
-		free, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
-		if !errors.Is(err, syscall.EADDRINUSE) {
-			require.NoError(t, err)
-			require.NoError(t, free.Close())
-			return free.Addr().String()
-		}
-	}
 }
 
 // TestPointInTimeAsWritten has a server go back under several shops, each with a database of its own there.

@@ -28,7 +28,7 @@ func TestPulseOfTheFirstRelease(t *testing.T) {
 	require.Equal(t, "remote", lineIn(now, "n1/gateway", "old/user").Place)
 
 	var m admin.Meter
-	require.NoError(t, admin.Target{Admin: node.Admin}.Look(t.Context(), "/meter?route=POST+/users", &m))
+	node.Get("/meter?route=POST+/users", &m)
 	require.Len(t, m.Routes, 1)
 	require.Equal(t, []any{1, []string{"user"}}, []any{m.Routes[0].Calls.Most, m.Routes[0].Unseen}, "it answers a measured call, without a report")
 }

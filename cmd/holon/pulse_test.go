@@ -22,7 +22,7 @@ import (
 func (p *process) pulse() admin.Pulse {
 	p.t.Helper()
 	var now admin.Pulse
-	require.NoError(p.t, admin.Target{Name: p.Name, Admin: p.Admin}.Look(p.t.Context(), "/pulse", &now))
+	p.Get("/pulse", &now)
 	return now
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -24,9 +25,9 @@ func TestOwnPortsAreNoService(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway: {}")
-	node := start(t, dir, "--config", file, "--health-addr", "127.0.0.1:0")
+	node := start(t, dir, "--config", file, "--http-addr", nodetest.ReserveAddr(t), "--health-addr", "127.0.0.1:0")
 	var now admin.NodeStatus
-	require.NoError(t, admin.Target{Name: node.Name, Admin: node.Admin}.Look(t.Context(), "/status", &now))
+	node.Get("/status", &now)
 	require.Len(t, now.Addresses, 5)
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")

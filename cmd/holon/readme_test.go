@@ -145,8 +145,8 @@ func TestReadme(t *testing.T) {
 	}
 	blocks := readmeJourney(t)
 	dir := t.TempDir()
-	node := start(t, dir, "--name", "laptop")
-	addr := strings.TrimPrefix(node.URL, "http://")
+	addr := nodetest.ReserveAddr(t)
+	node := start(t, dir, "--name", "laptop", "--http-addr", addr)
 	require.Contains(t, steady(strings.ReplaceAll(node.AwaitOutput("node ready"), dir, "./holon-data")), steady(readmeBanner(t)))
 
 	sh := openShell(t, checkout(t), "HOLON_DATA_DIR="+dir)

@@ -29,18 +29,18 @@ func TestClosedRegistry(t *testing.T) {
 	}{"gateway": {closed, "none", 401}, "both": {closed, closed, 401}, "registry": {"none", closed, 403}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startFleet(t, t.TempDir(), [][]string{{"gateway", "user"}}, "--config", c.gateway)
-			f.args = []string{"--config", c.registry}
-			f.start("n2", []string{"registry"})
-			f.await(f.members[1])
-			url := "http://" + f.gateway().http
+			dir := t.TempDir()
+			gateway := start(t, dir, "-m", "gateway,user", "--config", c.gateway)
+			start(t, dir, "--name", "n2", "-m", "registry", "--config", c.registry, "--join", gateway.GossipAddr())
+			gateway.AwaitReady()
+			url := gateway.URL
 			user, admin := &person{t: t, url: url}, &person{t: t, url: url}
 			user.register("eve@example.com")
 			admin.register("ada@example.com")
-			holon(t, "user", "promote", "ada@example.com", "--data-dir", f.dir)
+			holon(t, "user", "promote", "ada@example.com", "--data-dir", dir)
 			admin.token = admin.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`).field(t, "access_token")
 			key := func(scope string) string {
-				return apiKeys.FindString(holon(t, "apikey", "create", "--owner", "eve@example.com", "--name", scope, "--scope", scope, "--data-dir", f.dir))
+				return apiKeys.FindString(holon(t, "apikey", "create", "--owner", "eve@example.com", "--name", scope, "--scope", scope, "--data-dir", dir))
 			}
 			refused := map[string]int{"": c.anonymous, user.token: 403, key("*"): 403, key("module:order"): 403}
 			chosen := []string{admin.token, key("module:registry"), key("registry:shop")}
@@ -75,8 +75,8 @@ func TestClosedRegistry(t *testing.T) {
 				require.Equal(t, path == "/registry/nodes", statusOfGet(t, url+path, one) != 403, path)
 			}
 			require.Equal(t, 6, routes)
-			require.Contains(t, holon(t, "services", "--data-dir", f.dir), "registry", "operators still see it")
-			holon(t, "registry", "ls", "--data-dir", f.dir)
+			require.Contains(t, holon(t, "services", "--data-dir", dir), "registry", "operators still see it")
+			holon(t, "registry", "ls", "--data-dir", dir)
 		})
 	}
 }

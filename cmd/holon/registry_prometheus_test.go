@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -63,7 +63,7 @@ func TestRegistryPrometheus(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		for all, err := prometheus.query(t, query); err != nil || !slices.Equal(all, want); all, err = prometheus.query(t, query) {
-			require.Less(t, time.Since(began), time.Minute, "%s: %v %v\n%s", query, all, err, prometheus.output)
+			require.Less(t, time.Since(began), time.Minute, "%s: %v %v\n%s", query, all, err, prometheus.process)
 			<-time.After(50 * time.Millisecond)
 		}
 	}
@@ -76,8 +76,8 @@ func TestRegistryPrometheus(t *testing.T) {
 
 // prometheusProcess is a real one.
 type prometheusProcess struct {
-	addr   string
-	output *lockedBuffer
+	*process
+	addr string
 }
 
 // startPrometheus runs one with a configuration that is changed to what the test has.
@@ -88,18 +88,9 @@ func startPrometheus(t *testing.T, shipped string, change *strings.Replacer) *pr
 	dir := t.TempDir()
 	file := filepath.Join(dir, "prometheus.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(change.Replace(string(text))), 0o600))
-	free, err := net.Listen("tcp", "127.0.0.1:0") // it does not say which port it got
-	require.NoError(t, err)
-	p := &prometheusProcess{addr: free.Addr().String(), output: &lockedBuffer{}}
-	require.NoError(t, free.Close())
-	c := exec.Command("prometheus", "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+p.addr)
-	c.Stdout, c.Stderr = p.output, p.output
-	require.NoError(t, c.Start())
-	t.Cleanup(func() {
-		_ = c.Process.Kill() // it may have ended already
-		_ = c.Wait()
-	})
-	return p
+	addr := nodetest.ReserveAddr(t)
+	c := exec.Command("prometheus", "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)
+	return &prometheusProcess{spawn(t, c), addr}
 }
 
 // query returns the series of a query, each as its labels by name and its value.

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -42,16 +41,11 @@ func TestRegistrySnippets(t *testing.T) {
 			t.Parallel()
 			needs(t, tool)
 			front := countedFront(t, node.URL)
-			var out lockedBuffer
 			path, err := filepath.Abs(filepath.Join("..", "..", "configs", "examples", file))
 			require.NoError(t, err)
 			c := exec.Command(path, tool, "one", shop.Listener.Addr().String())
 			c.Env = append(os.Environ(), "GATEWAY="+front.URL, "API_KEY="+r.key, "TTL=10", "CHECK=/health")
-			c.Stdout, c.Stderr = &out, &out
-			require.NoError(t, c.Start())
-			done := make(chan error, 1)
-			go func() { done <- c.Wait() }()
-			t.Cleanup(func() { _ = c.Process.Kill() })
+			script := spawn(t, c)
 
 			health := func() string {
 				all, err := r.leases(node.URL)
@@ -60,20 +54,14 @@ func TestRegistrySnippets(t *testing.T) {
 				}
 				return all[tool+"/one"].Health.Status
 			}
-			require.Eventually(t, func() bool { return health() == registry.Passing }, 15*time.Second, 20*time.Millisecond, "%s", &out)
+			require.Eventually(t, func() bool { return health() == registry.Passing }, 15*time.Second, 20*time.Millisecond)
 			front.broken(1)
-			require.Eventually(t, func() bool { return front.count(http.MethodPut) >= 3 && front.idle() }, 15*time.Second, 20*time.Millisecond, "%s", &out)
+			require.Eventually(t, func() bool { return front.count(http.MethodPut) >= 3 && front.idle() }, 15*time.Second, 20*time.Millisecond)
 			require.GreaterOrEqual(t, front.pause(), 1500*time.Millisecond, "nobody is asked all the time")
-			require.NoError(t, c.Process.Signal(syscall.SIGTERM))
-			select {
-			case err := <-done:
-				require.NoError(t, err, "%s", &out)
-			case <-time.After(10 * time.Second):
-				require.FailNow(t, "it does not end", "%s", &out)
-			}
+			script.Stop()
 			require.Equal(t, 1, front.count(http.MethodDelete))
 			require.Empty(t, health(), "it is no longer there")
-			require.NotContains(t, out.String(), r.key)
+			require.NotContains(t, script.FinalOutput(), r.key)
 		})
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/admin"
 	"holon/modules/registry"
 )
 
@@ -73,13 +72,6 @@ func (r *registries) start(i int) {
 func (r *registries) kill(i int) {
 	r.at[i].Store(new(string))
 	r.nodes[i].Kill()
-}
-
-func (r *registries) gossip(p *process) string {
-	r.t.Helper()
-	var now admin.NodeStatus
-	require.NoError(r.t, admin.Target{Name: p.Name, Admin: p.Admin}.Look(r.t.Context(), "/status", &now))
-	return now.Addresses["gossip"]
 }
 
 // url is where a node takes requests, "" while it does not.

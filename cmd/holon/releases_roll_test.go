@@ -147,6 +147,6 @@ func wrapped(t *testing.T, binary string) string {
 func (p *process) requireRelease(binary string) {
 	p.t.Helper()
 	var now admin.NodeStatus
-	require.NoError(p.t, admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &now))
+	p.Get("/status", &now)
 	require.Contains(p.t, string(runBinary(p.t, binary, "version")), now.Version)
 }

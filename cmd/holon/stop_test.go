@@ -63,3 +63,16 @@ func TestStopCountsDown(t *testing.T) {
 	ada.url = node.URL
 	require.Len(t, ada.allOrders(), 1)
 }
+
+// TestStoppedNodesLeaveNoGoroutines runs a cluster in this process, where TestMain looks for leaks after all tests. Its nodes exchange
+// calls and events, and keep their data in files and on a server.
+func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	front, back := &office{person: person{t: t}, program: tested}, &office{person: person{t: t}, program: tested}
+	front.open(t, "modules: [gateway, registry, user]")
+	back.open(t, "modules: [order]", "--name", "n2", "--join", front.gossip, "--database", newDatabase(t))
+	id := front.order(1)
+	back.settled()
+	require.Len(t, front.exact(id), 1)
+}
