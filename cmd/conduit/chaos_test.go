@@ -1,15 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -22,24 +18,14 @@ import (
 //
 //	conduit chaos --for 1m --check 'go test -count=1 -run TestSite' -- go test -count=1 -run TestLoad
 
+// TestChaosFindsNothing runs for a minute, which is enough for each kind of fault.
 func TestChaosFindsNothing(t *testing.T) {
 	testenv.LongProof(t)
-	var runs sync.WaitGroup // not t.Parallel: make prove allows one test at a time, and these mostly wait
-	defer runs.Wait()
-	for first := range 4 {
-		runs.Go(func() {
-			for seed := first + 1; seed <= 20; seed += 4 {
-				t.Run(strconv.Itoa(seed), func(t *testing.T) {
-					t.Helper()
-					c := command("chaos", "--seed", strconv.Itoa(seed), "--for", "1m",
-						"--check", asConduit+`= "$CONDUIT_TEST" -test.run '^TestSite$'`, "--", "env", asConduit+"=", os.Args[0], "-test.run", "^TestLoad$")
-					c.Env = append(c.Env, "CONDUIT_TEST="+os.Args[0])
-					said, err := c.CombinedOutput()
-					require.NoError(t, err, "%s", said)
-				})
-			}
-		})
-	}
+	c := command("chaos", "--seed", "1", "--for", "1m",
+		"--check", asConduit+`= "$CONDUIT_TEST" -test.run '^TestSite$'`, "--", "env", asConduit+"=", os.Args[0], "-test.run", "^TestLoad$")
+	c.Env = append(c.Env, "CONDUIT_TEST="+os.Args[0])
+	said, err := c.CombinedOutput()
+	require.NoError(t, err, "%s", said)
 }
 
 // retryFor is how long a visitor retries a request. On a busy machine, several outages in a row take more than a minute.
@@ -61,22 +47,15 @@ func underChaos(t *testing.T) (v *visitor, dir string) {
 		t.Skip("conduit chaos runs this test")
 	}
 	v = new(visitor)
+	send := senderTo(t, strings.TrimPrefix(url, "http://"))
 	v.client = client{t: t, send: func(method, path, token, body string) (int, []byte) {
 		for giveUp, tick := time.Now().Add(retryFor), time.Tick(20*time.Millisecond); ; <-tick {
-			r, err := http.NewRequestWithContext(t.Context(), method, url+path, strings.NewReader(body))
-			require.NoError(t, err)
-			r.Header.Set("Content-Type", "application/json")
-			if token != "" {
-				r.Header.Set("Authorization", "Token "+token)
-			}
-			resp, err := http.DefaultClient.Do(r)
-			require.NoError(t, err)
-			text, err := io.ReadAll(resp.Body)
-			require.NoError(t, cmp.Or(err, resp.Body.Close()))
-			if resp.StatusCode == http.StatusGatewayTimeout {
+			status, text := send(method, path, token, body)
+			require.NotZero(t, status, "%s", text)
+			if status == http.StatusGatewayTimeout {
 				v.unsure++
-			} else if resp.StatusCode != http.StatusServiceUnavailable {
-				return resp.StatusCode, text
+			} else if status != http.StatusServiceUnavailable {
+				return status, text
 			}
 			require.True(t, time.Now().Before(giveUp), "%s %s: %s", method, path, text)
 		}

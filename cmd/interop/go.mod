@@ -2,7 +2,10 @@ module holon/cmd/interop
 
 go 1.26.0
 
-replace holon => ../..
+replace (
+	holon => ../..
+	shop => ../shop
+)
 
 // The CloudEvents SDK asks for a later version than holon has. With that, Go would compile holon a second time for this module.
 exclude go.uber.org/zap v1.27.0
@@ -37,6 +40,7 @@ require (
 	gorm.io/driver/sqlite v1.6.0
 	gorm.io/gorm v1.31.2
 	holon v0.0.0
+	shop v0.0.0-00010101000000-000000000000
 )
 
 require (

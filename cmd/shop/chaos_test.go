@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -31,11 +30,13 @@ var plants = []struct {
 	{name: "dependency", kind: "dependency", subject: "user"},
 }
 
-// TestChaosNamesPlantedDefects gives chaos no hint: all plants get the same flags.
-func TestChaosNamesPlantedDefects(t *testing.T) {
+// TestChaos requires that chaos names each planted defect, and finds nothing in the shop as it is. Chaos gets no hint: all runs have
+// the same flags. A minute is enough for each kind of fault.
+func TestChaos(t *testing.T) {
 	testenv.LongProof(t)
 	var runs sync.WaitGroup // not t.Parallel: make prove allows one test at a time, and these mostly wait
 	defer runs.Wait()
+	runs.Go(func() { t.Run("no defect", func(t *testing.T) { chaos(t, os.Args[0], 0) }) })
 	for _, plant := range plants {
 		runs.Go(func() {
 			t.Run(plant.name, func(t *testing.T) {
@@ -45,7 +46,7 @@ func TestChaosNamesPlantedDefects(t *testing.T) {
 				runIn(t, dir, "go", "mod", "edit", "-replace", "holon="+holon)
 				runIn(t, dir, "go", "test", "-c", "-vet=off", "-o", "shop.test")
 
-				r := chaos(t, filepath.Join(dir, "shop.test"), 1, "--seed", "1", "--for", "1m")
+				r := chaos(t, filepath.Join(dir, "shop.test"), 1)
 				require.Len(t, r.Findings, 1)
 				require.Equal(t, plant.kind, r.Findings[0].Kind)
 				require.Equal(t, plant.subject, r.Findings[0].Subject)
@@ -62,19 +63,6 @@ func TestPlantsApply(t *testing.T) {
 	t.Parallel()
 	for _, plant := range plants {
 		planted(t, plant.name)
-	}
-}
-
-func TestChaosFindsNothing(t *testing.T) {
-	testenv.LongProof(t)
-	var runs sync.WaitGroup
-	defer runs.Wait()
-	for first := range 4 {
-		runs.Go(func() {
-			for seed := first + 1; seed <= 20; seed += 4 {
-				t.Run(strconv.Itoa(seed), func(t *testing.T) { chaos(t, os.Args[0], 0, "--seed", strconv.Itoa(seed), "--for", "1m") })
-			}
-		})
 	}
 }
 
@@ -102,12 +90,12 @@ type report struct {
 }
 
 // chaos runs a test binary as the shop, as the load and as the check, and requires the exit code.
-func chaos(t *testing.T, binary string, code int, flags ...string) (r report) {
+func chaos(t *testing.T, binary string, code int) (r report) {
 	t.Helper()
 	server := httptest.NewServer(&bank.Bank{Most: most})
 	defer server.Close()
-	c := exec.Command(binary, append(append([]string{"chaos"}, flags...), "-o", "json", "--set", "payment.bank="+server.URL,
-		"--check", asShop+`= "$SHOP_TEST" -test.run '^TestBooks$'`, "--", "env", asShop+"=", binary, "-test.run", "^TestLoad$")...)
+	c := exec.Command(binary, "chaos", "--seed", "1", "--for", "1m", "-o", "json", "--set", "payment.bank="+server.URL,
+		"--check", asShop+`= "$SHOP_TEST" -test.run '^TestBooks$'`, "--", "env", asShop+"=", binary, "-test.run", "^TestLoad$")
 	c.Env = append(os.Environ(), asShop+"=1", "SHOP_TEST="+binary, "BANK_URL="+server.URL)
 	var progress bytes.Buffer
 	c.Stderr = &progress

@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// most is what the tests' banks pay for an order.
+const most = 900
+
 // retryFor is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
 const retryFor = 5 * time.Minute
 
@@ -25,21 +28,6 @@ type customer struct {
 type placed struct {
 	ID, Status string
 	Total      int64
-}
-
-// signUp registers a customer.
-func signUp(t *testing.T, url string) *customer {
-	t.Helper()
-	c := &customer{t: t, url: url}
-	account := map[string]string{"name": "Ada", "email": "ada@example.com", "password": "correct horse"}
-	require.Equal(t, http.StatusCreated, c.ask("POST", "/users", "", account, nil))
-	var session struct {
-		Token string `json:"access_token"`
-	}
-	delete(account, "name")
-	require.Equal(t, http.StatusCreated, c.ask("POST", "/sessions", "", account, &session))
-	c.token = session.Token
-	return c
 }
 
 // ask returns 0 where the shop does not answer. key may be empty.

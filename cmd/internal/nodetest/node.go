@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -180,6 +181,9 @@ func (n *Node) Addr(port string) string {
 	n.Get("/status", &s)
 	return s.Addresses[port]
 }
+
+// HTTPAddr returns the host and port of URL.
+func (n *Node) HTTPAddr() string { return strings.TrimPrefix(n.URL, "http://") }
 
 // GossipAddr returns the address at which other nodes join this one.
 func (n *Node) GossipAddr() string { return n.Addr("gossip") }

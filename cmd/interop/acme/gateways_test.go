@@ -1,7 +1,6 @@
 package acme_test
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 const host = "shop.example.com"
@@ -27,31 +28,22 @@ func TestGateways(t *testing.T) {
 ca_file: %s
 gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, directory: "%s"}}
 `, i.file, host, i.directory), 0o600))
-	one := run(t, "--config", config, "--data-dir", data, "--name", "gw-1")
-	two := run(t, "--config", config, "--data-dir", data, "--name", "gw-2", "--modules", "gateway", "--join", one.at.Gossip)
-	name.to <- two.at.HTTP
+	one := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-1")
+	two := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-2", "--modules", "gateway", "--join", one.GossipAddr())
+	name.to <- two.HTTPAddr()
 
-	// shown is nil while a gateway has no certificate.
-	shown := func(n *node, host string) *x509.Certificate {
-		c, err := tls.Dial("tcp", n.at.HTTP, &tls.Config{ServerName: host, RootCAs: i.roots})
-		if err != nil {
-			return nil
-		}
-		defer c.Close()
-		return c.ConnectionState().PeerCertificates[0]
-	}
 	var first *x509.Certificate
 	require.Eventually(t, func() bool {
-		first = shown(one, host)
-		return first != nil && first.Equal(shown(two, host))
+		first = i.shown(one, host)
+		return first != nil && first.Equal(i.shown(two, host))
 	}, time.Minute, 100*time.Millisecond)
-	require.Nil(t, shown(two, "other.example.com"))
+	require.Nil(t, i.shown(two, "other.example.com"))
 
-	one.kill()
+	one.Kill()
 	i.revoke(first)
 	require.Eventually(t, func() bool {
-		two.hangUp() // or ten seconds pass between its rounds
-		next := shown(two, host)
+		hangUp(two) // or ten seconds pass between its rounds
+		next := i.shown(two, host)
 		return next != nil && !next.Equal(first)
 	}, 2*time.Minute, 250*time.Millisecond)
 	require.Equal(t, 1, i.count("sign-me-up 201"), "accounts")

@@ -10,13 +10,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // site is one data dir, in which one container after another runs.
@@ -26,7 +27,7 @@ type site struct {
 	issuer *issuer
 	data   string
 	// node is the one that runs, and the last of so many.
-	node   *node
+	node   *nodetest.Node
 	starts int
 }
 
@@ -40,37 +41,30 @@ func newSite(t *testing.T, binding bool) *site {
 func (s *site) start(settings string, flags ...string) {
 	s.t.Helper()
 	if s.node != nil {
-		s.node.kill()
+		s.node.Kill()
 		<-s.name.to
 	}
 	config := filepath.Join(s.t.TempDir(), "holon.yaml")
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, "ca_file: %s\ngateway: {acme: {hosts: [%s], accept_terms: true, directory: %q, %s}}\n",
 		s.issuer.file, host, s.issuer.directory, settings), 0o600))
 	s.starts++
-	s.node = run(s.t, append(flags, "--config", config, "--data-dir", s.data, "--name", "container-"+strconv.Itoa(s.starts))...)
-	s.name.to <- s.node.at.HTTP
+	s.node = nodetest.Holon(s.t).Start(s.t, s.data, append(flags, "--config", config, "--name", "container-"+strconv.Itoa(s.starts))...)
+	s.name.to <- s.node.HTTPAddr()
 }
 
 // certificate waits for one that is from the issuer, and is not the old one.
 func (s *site) certificate(old *x509.Certificate) (shown *x509.Certificate) {
 	s.t.Helper()
 	require.Eventually(s.t, func() bool {
-		c, err := tls.Dial("tcp", s.node.at.HTTP, &tls.Config{ServerName: host, RootCAs: s.issuer.roots})
-		if err != nil {
-			return false
-		}
-		defer c.Close()
-		shown = c.ConnectionState().PeerCertificates[0]
-		return !shown.Equal(old)
+		shown = s.issuer.shown(s.node, host)
+		return shown != nil && !shown.Equal(old)
 	}, time.Minute, 50*time.Millisecond)
 	return shown
 }
 
 func (s *site) command(args ...string) string {
 	s.t.Helper()
-	out, err := exec.CommandContext(s.t.Context(), built, append(args, "--data-dir", s.data)...).CombinedOutput()
-	require.NoError(s.t, err, string(out))
-	return string(out)
+	return string(nodetest.Holon(s.t).Run(s.t, append(args, "--data-dir", s.data)...))
 }
 
 // TestContainers have one account and one certificate, also after a restore, until it is revoked or the issuer is another.
@@ -83,17 +77,17 @@ func TestContainers(t *testing.T) {
 	s.command("backup", "--to", backup)
 	s.start("")
 	require.Equal(t, first, s.certificate(nil))
-	s.node.kill()
+	s.node.Kill()
 	s.command("restore", "--from", backup, "--replace")
 	s.start("")
 	require.Equal(t, first, s.certificate(nil))
-	s.node.logs("the issuer has set the time to renew")
+	s.node.AwaitOutput("the issuer has set the time to renew")
 	require.NotZero(t, s.issuer.count("draft-ietf-acme-ari-03 200"))
 	require.Equal(t, 1, s.issuer.count("order-plz 201"))
 
 	s.issuer.revoke(first)
 	s.start("")
-	s.node.hangUp() // or six hours pass
+	hangUp(s.node) // or six hours pass
 	s.certificate(first)
 	require.Equal(t, 2, s.issuer.count("order-plz 201"))
 	require.Equal(t, 1, s.issuer.count("sign-me-up 201"))
@@ -115,22 +109,22 @@ func TestBinding(t *testing.T) {
 	s := newSite(t, true)
 	require.NoError(t, s.issuer.store.AddExternalAccountKeyByID("kid-1", key))
 	s.start("")
-	s.node.logs("set gateway.acme.eab_key_id and gateway.acme.eab_hmac_key")
+	s.node.AwaitOutput("set gateway.acme.eab_key_id and gateway.acme.eab_hmac_key")
 
 	s.start("eab_key_id: kid-1, eab_hmac_key: d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmc")
-	s.node.logs("the next order of a certificate waits")
+	s.node.AwaitOutput("the next order of a certificate waits")
 	s.command("routes", "reload")
-	s.node.logs("are from this issuer, and still valid")
+	s.node.AwaitOutput("are from this issuer, and still valid")
 
 	file := filepath.Join(t.TempDir(), "key")
 	require.NoError(t, os.WriteFile(file, []byte(key+"\n"), 0o600))
 	s.start("eab_key_id: kid-1, eab_hmac_key_file: " + file)
-	s.node.hangUp()
+	hangUp(s.node)
 	first := s.certificate(nil)
 
 	s.issuer.revoke(first)
 	s.start("email: ops@example.com") // the account is bound now
-	s.node.hangUp()
+	hangUp(s.node)
 	s.certificate(first)
 }
 
@@ -140,11 +134,11 @@ func TestRateLimited(t *testing.T) {
 	s := newSite(t, false)
 	s.issuer.changes(rateLimit)
 	s.start("")
-	s.node.logs("no new certificate")
+	s.node.AwaitOutput("no new certificate")
 	s.start("")
-	s.node.logs("the next order of a certificate waits")
+	s.node.AwaitOutput("the next order of a certificate waits")
 	s.command("routes", "reload")
-	s.node.logs("as soon as the issuer allows")
+	s.node.AwaitOutput("as soon as the issuer allows")
 	require.Regexp(t, "rateLimited.* the next attempt is at ", s.command("describe"))
 	require.Equal(t, 1, s.issuer.count("order-plz 429"))
 }
@@ -162,7 +156,8 @@ func TestBrowser(t *testing.T) {
 	s := newSite(t, false)
 	s.start("", "--http-redirect-addr", "127.0.0.1:0")
 	s.certificate(nil)
-	ports := map[string]string{host + ":80": s.node.at.Redirect, host + ":443": s.node.at.HTTP, "other.example.com:80": s.node.at.Redirect}
+	redirect := s.node.Addr("http.redirect")
+	ports := map[string]string{host + ":80": redirect, host + ":443": s.node.HTTPAddr(), "other.example.com:80": redirect}
 	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{RootCAs: s.issuer.roots},
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, ports[address])

@@ -120,7 +120,7 @@ func benchChanges() (prefix string, sent history, changes []change) {
 // betweenModules measures the delivery of a backlog, and announcing with delivery.
 func betweenModules(b *testing.B, c *cluster) (delivering, announcing rate) {
 	c.start(b, "")
-	defer killChild(c.nodes[0].process)
+	defer c.nodes[0].process.Kill()
 	_, _, changes := benchChanges()
 	_, _, more := benchChanges()
 	delivering = c.deliverBacklog(b, transferTopic, "books.transfers", changes)
@@ -142,11 +142,11 @@ func (c *cluster) announceAll(b *testing.B, topic string, changes []change) {
 
 // deliverBacklog fills the backlog of a drained node. The clock runs from the end of the drain until the backlog is empty.
 func (c *cluster) deliverBacklog(b *testing.B, topic, subscriber string, changes []change) rate {
-	c.command(b, "drain", "n0")
+	c.program.Run(b, "drain", "n0")
 	c.announceAll(b, topic, changes)
 	require.Contains(b, c.events(b, "ls").Backlog, backlogRow{Subscriber: subscriber, Open: len(changes)})
 	return c.timed(b, len(changes), func() {
-		c.command(b, "undrain", "n0")
+		c.program.Run(b, "undrain", "n0")
 		c.finish(b, subscriber)
 	})
 }
@@ -175,11 +175,11 @@ func (l *link) measureOut(b *testing.B, prefix string, sent history, changes []c
 
 // measureSource fills the broker while the node is drained. The clock runs from the end of the drain to the last effect.
 func (l *link) measureSource(b *testing.B, prefix string, sent history, changes []change) rate {
-	l.command(b, "drain", "n0")
+	l.program.Run(b, "drain", "n0")
 	fillSource(b, l.source, cloudEvents(changes))
 	require.Equal(b, len(changes), l.source.unacknowledged(b), "a drained node has taken messages")
 	r := l.timed(b, len(changes), func() {
-		l.command(b, "undrain", "n0")
+		l.program.Run(b, "undrain", "n0")
 		countDown(b, func() int { return l.source.unacknowledged(b) })
 		l.finish(b, "till.payments")
 	})

@@ -18,12 +18,13 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // cluster is the program on one node with files, or on several with PostgreSQL. Each node runs all modules.
 type cluster struct {
-	// test outlives the subtests that start nodes again.
-	test     testing.TB
+	program  nodetest.Program
 	dir      string
 	database string
 	nodes    []*programNode
@@ -34,25 +35,27 @@ type cluster struct {
 // programNode keeps its ports when it is started again.
 type programNode struct {
 	name, http, admin, node, gossip string
-	process                         *exec.Cmd
+	process                         *nodetest.Node
 }
 
 // newCluster starts no node yet. An empty database means files.
 func newCluster(t testing.TB, database string, nodes int) *cluster {
-	c := &cluster{test: t, dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
+	c := &cluster{dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
 	t.Cleanup(c.client.CloseIdleConnections)
-	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
+	child := childCommand(t, "program", "HOLON_CONFIG="+c.config())
+	c.program = nodetest.Program{Path: child.Path, Env: child.Env, Prepare: func(cmd *exec.Cmd) { cmd.ExtraFiles = child.ExtraFiles }}
 	for i := range nodes {
-		c.nodes = append(c.nodes, &programNode{name: fmt.Sprint("n", i), http: address(), admin: address(), node: address(), gossip: address()})
+		c.nodes = append(c.nodes, &programNode{name: fmt.Sprint("n", i),
+			http: nodetest.ReserveAddr(t), admin: nodetest.ReserveAddr(t), node: nodetest.ReserveAddr(t), gossip: nodetest.ReserveAddr(t)})
 	}
 	return c
 }
 
 // start writes the configuration file, and returns when all nodes are ready.
 func (c *cluster) start(t testing.TB, settings string) {
-	settings += fmt.Sprintf("data: {dir: %q}\ndatabase: %q\nlog: {level: warn}\n", filepath.Join(c.dir, "data"), c.database)
-	require.NoError(t, os.WriteFile(filepath.Join(c.dir, "holon.yaml"), []byte(settings), 0o600))
-	c.command(t, "config", "validate")
+	settings += fmt.Sprintf("data: {dir: %q}\ndatabase: %q\nlog: {level: warn}\n", c.dataDir(), c.database)
+	require.NoError(t, os.WriteFile(c.config(), []byte(settings), 0o600))
+	c.program.Run(t, "config", "validate")
 	for _, n := range c.nodes {
 		c.run(t, n)
 	}
@@ -66,31 +69,16 @@ func (c *cluster) run(t testing.TB, n *programNode) {
 			join = append(join, other.gossip)
 		}
 	}
-	n.process = c.program(t, "run", "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin, "--node-addr", n.node,
-		"--gossip-addr", n.gossip, "--join", strings.Join(join, ","))
-	startCommand(c.test, "node "+n.name, n.process)
-	await(t, "node "+n.name+" to be ready", func() error { return c.get(t.Context(), n.admin+"/readyz", nil) })
+	n.process = c.program.Launch(t, c.dataDir(), "--config", c.config(), "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin,
+		"--node-addr", n.node, "--gossip-addr", n.gossip, "--join", strings.Join(join, ","))
+	n.process.AwaitReady()
 }
 
-func (c *cluster) program(t testing.TB, args ...string) *exec.Cmd {
-	cmd := childCommand(t, "program")
-	cmd.Args, cmd.Dir = append(cmd.Args, args...), c.dir
-	return cmd
-}
+func (c *cluster) config() string  { return filepath.Join(c.dir, "holon.yaml") }
+func (c *cluster) dataDir() string { return filepath.Join(c.dir, "data") }
 
 // any returns the nodes in turn.
 func (c *cluster) any() *programNode { return c.nodes[int(c.turn.Add(1))%len(c.nodes)] }
-
-// command runs a command of the program, as an operator would.
-func (c *cluster) command(t testing.TB, args ...string) []byte {
-	t.Helper()
-	var stderr bytes.Buffer
-	cmd := c.program(t, args...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	require.NoError(t, err, "%v: %s", args, &stderr)
-	return out
-}
 
 // eventsReport is what the commands of the group events print as JSON.
 type eventsReport struct {
@@ -112,7 +100,7 @@ type deliveryRow struct {
 
 func (c *cluster) events(t testing.TB, args ...string) (r eventsReport) {
 	t.Helper()
-	out := c.command(t, append(append([]string{"events"}, args...), "--node", c.any().name, "-o", "json")...)
+	out := c.program.Run(t, append(append([]string{"events"}, args...), "--node", c.any().name, "-o", "json")...)
 	require.NoError(t, json.Unmarshal(out, &r), "%s", out)
 	return r
 }

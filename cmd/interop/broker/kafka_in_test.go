@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/broker"
 	"holon/modules/broker/kafka"
 )
@@ -152,9 +153,9 @@ func TestKafkaMovesThePartitionsOfAKilledMember(t *testing.T) {
 	kafkaFill(t, kafkaWriter(t, addr), 2, "a")
 	const settings = "topic: in, group: g, session_timeout: 1s"
 	fetched := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Observe: true, Count: -1})
-	child := startChild(t, "kafka-member", "KAFKA_SETTINGS="+kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings)))
+	child := nodetest.Spawn(t, childCommand(t, "kafka-member", "KAFKA_SETTINGS="+kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings))))
 	kafkaUntil(t, func() bool { return fetched.Hits() > 0 })
-	killChild(child)
+	child.Kill()
 	kafkaReceive(t, addr, settings, nil).await(t, 2)
 }
 

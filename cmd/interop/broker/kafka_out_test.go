@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"holon/cmd/internal/nodetest"
 	"holon/transport/events"
 )
 
@@ -171,7 +172,7 @@ func kafkaWithOneDown(t *testing.T, topic string, partitions int32) (cluster *kf
 	t.Helper()
 	var listeners []net.Listener
 	cluster, addr = kafkaCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(partitions, topic), kfake.ListenFn(func(network, _ string) (net.Listener, error) {
-		l, err := net.Listen(network, fmt.Sprint("127.0.0.1:", freePort(t)))
+		l, err := net.Listen(network, nodetest.ReserveAddr(t))
 		listeners = append(listeners, l)
 		return l, err
 	}))

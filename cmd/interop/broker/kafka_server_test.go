@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/broker"
 )
 
@@ -76,7 +76,7 @@ type kafkaServer struct {
 	owner  testing.TB
 	dir    string
 	port   int
-	child  *exec.Cmd
+	child  *nodetest.Node
 	topics atomic.Int64
 }
 
@@ -90,11 +90,11 @@ func startKafka(t testing.TB) sourceServer {
 
 func (s *kafkaServer) addr() string { return fmt.Sprint("127.0.0.1:", s.port) }
 
-func (s *kafkaServer) kill(testing.TB) { killChild(s.child) }
+func (s *kafkaServer) kill(testing.TB) { s.child.Kill() }
 
 func (s *kafkaServer) revive(t testing.TB) {
 	t.Helper()
-	s.child = startChild(s.owner, "kfake", "KFAKE_DIR="+s.dir, fmt.Sprint("KFAKE_PORT=", s.port))
+	s.child = nodetest.Spawn(s.owner, childCommand(t, "kfake", "KFAKE_DIR="+s.dir, fmt.Sprint("KFAKE_PORT=", s.port)))
 	require.Eventually(t, func() bool {
 		conn, err := net.Dial("tcp", s.addr())
 		return err == nil && conn.Close() == nil

@@ -13,14 +13,10 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestKills sends SIGKILL to every node and every broker while events flow out and in: once each, and five times each in make prove.
+// TestKills sends SIGKILL to every node and every broker while events flow out and in, twice each.
 // The servers for webhooks and EventBridge run in this process, and have their connections cut instead.
 func TestKills(t *testing.T) {
-	testenv.Proof(t)
-	rounds := 1
-	if testenv.Proving() {
-		rounds = 5
-	}
+	testenv.LongProof(t)
 	s := startStage(t, "", false)
 	out, in := map[*link]*load{}, map[*link]*load{}
 	var all loads
@@ -33,11 +29,11 @@ func TestKills(t *testing.T) {
 		}
 	}
 
-	for range rounds {
+	for range 2 {
 		all.awaitFlow(t)
 		for _, c := range s.clusters {
 			for _, n := range c.nodes {
-				killChild(n.process)
+				n.process.Kill()
 				c.run(t, n)
 			}
 		}

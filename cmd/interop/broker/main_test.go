@@ -8,19 +8,19 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // children are the programs that the test binary can run in place of the tests, by name. Register one in an init function.
@@ -33,10 +33,12 @@ var lifeline struct{ read, write *os.File }
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(childVariable); name != "" {
-		go func() {
-			_, _ = io.Copy(io.Discard, os.NewFile(3, "lifeline"))
-			os.Exit(1)
-		}()
+		if len(os.Args) == 1 || os.Args[1] == "run" { // the program's other commands end by themselves
+			go func() {
+				_, _ = io.Copy(io.Discard, os.NewFile(3, "lifeline"))
+				os.Exit(1)
+			}()
+		}
 		children[name]()
 		return
 	}
@@ -53,46 +55,9 @@ func childCommand(t testing.TB, name string, env ...string) *exec.Cmd {
 	require.Contains(t, children, name)
 	self, err := os.Executable()
 	require.NoError(t, err)
-	cmd := exec.Command(self)
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "HOLON_") {
-			cmd.Env = append(cmd.Env, v)
-		}
-	}
-	cmd.Env = append(append(cmd.Env, childVariable+"="+name), env...)
+	cmd := nodetest.Program{Path: self, Env: append(env, childVariable+"="+name)}.Command()
 	cmd.ExtraFiles = []*os.File{lifeline.read}
 	return cmd
-}
-
-// startChild starts a child, which is killed when the test ends. The end of its output is logged if the test fails.
-func startChild(t testing.TB, name string, env ...string) *exec.Cmd {
-	t.Helper()
-	cmd := childCommand(t, name, env...)
-	startCommand(t, name, cmd)
-	return cmd
-}
-
-// startCommand is startChild for a command that the caller has prepared. It returns the file that takes the output.
-func startCommand(t testing.TB, name string, cmd *exec.Cmd) (output string) {
-	t.Helper()
-	out, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	require.NoError(t, err)
-	cmd.Stdout, cmd.Stderr = out, out
-	require.NoError(t, cmd.Start())
-	require.NoError(t, out.Close())
-	t.Cleanup(func() {
-		killChild(cmd)
-		if text, _ := os.ReadFile(out.Name()); t.Failed() && len(text) > 0 {
-			t.Logf("the output of %s ends with:\n%s", name, text[max(0, len(text)-4000):])
-		}
-	})
-	return out.Name()
-}
-
-// killChild sends SIGKILL and waits. It does nothing to a child that has been waited for.
-func killChild(cmd *exec.Cmd) {
-	_ = cmd.Process.Kill()
-	_ = cmd.Wait()
 }
 
 // missing skips a test that needs a program, and fails it in CI.
@@ -104,23 +69,8 @@ func missing(t testing.TB, program, advice string) {
 	t.Skipf("skipped: no %s is installed: %s", program, advice)
 }
 
-var portsTaken atomic.Int64
-
-// freePort returns a port of 127.0.0.1 that it has not returned before. The port is below those that the system gives to outgoing
-// connections, so it stays free while its server is down.
-func freePort(t testing.TB) int {
-	t.Helper()
-	const first, count = 10_000, 22_000
-	for range count {
-		port := first + (os.Getpid()*499+int(portsTaken.Add(1)))%count
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			require.NoError(t, l.Close())
-			return port
-		}
-	}
-	require.FailNow(t, "no port is free")
-	return 0
-}
+// freePort returns a port of 127.0.0.1 that stays free while its server is down.
+func freePort(t testing.TB) int { return int(netip.MustParseAddrPort(nodetest.ReserveAddr(t)).Port()) }
 
 // certificateFiles are PEM files. The authority has signed both certificates.
 type certificateFiles struct {

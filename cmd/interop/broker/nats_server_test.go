@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/broker"
 )
 
@@ -29,8 +30,8 @@ type natsServer struct {
 	options      []nats.Option
 	names        atomic.Int64
 
-	cmd  *exec.Cmd
-	conn atomic.Pointer[nats.Conn]
+	process *nodetest.Node
+	conn    atomic.Pointer[nats.Conn]
 }
 
 func startNATS(t testing.TB) sourceServer { return newNATS(t, nil) }
@@ -54,9 +55,9 @@ func (n *natsServer) url() string { return fmt.Sprint("nats://127.0.0.1:", n.por
 func (n *natsServer) revive(t testing.TB) {
 	t.Helper()
 	// setpriv has the kernel kill the server if the tests end without their cleanups.
-	n.cmd = exec.Command("setpriv", append([]string{"--pdeathsig", "KILL",
+	cmd := exec.Command("setpriv", append([]string{"--pdeathsig", "KILL",
 		n.program, "-js", "-a", "127.0.0.1", "-p", fmt.Sprint(n.port), "-sd", n.dir, "--user", "holon", "--pass", natsPassword}, n.flags...)...)
-	startCommand(n.owner, "NATS", n.cmd)
+	n.process = nodetest.Spawn(n.owner, cmd)
 	require.Eventually(t, func() bool {
 		conn, err := nats.Connect(n.url(), append(n.options, nats.UserInfo("holon", natsPassword), nats.NoReconnect())...)
 		if err == nil {
@@ -67,7 +68,7 @@ func (n *natsServer) revive(t testing.TB) {
 	}, time.Minute, 10*time.Millisecond, "NATS has not started")
 }
 
-func (n *natsServer) kill(testing.TB) { killChild(n.cmd) }
+func (n *natsServer) kill(testing.TB) { n.process.Kill() }
 
 func (n *natsServer) js() nats.JetStreamContext {
 	js, _ := n.conn.Load().JetStream(nats.MaxWait(10 * time.Second)) // fails only for a bad option

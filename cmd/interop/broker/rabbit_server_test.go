@@ -19,6 +19,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/broker"
 )
 
@@ -36,7 +37,7 @@ type rabbit struct {
 	certs                     certificateFiles
 	names                     atomic.Int64
 
-	cmd     *exec.Cmd
+	process *nodetest.Node
 	console io.Writer
 
 	mu   sync.Mutex
@@ -77,10 +78,10 @@ const rabbitConsole = `spawn(fun Loop() -> case io:parse_erl_exprs('') of {ok, E
 
 func (r *rabbit) revive(t testing.TB) {
 	t.Helper()
-	r.cmd = exec.Command("erl", "-noshell", "-sname", "rabbit@localhost", "-setcookie", "unused", "-boot", "start_sasl", "-config", "erlang.config",
+	cmd := exec.Command("erl", "-noshell", "-sname", "rabbit@localhost", "-setcookie", "unused", "-boot", "start_sasl", "-config", "erlang.config",
 		"+S", "2:2", "+SDcpu", "1:1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none", "-eval", rabbitConsole, "-s", "rabbit", "boot")
-	r.cmd.Dir = r.dir
-	r.cmd.Env = []string{
+	cmd.Dir = r.dir
+	cmd.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "LANG=C.UTF-8", "ERL_LIBS=" + r.plugins, "ERL_CRASH_DUMP_SECONDS=0",
 		// In a variable, because RabbitMQ runs erl once a minute to start epmd.
 		fmt.Sprint("ERL_AFLAGS=-start_epmd false -dist_listen false -erl_epmd_port ", r.unusedPort), fmt.Sprint("ERL_EPMD_PORT=", r.unusedPort),
@@ -92,19 +93,19 @@ func (r *rabbit) revive(t testing.TB) {
 		"CONF_ENV_FILE": "none", "CONFIG_FILE": "none.conf", "CONFIG_FILES": "none.d", "ADVANCED_CONFIG_FILE": "none.config",
 		"MNESIA_BASE": "data", "LOG_BASE": "log", "ENABLED_PLUGINS_FILE": "plugins",
 	} {
-		r.cmd.Env = append(r.cmd.Env, "RABBITMQ_"+name+"="+filepath.Join(r.dir, file))
+		cmd.Env = append(cmd.Env, "RABBITMQ_"+name+"="+filepath.Join(r.dir, file))
 	}
 	var err error
-	r.console, err = r.cmd.StdinPipe()
+	r.console, err = cmd.StdinPipe()
 	require.NoError(t, err)
-	startCommand(r.owner, "RabbitMQ", r.cmd)
+	r.process = nodetest.Spawn(r.owner, cmd)
 	// The port without TLS is the last to listen.
 	require.Eventually(t, func() bool {
 		return r.with(func(*amqp.Channel) error { return nil }) == nil
 	}, 2*time.Minute, 50*time.Millisecond, "RabbitMQ has not started")
 }
 
-func (r *rabbit) kill(testing.TB) { killChild(r.cmd) }
+func (r *rabbit) kill(testing.TB) { r.process.Kill() }
 
 // eval has the server evaluate Erlang expressions, and returns the value of the last, or the exception.
 func (r *rabbit) eval(t testing.TB, expressions string) (value string) {

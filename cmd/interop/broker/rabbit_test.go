@@ -46,9 +46,6 @@ func TestRabbit(t *testing.T) {
 	})
 	t.Run("alarm", func(t *testing.T) { rabbitAlarm(t, r) })
 	t.Run("connections closed", func(t *testing.T) { rabbitConnectionsClosed(t, r) })
-	if testenv.Proving() {
-		t.Run("kill", func(t *testing.T) { rabbitKill(t, r) })
-	}
 }
 
 func rabbitLogins(t *testing.T, r *rabbit) {
@@ -126,7 +123,9 @@ func rabbitConnectionsClosed(t *testing.T, r *rabbit) {
 	require.Equal(t, "e1", r.receiveSoon(t, queue, nil).events(t, 1)[0].ID())
 }
 
-func rabbitKill(t *testing.T, r *rabbit) {
+func TestRabbitKill(t *testing.T) {
+	testenv.LongProof(t)
+	r := newRabbit(t)
 	type flow struct {
 		queue string
 		out   sending

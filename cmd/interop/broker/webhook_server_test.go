@@ -21,6 +21,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/broker"
 )
 
@@ -33,7 +34,7 @@ type revivableHTTP struct {
 
 func startRevivableHTTP(t testing.TB, handler http.Handler) *revivableHTTP {
 	t.Helper()
-	s := &revivableHTTP{addr: fmt.Sprint("127.0.0.1:", freePort(t)), handler: handler}
+	s := &revivableHTTP{addr: nodetest.ReserveAddr(t), handler: handler}
 	s.revive(t)
 	t.Cleanup(func() { s.stop() })
 	return s

@@ -16,14 +16,15 @@ import (
 // most of the first for itself, as plain text with the same headers shows: they have it start a process. A reload starts none.
 func BenchmarkOpen(b *testing.B) {
 	const painted = `new Promise(done => new PerformanceObserver(l => done(l.getEntries()[0].startTime)).observe({type: 'paint', buffered: true}))`
+	n := plainNode(b)
 	var plain, paint, data, again float64
 	for b.Loop() {
 		tab := newTab(b, 1280, false)
-		tab.do(chromedp.Navigate(common.admin + "/console/vendor/lit-html/LICENSE"))
+		tab.do(chromedp.Navigate(n.admin + "/console/vendor/lit-html/LICENSE"))
 		plain += value[float64](tab, painted)
 		tab.close()
 		tab = newTab(b, 1280, false)
-		tab.open(common.admin + "/console/")
+		tab.open(n.admin + "/console/")
 		data += value[float64](tab, `new Promise(done => {
 			const look = () => document.querySelector('.chip') ? done(performance.now()) : requestAnimationFrame(look)
 			look()
@@ -55,7 +56,7 @@ func worked(tab *tab) (all, drawing float64) {
 // BenchmarkWatch leaves the map of a hundred nodes open for 30 s. All numbers change every 2 s, as often as the feed tells of them.
 func BenchmarkWatch(b *testing.B) {
 	p := hundred()
-	s := invent(b, common, p, desks())
+	s := invent(b, p, desks())
 	tab := newTab(b, 1280, false)
 	order(tab, performance.Enable, performance.EnableParams{})
 	tab.open(s.URL + "/console/")

@@ -11,7 +11,7 @@ import (
 // entrance is the address that `holon console` prints for a node.
 func entrance(t *testing.T, n *node) string {
 	t.Helper()
-	out := n.verb(t, "console")
+	out := string(n.Run("console"))
 	require.Contains(t, out, n.admin+"/console/#code=")
 	for _, word := range strings.Fields(out) {
 		if strings.HasPrefix(word, "http://") {
@@ -28,9 +28,9 @@ func TestKeyboard(t *testing.T) {
 	answers := desks()
 	answers["/nodes/b/events/retry"] = object{"count": 52}
 	answers["/nodes/b/events/drop"] = object{"count": 52}
-	s := invent(t, common, hundred(), answers)
+	s := invent(t, hundred(), answers)
 	b := newTab(t, 1280, false)
-	b.open(strings.Replace(entrance(t, common), common.admin, s.URL, 1))
+	b.open(strings.Replace(entrance(t, s.behind), s.behind.admin, s.URL, 1))
 	b.sees("#notice", "You can change things from here now.")
 	require.NotContains(t, value[string](b, "location.href"), "code=")
 
@@ -69,7 +69,7 @@ func TestKeyboard(t *testing.T) {
 func TestSkipLink(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, 1280, false)
-	b.open(common.admin + "/console/#/nodes")
+	b.open(plainNode(t).admin + "/console/#/nodes")
 	b.reach("Skip to the page")
 	b.press(kb.Enter)
 	b.until("() => document.activeElement.id === 'main'")
@@ -79,13 +79,13 @@ func TestSkipLink(t *testing.T) {
 // TestDropCountsAll holds that the number to type is all that will be dropped, also for a subscriber that hears two modules of one node.
 func TestDropCountsAll(t *testing.T) {
 	t.Parallel()
-	s := invent(t, common, three(), object{"/events/cluster": object{"items": []object{}, "backlog": []object{
+	s := invent(t, three(), object{"/events/cluster": object{"items": []object{}, "backlog": []object{
 		{"node": "b", "module": "order", "subscriber": "clerk.books", "open": 0, "parked": 3},
 		{"node": "b", "module": "user", "subscriber": "clerk.books", "open": 0, "parked": 4},
 		{"node": "c", "module": "shop", "subscriber": "clerk.books", "open": 0, "parked": 10},
 	}}})
 	b := newTab(t, 1280, false)
-	b.open(strings.Replace(entrance(t, common), common.admin, s.URL, 1))
+	b.open(strings.Replace(entrance(t, s.behind), s.behind.admin, s.URL, 1))
 	value[any](b, "location.hash = '#/events'")
 	b.sees("main button:enabled", "Drop")
 	b.reach("Drop")
@@ -112,7 +112,7 @@ func TestKey(t *testing.T) {
 	value[any](only, "[...document.querySelectorAll('main button')].find(b => b.innerText === 'Log at debug').click()")
 	value[any](only, "document.querySelector('dialog .main').click()")
 	only.sees("dialog", "It logs at debug until")
-	require.Contains(t, n.verb(t, "log-level"), "logs at debug")
+	require.Contains(t, string(n.Run("log-level")), "logs at debug")
 
 	// A request is sent as a client would send it, and its answer comes with its calls.
 	value[any](only, "document.querySelector('dialog').close(); location.hash = '#/requests'")

@@ -1,16 +1,14 @@
 package browser
 
 import (
-	"bufio"
-	"io"
 	"os"
-	"os/exec"
-	"regexp"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // The README's picture is that wide, and no larger in bytes: everybody who reads the page loads it.
@@ -19,29 +17,14 @@ const (
 	maxReadmePicture = 150 << 10
 )
 
-var consoleOfDemo = regexp.MustCompile(`http://\S+/console/#code=\S+`)
-
 // TestDemo opens the console as holon demo has it opened, and finds its nodes and its customers there. `make picture` has it write what it
 // sees into the file that HOLON_README_PICTURE names.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	demo := exec.Command(holon, "demo")
-	demo.Env = append(os.Environ(), "DISPLAY=", "WAYLAND_DISPLAY=", "TMPDIR="+t.TempDir())
-	out, err := demo.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, demo.Start())
-	defer func() { _ = demo.Process.Kill() }() // it has ended, unless the test fails
-	said, address := bufio.NewReader(out), ""
-	for address == "" {
-		line, err := said.ReadString('\n')
-		require.NoError(t, err)
-		address = consoleOfDemo.FindString(line)
-	}
-	rest := make(chan string, 1)
-	go func() {
-		text, _ := io.ReadAll(said) // it ends with the demo
-		rest <- string(text)
-	}()
+	cmd := holon(t).Command("demo")
+	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())
+	demo := nodetest.Spawn(t, cmd)
+	address := demo.AwaitMatch(`(http://\S+/console/#code=\S+)\s`)[1]
 
 	b := newTab(t, readmeWidth, false)
 	b.open(address)
@@ -57,9 +40,9 @@ func TestDemo(t *testing.T) {
 		require.NoError(t, os.WriteFile(into, b.forReadme(), 0o644))
 	}
 	require.Empty(t, b.heard())
-	require.NoError(t, demo.Process.Signal(os.Interrupt))
-	require.Contains(t, <-rest, "none lost, none doubled")
-	require.NoError(t, demo.Wait())
+	demo.Signal(os.Interrupt)
+	demo.AwaitOutput("none lost, none doubled")
+	require.Zero(t, demo.Wait())
 }
 
 // forReadme is a picture of the tab, as high as what is in it, once the page has a minute of requests to draw.

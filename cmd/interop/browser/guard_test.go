@@ -13,7 +13,7 @@ import (
 // TestOtherPages has a page of another port of this machine try what it can. It may link to the console, and nothing else.
 func TestOtherPages(t *testing.T) {
 	t.Parallel()
-	at := common.admin
+	at := plainNode(t).admin
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprintf(w, `<main><a href="%s/console/">the console</a><iframe src="%[1]s/console/?framed"></iframe></main>`, at)
@@ -36,10 +36,11 @@ func TestCommandsAreQuoted(t *testing.T) {
 	t.Parallel()
 	answers := desks()
 	answers["/nodes/b/requests"].(object)["items"].([]object)[0]["method"] = "A|B"
+	s := invent(t, three(), answers)
 	b := newTab(t, 1280, false)
-	b.open(invent(t, common, three(), answers).URL + "/console/#/requests?trace_id=" + trace)
+	b.open(s.URL + "/console/#/requests?trace_id=" + trace)
 	b.sees(".command", "curl -i -X 'A|B' ")
-	b.open(common.admin + "/console/#/requests?trace_id=" + trace)
+	b.open(s.behind.admin + "/console/#/requests?trace_id=" + trace)
 	b.sees(".command", "grep "+trace)
 	value[any](b, "location.hash = '#/services?name=a|b'")
 	b.sees(".command", "holon why-not-ready 'a|b'")
@@ -54,13 +55,13 @@ func TestManyConsoles(t *testing.T) {
 		b.open(n.admin + "/console/")
 		b.sees(".map", "gateway")
 	}
-	require.Contains(t, n.verb(t, "members"), "watched")
+	require.Contains(t, string(n.Run("members")), "watched")
 }
 
 // TestHiddenTab holds that a tab that nobody sees costs nothing.
 func TestHiddenTab(t *testing.T) {
 	t.Parallel()
-	s := invent(t, common, three(), nil)
+	s := invent(t, three(), nil)
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
 	b.sees(".map", "gateway")

@@ -68,6 +68,7 @@ type (
 // invented stands before a real node and answers some paths by itself, so that the page can be shown what no test could bring about.
 type invented struct {
 	*httptest.Server
+	behind  *node
 	mu      sync.Mutex
 	answers map[string]any
 	// turned is closed when the picture changes.
@@ -78,12 +79,13 @@ type invented struct {
 }
 
 // invent serves the console of a real node with these answers.
-func invent(t testing.TB, behind *node, first picture, answers map[string]any) *invented {
+func invent(t testing.TB, first picture, answers map[string]any) *invented {
 	t.Helper()
+	behind := plainNode(t)
 	at, err := url.Parse(behind.admin)
 	require.NoError(t, err)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(at) }}
-	s := &invented{answers: map[string]any{}, turned: make(chan struct{})}
+	s := &invented{behind: behind, answers: map[string]any{}, turned: make(chan struct{})}
 	for path, answer := range answers {
 		s.answers[path] = answer
 	}

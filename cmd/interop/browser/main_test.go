@@ -13,12 +13,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-var (
-	// holon is the binary that the tests run.
-	holon string
-	// chromium is the browser that all tests share. Each opens tabs of its own.
-	chromium context.Context
-)
+// chromium is the browser that all tests share. Each opens tabs of its own.
+var chromium context.Context
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -44,20 +40,6 @@ func run(m *testing.M) (int, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
 
-	if err := os.Mkdir(filepath.Join(dir, "common"), 0o755); err != nil {
-		return 0, err
-	}
-	if holon = os.Getenv("HOLON_TEST_BINARY"); holon == "" {
-		holon = filepath.Join(dir, "holon")
-		build := exec.Command("go", "build", "-o", holon, "./cmd/holon")
-		build.Dir = filepath.Join("..", "..", "..")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		build.Stderr = os.Stderr
-		if err := build.Run(); err != nil {
-			return 0, fmt.Errorf("build holon: %w", err)
-		}
-	}
-
 	flags := []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(path), chromedp.UserDataDir(filepath.Join(dir, "profile")), chromedp.WSURLReadTimeout(time.Minute),
 		chromedp.NoFirstRun, chromedp.Flag("hide-scrollbars", true), chromedp.Flag("headless", true), chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-quic", true),
@@ -74,9 +56,5 @@ func run(m *testing.M) (int, error) {
 	if err := chromedp.Do(chromium); err != nil {
 		return 0, fmt.Errorf("start %s: %w", path, err)
 	}
-	if common, err = launch(filepath.Join(dir, "common"), "common"); err != nil {
-		return 0, err
-	}
-	defer common.kill()
 	return m.Run(), nil
 }

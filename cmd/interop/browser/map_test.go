@@ -17,7 +17,7 @@ import (
 func TestMap(t *testing.T) {
 	t.Parallel()
 	for name, p := range map[string]picture{"together": together(), "three": three()} {
-		s := invent(t, common, p, nil)
+		s := invent(t, p, nil)
 		b := newTab(t, 1280, name == "together")
 		b.open(s.URL + "/console/")
 		b.sees(".verdict", "All is well.")
@@ -32,7 +32,7 @@ func TestMap(t *testing.T) {
 func TestMapOfBrokers(t *testing.T) {
 	t.Parallel()
 	p := withBrokers()
-	s := invent(t, common, p, map[string]any{"/events/cluster": object{"items": []object{}, "outlets": p.Outlets, "inlets": p.Inlets,
+	s := invent(t, p, map[string]any{"/events/cluster": object{"items": []object{}, "outlets": p.Outlets, "inlets": p.Inlets,
 		"backlog": []object{{"node": "users", "module": "user", "subscriber": "outlet.warehouse", "open": 52, "parked": 0}}}})
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
@@ -103,8 +103,8 @@ func TestMapOfOneAndOfThree(t *testing.T) {
 	one := startNode(t, t.TempDir(), "laptop")
 	dir := t.TempDir()
 	edge := startNode(t, dir, "edge", "-m", "gateway,registry")
-	startNode(t, dir, "c", "-m", "user", "--join", edge.gossip)
-	order := startNode(t, dir, "b", "-m", "order", "--join", edge.gossip)
+	startNode(t, dir, "c", "-m", "user", "--join", edge.GossipAddr())
+	order := startNode(t, dir, "b", "-m", "order", "--join", edge.GossipAddr())
 	want := []string{"gateway → order", "gateway → user", "order ⇢ user", "user ⇢ order"}
 	tokens := make(map[*node]string)
 	tabs := make(map[*node]*tab)
@@ -121,19 +121,19 @@ func TestMapOfOneAndOfThree(t *testing.T) {
 			return len(lines) == len(want) && strings.Join(lines, ";") == strings.Join(want, place+";")+place
 		})
 		b.sees(".verdict", "All is well.")
-		b.picture("real-" + n.name)
+		b.picture("real-" + n.Name)
 		require.Empty(t, b.heard())
 	}
 
 	// The node with order is killed, and its work done elsewhere.
 	b := tabs[edge]
-	order.kill()
+	order.Kill()
 	b.sees("tr.silent, tr.lost", "b ")
 	b.sees(".verdict", "order runs nowhere")
 	b.sees("tr.lost", "lost")
 	b.sees(".nowhere", "runs nowhere")
 	b.picture("real-lost")
-	startNode(t, dir, "d", "-m", "order", "--join", edge.gossip)
+	startNode(t, dir, "d", "-m", "order", "--join", edge.GossipAddr())
 	b.sees("tr.ready:has([data-chip='d/order'])", "ready")
 	b.sees(".verdict", "All is well.")
 	b.picture("real-again")

@@ -13,7 +13,7 @@ func TestMapFollowsAMove(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a := startNode(t, dir, "a")
-	startNode(t, dir, "b", "-m", "none", "--join", a.gossip)
+	startNode(t, dir, "b", "-m", "none", "--join", a.GossipAddr())
 	b := newTab(t, 1280, false)
 	b.open(a.admin + "/console/#/nodes?node=b")
 	b.sees("main", "Writes waiting")
@@ -23,7 +23,7 @@ func TestMapFollowsAMove(t *testing.T) {
 	token := user(t, a)
 	orders(t, a, token, func() bool { return slices.Contains(value[[]string](b, between), "order ⇢ user") })
 
-	a.verb(t, "move", "order", "--to", "b")
+	a.Run("move", "order", "--to", "b")
 	b.sees("[data-chip='b/order']", "data")
 	b.gone("[data-chip='a/order']")
 	orders(t, a, token, func() bool {
@@ -40,7 +40,7 @@ func TestMovesAreShown(t *testing.T) {
 	p := three()
 	p.Moves = []string{"order is moving from node b to node c: copied 1 MiB of 4 MiB (25%)"}
 	stalled := object{"module": "order", "from": "b", "to": "c", "step": "given", "error": "node c does not answer", "next": "start node c"}
-	s := invent(t, common, p, map[string]any{"/cluster": object{"nodes": []object{
+	s := invent(t, p, map[string]any{"/cluster": object{"nodes": []object{
 		{"node": "b", "state": "ready", "status": object{"modules": []object{}, "log": object{"level": "info"}, "moves": []object{stalled}}},
 	}}})
 	b := newTab(t, 1280, false)

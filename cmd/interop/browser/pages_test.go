@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // pages are all of the console, each with what must be seen on it when the answers are those of hundred().
@@ -28,17 +30,18 @@ var pages = []struct{ name, address, selector, text string }{
 
 // TestPages looks at each page with a hundred nodes behind it and with names that clients have chosen: in light and dark, wide and narrow.
 func TestPages(t *testing.T) {
+	testenv.Proof(t)
 	t.Parallel()
-	s := invent(t, common, hundred(), desks())
+	s := invent(t, hundred(), desks())
 	axe, err := os.ReadFile("testdata/axe-core/axe.min.js")
 	require.NoError(t, err)
-	for _, screen := range []struct {
+	for i, screen := range []struct {
 		name  string
 		width int64
 		dark  bool
-	}{{"light-wide", 1280, false}, {"dark-wide", 1280, true}, {"light-small", 390, false}, {"dark-small", 390, true}} {
-		if screen.name == "dark-small" && os.Getenv("HOLON_PICTURES") == "" {
-			continue // it adds a picture, and nothing to hold
+	}{{"light-wide", 1280, false}, {"dark-small", 390, true}, {"dark-wide", 1280, true}, {"light-small", 390, false}} {
+		if i >= 2 && !testenv.Proving() && os.Getenv("HOLON_PICTURES") == "" {
+			break // the first two have each theme and each width
 		}
 		t.Run(screen.name, func(t *testing.T) {
 			b := newTab(t, screen.width, screen.dark)
@@ -69,7 +72,7 @@ const accessible = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a',
 func TestLines(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, 1280, false)
-	b.open(common.admin + "/console/")
+	b.open(plainNode(t).admin + "/console/")
 	lines := func(from, to, kind string) string {
 		return value[string](b, fmt.Sprintf("import('/console/lines.js').then(m => m.path(%s, %s, '%s').d)", from, to, kind))
 	}

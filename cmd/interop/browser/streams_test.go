@@ -76,7 +76,7 @@ gateway:
 	for i := range tabs {
 		b := newTab(t, 400, false)
 		order(b, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
-		b.do(chromedp.Navigate(strings.Replace(n.api, "http:", "https:", 1) + "/site/page"))
+		b.do(chromedp.Navigate(strings.Replace(n.URL, "http:", "https:", 1) + "/site/page"))
 		b.sees("p", "first,")
 		tabs[i] = b
 	}

@@ -1,8 +1,6 @@
 package http2_test
 
 import (
-	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -10,13 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // security says whether a server speaks TLS.
@@ -68,17 +65,12 @@ func listen(t *testing.T) *net.TCPListener {
 
 // gateway is a node of the real binary. The test holds its public socket, as systemd does, so the address survives a restart.
 type gateway struct {
+	*nodetest.Node
 	security
-	addr, dir string
-	args      []string
-	socket    *os.File
-	client    *http.Client
-
-	cmd *exec.Cmd
-	// ended is closed when the process has ended. Only then may log and exit be read.
-	ended chan struct{}
-	log   strings.Builder
-	exit  error
+	addr   string
+	client *http.Client
+	// start runs the node, and returns when it is ready.
+	start func()
 }
 
 // startGateway runs a node with these routes, each a YAML mapping, until the test ends.
@@ -87,88 +79,35 @@ func startGateway(t *testing.T, s security, routes []string, args ...string) *ga
 	ln := listen(t)
 	socket, err := ln.File()
 	require.NoError(t, err)
-	g := &gateway{security: s, addr: ln.Addr().String(), dir: t.TempDir(), socket: socket,
+	t.Cleanup(func() { _ = socket.Close() })
+	g := &gateway{security: s, addr: ln.Addr().String(),
 		client: &http.Client{Timeout: limit, Transport: &http.Transport{Protocols: s.protocols(), TLSClientConfig: certificate.client()}}}
 	port := "http2: always"
 	if s == withTLS {
 		port = fmt.Sprintf("tls: {cert_file: %q, key_file: %q}", certificate.certFile, certificate.keyFile)
 	}
-	config := filepath.Join(g.dir, "holon.yaml")
+	dir := t.TempDir()
+	config := filepath.Join(dir, "holon.yaml")
 	text := fmt.Sprintf("ca_file: %q\ngateway:\n  %s\n  routes:\n    - %s\n", certificate.certFile, port, strings.Join(routes, "\n    - "))
 	require.NoError(t, os.WriteFile(config, []byte(text), 0o600))
-	g.args = append([]string{"run", "--config", config, "--data-dir", g.dir, "--name", "n1",
-		"--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"}, args...)
-	t.Cleanup(func() {
-		g.client.CloseIdleConnections()
-		g.kill()
-		_ = socket.Close()
-		require.NotContains(t, g.log.String(), "panic")
-		if t.Failed() {
-			t.Log(g.log.String())
-		}
-	})
-	g.start(t)
+	holon := nodetest.Holon(t)
+	holon.Prepare = func(cmd *exec.Cmd) {
+		nodetest.RemoveFlags(cmd, "--http-addr")
+		// LISTEN_PID must be the id of the new process, which only that process knows.
+		cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, cmd.Args...)
+		cmd.Env, cmd.ExtraFiles = append(cmd.Env, "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{socket}
+	}
+	g.start = func() {
+		n := holon.Start(t, dir, append([]string{"--config", config}, args...)...)
+		t.Cleanup(func() {
+			g.client.CloseIdleConnections()
+			n.Kill()
+			n.RequireNoOutput("panic")
+		})
+		g.Node = n
+	}
+	g.start()
 	return g
-}
-
-// environment lacks the settings that a developer has for other nodes.
-func environment() []string {
-	return slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") || strings.HasPrefix(e, "OTEL_") })
-}
-
-// start returns when the node is ready.
-func (g *gateway) start(t *testing.T) {
-	t.Helper()
-	// LISTEN_PID must be the id of the new process, which only that process knows.
-	cmd := exec.Command("sh", append([]string{"-c", `LISTEN_PID=$$ exec "$0" "$@"`, holon}, g.args...)...)
-	cmd.Env, cmd.ExtraFiles = append(environment(), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{g.socket}
-	log, err := cmd.StderrPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	ready, ended := make(chan struct{}), make(chan struct{})
-	g.cmd, g.ended = cmd, ended
-	go func() {
-		defer close(ended)
-		for lines := bufio.NewScanner(log); lines.Scan(); {
-			fmt.Fprintln(&g.log, lines.Text())
-			var line struct{ Msg string }
-			if json.Unmarshal(lines.Bytes(), &line) == nil && line.Msg == "node ready" {
-				close(ready)
-			}
-		}
-		g.exit = cmd.Wait()
-	}()
-	select {
-	case <-ready:
-	case <-ended:
-		require.Fail(t, "the node has ended", "%v", g.exit)
-	case <-time.After(limit):
-		require.Fail(t, "the node is not ready")
-	}
-}
-
-func (g *gateway) kill() {
-	if g.cmd != nil {
-		_ = g.cmd.Process.Kill() // it may have ended
-		<-g.ended
-	}
-}
-
-// terminate asks the node to stop.
-func (g *gateway) terminate(t *testing.T) {
-	t.Helper()
-	require.NoError(t, g.cmd.Process.Signal(syscall.SIGTERM))
-}
-
-// wait returns when the node has stopped without an error.
-func (g *gateway) wait(t *testing.T) {
-	t.Helper()
-	select {
-	case <-g.ended:
-		require.NoError(t, g.exit)
-	case <-time.After(limit):
-		require.Fail(t, "the node does not stop")
-	}
 }
 
 // send makes a request by HTTP/2 and returns the body of a 2xx response.
@@ -198,10 +137,5 @@ func (g *gateway) leaseKey(t *testing.T) string {
 	t.Helper()
 	_, err := g.send(http.MethodPost, "/users", "", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 	require.NoError(t, err)
-	cmd := exec.Command(holon, "apikey", "create", "--config", "none", "--data-dir", g.dir, "--owner", "ada@example.com", "--name", "leases", "--scope", "registry:*")
-	var complaint strings.Builder
-	cmd.Env, cmd.Stderr = environment(), &complaint
-	key, err := cmd.Output()
-	require.NoError(t, err, complaint.String())
-	return strings.TrimSpace(string(key))
+	return strings.TrimSpace(string(g.Run("apikey", "create", "--owner", "ada@example.com", "--name", "leases", "--scope", "registry:*")))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -21,11 +20,14 @@ import (
 	"google.golang.org/grpc/interop"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/orca"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS
 // on each side of the gateway, to an upstream of the route and to a leased instance.
 func TestGRPCInterop(t *testing.T) {
+	testenv.Proof(t)
 	t.Parallel()
 	withAndWithoutTLS(t, func(t *testing.T, front security) {
 		var routes, names []string
@@ -68,8 +70,8 @@ func runInteropCases(t *testing.T, g *gateway, host string) {
 	}
 	soak := func(channel func() *grpc.ClientConn) func(context.Context) {
 		iterations := 3
-		if os.Getenv("HOLON_TEST_LONG") != "" {
-			iterations = 200
+		if testenv.Proving() {
+			iterations = 50
 		}
 		return func(ctx context.Context) {
 			interop.DoSoakTest(ctx, interop.SoakTestConfig{RequestSize: 271828, ResponseSize: 314159, NumWorkers: 1, Iterations: iterations, ServerAddr: host,

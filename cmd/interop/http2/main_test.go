@@ -3,8 +3,6 @@ package http2_test
 import (
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -14,9 +12,6 @@ import (
 
 // limit is how long a test waits for anything, on a busy machine.
 const limit = 30 * time.Second
-
-// holon is the binary that the tests run.
-var holon = os.Getenv("HOLON_TEST_BINARY")
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -33,12 +28,6 @@ func run(m *testing.M) (int, error) {
 		return 0, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
-	if holon == "" {
-		holon = filepath.Join(dir, "holon")
-		if out, err := exec.Command("go", "build", "-C", filepath.Join("..", "..", ".."), "-o", holon, "./cmd/holon").CombinedOutput(); err != nil {
-			return 0, fmt.Errorf("build holon: %w\n%s", err, out)
-		}
-	}
 	if certificate, err = certify(dir); err != nil {
 		return 0, err
 	}

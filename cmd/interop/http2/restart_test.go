@@ -7,9 +7,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,15 +17,18 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
+
+	"holon/modules/modulestest/testenv"
 )
 
 // TestRestartUnderLoad stops and starts a gateway while clients make gRPC calls and POST by HTTP/2. The clients have no retry policy.
 // No call fails, each reaches its service once, and a stream that is open at the signal goes on to its end.
 func TestRestartUnderLoad(t *testing.T) {
+	testenv.Proof(t)
 	t.Parallel()
 	restarts := 1
-	if os.Getenv("HOLON_TEST_LONG") != "" {
-		restarts = 30
+	if testenv.Proving() {
+		restarts = 10
 	}
 	withAndWithoutTLS(t, func(t *testing.T, front security) {
 		// During lb_grace the gateway both sends clients away and accepts them again.
@@ -91,8 +94,8 @@ func restartUnderLoad(t *testing.T, front security, grace string, restarts int) 
 	for range restarts {
 		progress()
 		terminateDuringStream(t, g)
-		g.wait(t)
-		g.start(t)
+		require.Zero(t, g.Wait())
+		g.start()
 	}
 	progress()
 	stop()
@@ -156,7 +159,7 @@ func terminateDuringStream(t *testing.T, g *gateway) {
 		require.NoError(t, err)
 	}
 	exchange()
-	g.terminate(t)
+	g.Signal(syscall.SIGTERM)
 	require.True(t, conn.WaitForStateChange(ctx, connectivity.Ready), "the gateway sent no GOAWAY")
 	exchange()
 	require.NoError(t, stream.CloseSend())

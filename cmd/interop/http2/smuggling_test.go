@@ -33,8 +33,7 @@ func TestSmuggling(t *testing.T) {
 		for _, r := range all {
 			r.send(t, g)
 		}
-		g.terminate(t) // nothing can arrive late after this
-		g.wait(t)
+		g.Stop() // nothing can arrive late after this
 		for _, r := range all {
 			t.Run(r.name, func(t *testing.T) { r.check(t, front) })
 		}

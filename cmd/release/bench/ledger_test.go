@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // paymentsAtOnce is how many payments a request announces.
@@ -18,15 +20,15 @@ const paymentsAtOnce = 20
 // measureHandler fills the backlog of drained nodes with payments to random ones of the first accounts. The clock runs from the
 // end of the drain to the last effect.
 func measureHandler(t testing.TB, on *server, with setup, accounts, payments int) figures {
-	binary, dir := ledgerBinary(t), t.TempDir()
-	s := startOnServer(t, on, binary, dir, with)
+	ledger, dir := nodetest.Build(t, "cmd/release/bench/ledger"), t.TempDir()
+	s := startOnServer(t, on, ledger, dir, with)
 	s.effects = s.query(t, "SELECT sum(balance) FROM ledger.balances")
 	s.unsettled = s.query(t, "SELECT count(*) FROM ledger.deliveries")
 	execute(t, s.db.DB, "INSERT INTO ledger.balances SELECT generate_series(0, $1 - 1), 0", with.users)
 	execute(t, s.db.DB, "VACUUM ANALYZE ledger.balances")
 	onAllNodes := func(verb string) {
-		for i := range s.nodes {
-			run(t, binary, verb, fmt.Sprint("n", i), "--config", "none", "--data-dir", dir)
+		for _, n := range s.nodes {
+			ledger.Run(t, verb, n.Name, "--config", "none", "--data-dir", dir)
 		}
 	}
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 const (
@@ -87,14 +89,14 @@ type load struct {
 }
 
 // startLoad has each connection call send again and again, as long as more says so. Both get the number of the request.
-func startLoad(t testing.TB, nodes []*node, more func(i int) bool, send func(c *client, i int) error) *load {
+func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send func(c *client, i int) error) *load {
 	l := &load{done: make(chan struct{})}
 	var next atomic.Int64
 	var clients sync.WaitGroup
 	t.Cleanup(clients.Wait)
 	began := time.Now()
 	for k := range connections {
-		conn, err := net.Dial("tcp", nodes[k%len(nodes)].http)
+		conn, err := net.Dial("tcp", nodes[k%len(nodes)].HTTPAddr())
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		clients.Go(func() {

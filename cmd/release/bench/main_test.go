@@ -1,57 +1,21 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// built is the folder of the programs that this run builds.
-var built string
-
 func TestMain(m *testing.M) {
-	var err error
-	if built, err = os.MkdirTemp("", "holon-bench-"); err == nil {
-		m.Run()
-		err = errors.Join(printTable(os.Stdout), os.RemoveAll(built))
-	}
-	if err != nil {
+	m.Run()
+	if err := printTable(os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
-	}
-}
-
-// The programs under test, each built when it is first needed.
-var (
-	holonBinary  = program("../../holon", os.Getenv("HOLON_TEST_BINARY"))
-	peerBinary   = program("peer", "")
-	ledgerBinary = program("ledger", "")
-)
-
-func program(dir, given string) func(testing.TB) string {
-	build := sync.OnceValues(func() (string, error) {
-		if given != "" {
-			return filepath.Abs(given)
-		}
-		file := filepath.Join(built, filepath.Base(dir))
-		if out, err := exec.Command("go", "build", "-C", dir, "-trimpath", "-ldflags", "-s -w", "-o", file).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("build %s: %w\n%s", dir, err, out)
-		}
-		return file, nil
-	})
-	return func(t testing.TB) string {
-		file, err := build()
-		require.NoError(t, err)
-		return file
 	}
 }
 

@@ -36,7 +36,7 @@ func startMeter(t testing.TB, s *system, d time.Duration) *meter {
 	if dir := os.Getenv("HOLON_BENCH_PROFILE"); dir != "" {
 		require.NoError(t, os.MkdirAll(dir, 0o750))
 		m.profile = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Benchmark"), "/", "-")+"-"+s.name)
-		if s.nodes[0].admin != "" {
+		if s.nodes[0].Admin != "" {
 			m.profiling.Go(func() { m.profileCPU(d) })
 			t.Cleanup(m.profiling.Wait)
 		}
@@ -49,7 +49,7 @@ func startMeter(t testing.TB, s *system, d time.Duration) *meter {
 }
 
 func (m *meter) profileCPU(d time.Duration) {
-	profile, err := m.system.nodes[0].get(fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
+	profile, err := adminPage(m.system.nodes[0], fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
 	if err == nil {
 		err = os.WriteFile(m.profile+".pprof", profile, 0o600)
 	}
@@ -63,7 +63,7 @@ func (m *meter) totals() figures {
 	s := m.system
 	f := figures{"client-cpu-µs": cpu(m.t, os.Getpid()), "machine": cpuOfMachine(m.t)}
 	for _, n := range s.nodes {
-		f["node-cpu-µs"] += cpu(m.t, n.cmd.Process.Pid)
+		f["node-cpu-µs"] += cpu(m.t, n.PID())
 	}
 	if s.db == nil {
 		return f

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // shop places orders in a system, and knows how many each customer has placed.
@@ -38,8 +40,8 @@ func (s *shop) placeOrders(more func(int) bool) *load {
 }
 
 // checkSums reads every customer from a node, and compares the sums with the orders that were placed.
-func (s *shop) checkSums(at *node) error {
-	l := startLoad(s.t, []*node{at}, times(len(s.customers)), func(c *client, i int) error {
+func (s *shop) checkSums(at *nodetest.Node) error {
+	l := startLoad(s.t, []*nodetest.Node{at}, times(len(s.customers)), func(c *client, i int) error {
 		if err := c.getUser(s.customers[i]); err != nil {
 			return err
 		}

@@ -5,18 +5,18 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"path/filepath"
-	"regexp"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite" // writes accounts into the files of a stopped node
+
+	"holon/cmd/internal/nodetest"
 )
 
 // system is a running program with its data.
 type system struct {
 	name  string
-	nodes []*node
+	nodes []*nodetest.Node
 	// db is nil with files.
 	db    *database
 	route route
@@ -42,11 +42,11 @@ const (
 )
 
 // startOnServer starts the nodes of one of holon's programs on a new database.
-func startOnServer(t testing.TB, on *server, binary, dir string, with setup) *system {
+func startOnServer(t testing.TB, on *server, p nodetest.Program, dir string, with setup) *system {
 	s := &system{name: "holon", db: on.database(t)}
-	run(t, binary, "db", "init", s.db.address)
+	p.Run(t, "db", "init", s.db.address)
 	s.route = with.via(t, s.db.address)
-	s.nodes = startNodes(t, binary, dir, with.nodes, "--database", s.route.address)
+	s.nodes = startNodes(t, p, dir, with.nodes, "--database", s.route.address)
 	return s
 }
 
@@ -56,7 +56,7 @@ func (s *system) query(t testing.TB, query string) func() float64 {
 }
 
 func startHolon(t testing.TB, on *server, with setup) *system {
-	s := startOnServer(t, on, holonBinary(t), t.TempDir(), with)
+	s := startOnServer(t, on, nodetest.Holon(t), t.TempDir(), with)
 	s.customers = addAccounts(t, with.users, tables{s.db.DB, `"user".`}, tables{s.db.DB, `"order".`})
 	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
 	s.effects = s.query(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
@@ -66,7 +66,7 @@ func startHolon(t testing.TB, on *server, with setup) *system {
 
 func startFiles(t testing.TB, users int) *system {
 	dir := t.TempDir()
-	startNodes(t, holonBinary(t), dir, 1)[0].stop(syscall.SIGTERM)
+	startNodes(t, nodetest.Holon(t), dir, 1)[0].Stop()
 	open := func(file string) tables {
 		db, err := sql.Open("sqlite", filepath.Join(dir, file))
 		require.NoError(t, err)
@@ -75,13 +75,11 @@ func startFiles(t testing.TB, users int) *system {
 		return tables{db: db}
 	}
 	s := &system{name: "files", customers: addAccounts(t, users, open("user.db"), open("order.db"))}
-	s.nodes = startNodes(t, holonBinary(t), dir, 1)
+	s.nodes = startNodes(t, nodetest.Holon(t), dir, 1)
 	s.effects = func() float64 { return scrape(t, s.nodes)[lagCount] }
 	s.unsettled = func() float64 { return scrape(t, s.nodes)["holon_event_backlog"] }
 	return s
 }
-
-var listening = regexp.MustCompile(`listening on (\S+)\n`)
 
 // startPeer starts one process, whatever the setup says.
 func startPeer(t testing.TB, on *server, with setup) *system {
@@ -89,12 +87,9 @@ func startPeer(t testing.TB, on *server, with setup) *system {
 	require.NoError(t, err)
 	s := &system{name: "peer", db: on.database(t), customers: newCustomers(t, with.users, "peer", private)}
 	s.route = with.via(t, s.db.address)
-	s.nodes = []*node{launch(t, command(peerBinary(t), "-database", s.route.address, "-key", hex.EncodeToString(public)), func(n *node) bool {
-		if found := listening.FindStringSubmatch(n.output()); found != nil {
-			n.http = found[1]
-		}
-		return n.http != ""
-	})}
+	peer := nodetest.Spawn(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
+	peer.URL = "http://" + peer.AwaitMatch(`listening on (\S+)\n`)[1]
+	s.nodes = []*nodetest.Node{peer}
 	insert(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
 	execute(t, s.db.DB, "VACUUM ANALYZE users")
 	s.effects = s.query(t, "SELECT sum(order_count) FROM users")

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -20,13 +21,25 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
+
+const epoch = "1700000000"
+
+// holon returns the binary that all tests pack. An image is for Linux.
+func holon(t testing.TB) string {
+	if runtime.GOOS != "linux" {
+		return nodetest.Build(t, "cmd/holon", "GOOS=linux").Path
+	}
+	return nodetest.Holon(t).Path
+}
 
 // packed runs the command and returns the files of its archive.
 func packed(t testing.TB) (raw []byte, files map[string][]byte) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "image.tar")
-	require.NoError(t, run([]string{"-binary", holon, "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, epoch))
+	require.NoError(t, run([]string{"-binary", holon(t), "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, epoch))
 	raw, err := os.ReadFile(out)
 	require.NoError(t, err)
 	files = map[string][]byte{}
@@ -112,7 +125,7 @@ func rootOf(t testing.TB) (v1.ConfigFile, []byte) {
 func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
 	config, layer := rootOf(t)
 	require.Equal(t, "linux", config.OS)
-	info, err := buildinfo.ReadFile(holon)
+	info, err := buildinfo.ReadFile(holon(t))
 	require.NoError(t, err)
 	require.Equal(t, (&release{info: info}).setting("GOARCH"), config.Architecture)
 
@@ -121,7 +134,7 @@ func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
 		listing = append(listing, fmt.Sprintf("%c %o %d:%d %s", h.Typeflag, h.Mode, h.Uid, h.Gid, h.Name))
 		require.EqualValues(t, 1700000000, h.ModTime.Unix(), h.Name)
 		if h.Name == "holon" {
-			binary, err := os.ReadFile(holon)
+			binary, err := os.ReadFile(holon(t))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(binary, content))
 		}
@@ -161,11 +174,11 @@ func TestDockerfileSaysTheSame(t *testing.T) {
 }
 
 func TestWhatCannotBePackedIsRefused(t *testing.T) {
-	args := []string{"-binary", holon, "-version", "1.2.3", "-image", filepath.Join(t.TempDir(), "x")}
+	args := []string{"-binary", holon(t), "-version", "1.2.3", "-image", filepath.Join(t.TempDir(), "x")}
 	require.ErrorContains(t, run(args, ""), "SOURCE_DATE_EPOCH")
 	require.ErrorContains(t, run(append(args, "-version", "not a tag"), epoch), "not a tag")
 	require.ErrorContains(t, run(append(args, "-binary", "main.go"), epoch), "main.go")
-	r, err := newRelease(holon, "1.2.3", "c0ffee", epoch)
+	r, err := newRelease(holon(t), "1.2.3", "c0ffee", epoch)
 	require.NoError(t, err)
 	for i, s := range r.info.Settings {
 		if s.Key == "CGO_ENABLED" {

@@ -12,7 +12,7 @@ import (
 
 func TestSBOMListsWhatIsLinked(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "holon.cdx.json")
-	args := []string{"-binary", holon, "-version", "1.2.3", "-revision", "c0ffee", "-sbom", out}
+	args := []string{"-binary", holon(t), "-version", "1.2.3", "-revision", "c0ffee", "-sbom", out}
 	require.NoError(t, run(args, epoch))
 	first, err := os.ReadFile(out)
 	require.NoError(t, err)

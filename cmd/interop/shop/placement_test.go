@@ -1,4 +1,4 @@
-package main
+package shop
 
 import (
 	"encoding/json"
@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 
 	"shop/bank"
 )
@@ -26,6 +28,7 @@ type story struct {
 
 // TestPlacements pays, refuses and cancels the same orders on one node and on several. What comes of them is the same.
 func TestPlacements(t *testing.T) {
+	testenv.Proof(t)
 	t.Parallel()
 	var mu sync.Mutex
 	stories := make(map[string]story)

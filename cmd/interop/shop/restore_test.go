@@ -1,12 +1,10 @@
-package main
+package shop
 
 import (
 	"encoding/json"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -21,13 +19,10 @@ func TestRestoreNamesPayment(t *testing.T) {
 	server := httptest.NewServer(&bank.Bank{Most: most})
 	defer server.Close()
 	shop := open(t, server.URL, [][]string{{"gateway", "order", "payment", "registry", "user"}})
-	args := shop.nodes[0].args
-	dir, early, late := args[slices.Index(args, "--data-dir")+1], filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "late")
+	dir, early, late := shop.dir, filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "late")
 	enter := func(dir string, args ...string) string {
 		t.Helper()
-		c := exec.CommandContext(t.Context(), os.Args[0], append(args, "--config", "none", "--data-dir", dir)...)
-		c.Env = []string{asShop + "=1"}
-		out, err := c.CombinedOutput()
+		out, err := shop.program.Command(append(args, "--config", "none", "--data-dir", dir)...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
@@ -40,9 +35,9 @@ func TestRestoreNamesPayment(t *testing.T) {
 	}
 	shop.settled()
 	enter(dir, "backup", "--to", late)
-	shop.nodes[0].kill()
+	shop.nodes[0].Kill()
 
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "backups.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "backups.md"))
 	require.NoError(t, err)
 	const charged = "payment.charges has handled 10 events of order that the backup does not have.\n"
 	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside of holon. Check them yourself.\n"

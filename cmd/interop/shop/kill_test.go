@@ -1,16 +1,17 @@
-package main
+package shop
 
 import (
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
 
 	"shop/bank"
 )
@@ -24,10 +25,11 @@ var steps = []string{
 // TestKilledWhilePaying kills a node at each step of a payment, in several placements. In the end each confirmed order is paid once, no
 // cancelled one is, and the bank has no money of an order that is not there.
 func TestKilledWhilePaying(t *testing.T) {
+	testenv.Proof(t)
 	t.Parallel()
 	kills, where := len(steps), placements()
-	if os.Getenv("HOLON_TEST_LONG") != "" {
-		kills = 100
+	if testenv.Proving() {
+		kills *= 2 // the second kill at each step hits any node
 	} else {
 		where = [][][]string{where[0], where[2]}
 	}
@@ -46,14 +48,14 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 	defer server.Close()
 	shop := open(t, server.URL, groups)
 	me := signUp(t, shop.url)
-	payment := shop.nodes[slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "payment") })]
+	payment := slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "payment") })
 	began := time.Now()
 	for i := range kills {
 		victim := payment
 		if i/len(steps)%2 == 1 {
-			victim = shop.nodes[rand.IntN(len(shop.nodes))]
+			victim = rand.IntN(len(groups))
 		}
-		struck := a.wait(steps[i%len(steps)], victim.kill)
+		struck := a.wait(steps[i%len(steps)], shop.nodes[victim].Kill)
 		var shopping sync.WaitGroup
 		shopping.Go(func() {
 			me.order(fmt.Sprintf("paid-%d", i), rand.IntN(most))
@@ -66,7 +68,7 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 		case <-time.After(time.Minute):
 			require.FailNow(t, "no payment comes to this step", steps[i%len(steps)])
 		}
-		victim.start()
+		shop.launch(victim)
 		shopping.Wait()
 	}
 	took := time.Since(began)

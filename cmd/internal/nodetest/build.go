@@ -1,0 +1,62 @@
+package nodetest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Holon returns the binary that HOLON_TEST_BINARY names. Without that variable, it builds cmd/holon.
+func Holon(t testing.TB) Program {
+	t.Helper()
+	given := os.Getenv("HOLON_TEST_BINARY")
+	if given == "" {
+		return Build(t, "cmd/holon")
+	}
+	path, err := filepath.Abs(given)
+	require.NoError(t, err)
+	return Program{Path: path}
+}
+
+// builds holds a func() (string, error) for each program that Build was asked for.
+var builds sync.Map
+
+// Build builds the main package in dir, a path from the root of the repository, with further variables for the go command. It builds
+// each program once. The binary stays in bin/test, so the next run links it again only after a change.
+func Build(t testing.TB, dir string, env ...string) Program {
+	t.Helper()
+	name := filepath.Join(append(env, filepath.Base(dir))...)
+	once, _ := builds.LoadOrStore(name, sync.OnceValues(func() (string, error) { return build(dir, name, env) }))
+	path, err := once.(func() (string, error))()
+	require.NoError(t, err)
+	return Program{Path: path}
+}
+
+func build(dir, name string, env []string) (path string, err error) {
+	goTool := Program{Path: "go", Env: append([]string{"CGO_ENABLED=0"}, env...)}
+	out, err := goTool.Command("list", "-m", "-f", "{{.Dir}}", "holon").Output()
+	if err != nil {
+		return "", fmt.Errorf("find the repository: %w", err)
+	}
+	root := strings.TrimSpace(string(out))
+	// The tests of several packages may ask for the same program at once.
+	lock, err := os.Open(filepath.Join(root, dir))
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = lock.Close() }() // it was only locked
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return "", err
+	}
+	path = filepath.Join(root, "bin", "test", name)
+	if out, err := goTool.Command("build", "-C", lock.Name(), "-trimpath", "-ldflags", "-s -w", "-o", path).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", dir, err, out)
+	}
+	return path, nil
+}

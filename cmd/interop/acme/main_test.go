@@ -1,0 +1,38 @@
+package acme_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"flag"
+	"os"
+	"syscall"
+	"testing"
+
+	"holon/cmd/internal/nodetest"
+)
+
+func TestMain(m *testing.M) {
+	// Pebble checks a proof at once, and wants one for each order.
+	if err := errors.Join(os.Setenv("PEBBLE_VA_NOSLEEP", "1"), os.Setenv("PEBBLE_AUTHZREUSE", "0")); err != nil {
+		panic(err)
+	}
+	// The tests mostly wait for Pebble and for the gateways' rounds, so all run at once.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
+// hangUp makes the gateway order what is due at once.
+func hangUp(n *nodetest.Node) { n.Signal(syscall.SIGHUP) }
+
+// shown returns the certificate that a gateway presents for a host, or nil while it has none from this issuer.
+func (i *issuer) shown(gateway *nodetest.Node, host string) *x509.Certificate {
+	c, err := tls.Dial("tcp", gateway.HTTPAddr(), &tls.Config{ServerName: host, RootCAs: i.roots})
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	return c.ConnectionState().PeerCertificates[0]
+}
