@@ -10,10 +10,10 @@ import (
 	"holon/transport/formats/formatstest"
 )
 
-// TestFirstRelease reads what nodes of commit 47fb551 gossip.
+// TestFirstRelease reads what nodes of release 0.1 gossip.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
-	said := formatstest.Kept(t, "47fb551")
+	said := formatstest.Kept(t, "0.1")
 	r, err := cluster.DecodeRecord(said["record"])
 	require.NoError(t, err)
 	require.Equal(t, cluster.Spelled(cluster.Ready, true, "byyqdh7jk2m4n6p8", "127.0.0.1:7947", "0.1.0",

@@ -149,7 +149,7 @@ func TestSecretByRestarts(t *testing.T) {
 	t.Parallel()
 	old, next, release := trust.NewSecret(), trust.NewSecret(), ""
 	if testenv.Proving() {
-		release = buildRelease(t, "86a1bbc")
+		release = buildRelease(t, "0.2")
 	}
 	onMachine(t, func(m *machine) {
 		f, three := newFive(m), theFive[:3]

@@ -11,12 +11,12 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestMachinesAreUpgraded replaces the nodes of a cluster on three machines by those of this release. After each step somebody orders of whom
-// order has not heard, so that it asks user for them. Nodes of the release before have no word of a gateway to pass on.
+// TestMachinesAreUpgraded upgrades a cluster on three machines from the latest release. After each step a user whom order does not know
+// places an order. So order calls user, which must accept the gateway's signature whichever release has made it or passed it on.
 func TestMachinesAreUpgraded(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	before := buildRelease(t, "487fb83")
+	before := buildRelease(t, latestRelease)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		const web, admin = "127.0.0.1:8000", "127.0.0.1:8101"
@@ -53,9 +53,9 @@ func TestMachinesAreUpgraded(t *testing.T) {
 			m.ask(web, 201, "POST", "/orders", token, oneBook)
 			tell("undrain")
 		}
-		proofs := func(signed, unsigned int) {
+		proofs := func(signed int) {
 			said := string(m.ask(admin, 200, "GET", "/metrics", "", ""))
-			for proof, n := range map[string]int{"signed": signed, "unsigned": unsigned, "refused": 0} {
+			for proof, n := range map[string]int{"signed": signed, "unsigned": 0, "refused": 0} {
 				if line := fmt.Sprintf(`holon_call_principals_total{proof="%s"} %d`, proof, n); !strings.Contains(said, line+"\n") {
 					m.fail("not %s, but %s", line, said)
 				}
@@ -66,7 +66,7 @@ func TestMachinesAreUpgraded(t *testing.T) {
 			start(binary, places[at], "--admin-addr", fmt.Sprintf("127.0.0.1:%d", 8100+at))
 			m.sees(places[0].folder, "a", "a", "b", "c")
 			order()
-			proofs(step/2, min(step+1, 2))
+			proofs(step + 1)
 		}
 	})
 }

@@ -101,8 +101,7 @@ func shapeOf(metrics string) (lines []string) {
 	return lines
 }
 
-// TestMetricsKeepTheirNames compares with the metrics of the release that had all series from its start. The file has those that it
-// showed after the same requests, but for the routes, calls and histograms that these had not used.
+// TestMetricsKeepTheirNames compares with the metrics that release 0.3 showed after the same requests.
 func TestMetricsKeepTheirNames(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -117,7 +116,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	for _, n := range nodes {
 		n.AwaitDelivered()
 	}
-	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-e785c80.txt"))
+	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-0.3.txt"))
 	require.NoError(t, err)
 	var missing []string
 	for began := time.Now(); time.Since(began) < 30*time.Second; <-time.After(50 * time.Millisecond) { // the last effect is counted a moment later

@@ -190,7 +190,7 @@ func TestMoveWithoutACopy(t *testing.T) {
 // TestMoveAmongOlderNodes has a gateway of the last release without moves follow them. Such a node is refused as source and as target.
 func TestMoveAmongOlderNodes(t *testing.T) {
 	testenv.LongProof(t)
-	old := buildRelease(t, "bcdc2d8")
+	old := buildRelease(t, "0.2")
 	s := newSites(t)
 	s.dataDir = t.TempDir()
 	a := s.add("a", "order")

@@ -13,9 +13,9 @@ import (
 
 // TestPulseOfTheFirstRelease has a node that knows nothing of the pulse and the meter beside one that asks for both.
 func TestPulseOfTheFirstRelease(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
-	first, dir := buildRelease(t, "47fb551"), t.TempDir()
+	first, dir := buildRelease(t, "0.1"), t.TempDir()
 	t.Parallel()
 	node := start(t, dir, "-m", "gateway,registry")
 	startBinary(t, first, dir, "--name", "old", "-m", "user", "--join", node.GossipAddr())

@@ -19,7 +19,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-var keepAs = flag.String("keep-commit", "", "the release of which TestKeepRelease makes testdata/releases/COMMIT")
+var keepAs = flag.String("keep-release", "", "the release of which TestKeepRelease makes testdata/releases/RELEASE")
 
 // kept is what a release answered, for later ones to answer too.
 type kept struct {
@@ -28,31 +28,46 @@ type kept struct {
 	Key    string           `json:"key"`
 	Users  []map[string]any `json:"users"`
 	Orders []map[string]any `json:"orders"`
-	// Planned is nil for releases before 86a1bbc, which were kept without the module reminder.
+	// Planned is nil for release 0.1, which was kept without the module reminder.
 	Planned *planned `json:"planned"`
+	// OpenSession and EndedSession are refresh tokens. They are empty for the releases before 0.3, which had no sessions.
+	OpenSession  string `json:"open_session"`
+	EndedSession string `json:"ended_session"`
 }
 
-func releaseFolder(commit string) string { return filepath.Join("testdata", "releases", commit) }
+func releaseFolder(release string) string { return filepath.Join("testdata", "releases", release) }
 
 // setting is a line of the reference that would set something.
 var setting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
 
 // TestKeepRelease makes what a release leaves behind, with its own binary: the data dir of a node that was killed while events
-// and timers waited, a backup, a certificate, a PostgreSQL dump, a configuration with every setting, and what it had answered.
-// It runs on demand; docs/releases.md has the command.
+// and timers waited, a backup, a continuous backup, two nodes after a move, a certificate, a PostgreSQL dump, a configuration with
+// every setting, and what it had answered. It runs on demand; docs/releases.md has the command.
 func TestKeepRelease(t *testing.T) {
 	if *keepAs == "" {
-		t.Skip("on demand: -keep-commit COMMIT")
+		t.Skip("on demand: -keep-release RELEASE")
 	}
 	old := buildRelease(t, *keepAs)
 	release := func(args ...string) []byte { return runBinary(t, old, args...) }
 	root, folder := t.TempDir(), releaseFolder(*keepAs)
 	dir, saved := filepath.Join(root, "data"), filepath.Join(root, "backup")
-	k, node := leaveBehind(t, old, dir)
+	continuous := filepath.Join(root, "continuous")
+	require.NoError(t, os.Mkdir(continuous, 0o700))
+	k, node := leaveBehind(t, old, dir, "--backup-to", continuous)
+	node.backedUp()
 	release("backup", "--to", saved, "--data-dir", dir, "--config", "none")
 	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
 	node.Kill()
 	release("cluster", "bundle", "edge=gateway", "--ttl", "876000h", "--to", root, "--data-dir", dir, "--config", "none")
+
+	release("restore", "--from", saved, "--data-dir", filepath.Join(root, "source"), "--config", "none")
+	source, target := startMovers(t, old, root)
+	source.Run("move", "order", "--to", target.Name)
+	for _, n := range []*process{source, target} {
+		n.Kill()
+		// By the time that a test starts these nodes, their ports may belong to others.
+		require.NoError(t, os.RemoveAll(filepath.Join(n.Dir, "nodes", n.Name, "peers.json")))
+	}
 
 	require.NoError(t, os.MkdirAll(folder, 0o755))
 	settings := setting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
@@ -69,6 +84,13 @@ func TestKeepRelease(t *testing.T) {
 	dump = regexp.MustCompile(`(?m)^(--.*|\\.*|)\n`).ReplaceAll(dump, nil) // comments, and what only psql understands
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "database.sql"), dump, 0o644))
 	k.write(t, filepath.Join(folder, "database.json"))
+}
+
+// startMovers starts the source and the target of a move, with the flags that they had before it.
+func startMovers(t *testing.T, path, root string) (source, target *process) {
+	t.Helper()
+	source = startBinary(t, path, filepath.Join(root, "source"))
+	return source, startBinary(t, path, filepath.Join(root, "target"), "--name", "target", "-m", "none", "--join", source.GossipAddr())
 }
 
 // leaveBehind has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
@@ -89,6 +111,11 @@ func leaveBehind(t *testing.T, old, dir string, args ...string) (kept, *process)
 	ada.ask(200, "POST", "/orders/"+first.field(t, "id")+"/confirm", "")
 	second := bob.ask(201, "POST", "/orders", oneBook)
 	bob.ask(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
+	const signIn = `{"email":"bob@example.com","password":"correct horse"}`
+	k.OpenSession = bob.refresh(200, bob.ask(201, "POST", "/sessions", signIn).field(t, "refresh_token")).field(t, "refresh_token")
+	ended := bob.ask(201, "POST", "/sessions", signIn)
+	k.EndedSession = ended.field(t, "refresh_token")
+	bob.ask(204, "DELETE", "/sessions/"+ended.field(t, "session_id"), "")
 	k.Planned = new(plan(t, ada, node))
 	node.AwaitDelivered()
 	release("drain", node.Name, "--data-dir", dir, "--config", "none") // from here on events wait

@@ -17,28 +17,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRollingUpgrade replaces the nodes of a cluster one after the other by those of this release, and goes back the same way, while
+// TestRollingUpgrade upgrades the nodes of a cluster from the latest release, one after the other, and goes back the same way, while
 // clients order and cancel. No client that tries again is refused, nothing that was answered is lost, and all is counted once.
 func TestRollingUpgrade(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	first, last := buildRelease(t, "47fb551"), buildRelease(t, "86a1bbc")
+	last := buildRelease(t, latestRelease)
 	t.Parallel()
-	t.Run("47fb551 on files", func(t *testing.T) {
-		t.Parallel()
-		roll(t, first, binary, []string{"gateway,registry", "user", "order"}, "")
-	})
-	t.Run("86a1bbc on files", func(t *testing.T) {
-		t.Parallel()
-		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"}, "")
-	})
-	t.Run("86a1bbc on PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
-		t.Parallel()
-		database := directDatabase(t)
-		runBinary(t, last, "db", "init", database)
-		roll(t, last, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
-	})
-	t.Run("back to 86a1bbc by a restore", func(t *testing.T) {
+	rollOnBothEngines(t, last)
+	t.Run("back by a restore", func(t *testing.T) {
 		t.Parallel()
 		upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
 		o := newOperator(t)
@@ -54,6 +41,29 @@ func TestRollingUpgrade(t *testing.T) {
 		o.follow(procedure(t, "backups.md", "Restore")[0])
 		o.run("--name shop")
 		o.check()
+	})
+}
+
+// TestRollingUpgradeFromOlderReleases is TestRollingUpgrade for clusters that have skipped a release.
+func TestRollingUpgradeFromOlderReleases(t *testing.T) {
+	testenv.LongProof(t)
+	testenv.SkipIfRace(t)
+	t.Run("0.1", func(t *testing.T) { // it had no timers and no PostgreSQL
+		roll(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
+	})
+	t.Run("0.2", func(t *testing.T) { rollOnBothEngines(t, buildRelease(t, "0.2")) })
+}
+
+func rollOnBothEngines(t *testing.T, old string) {
+	t.Run("SQLite", func(t *testing.T) {
+		t.Parallel()
+		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"}, "")
+	})
+	t.Run("PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
+		t.Parallel()
+		database := directDatabase(t)
+		runBinary(t, old, "db", "init", database)
+		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
 	})
 }
 
@@ -148,5 +158,5 @@ func (p *process) requireRelease(binary string) {
 	p.t.Helper()
 	var now admin.NodeStatus
 	p.Get("/status", &now)
-	require.Contains(p.t, string(runBinary(p.t, binary, "version")), now.Version)
+	require.Equal(p.t, strings.Fields(string(runBinary(p.t, binary, "version")))[1], now.Version)
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -20,25 +21,13 @@ import (
 	"holon/transport/trust"
 )
 
-// releases are the commits of which testdata/releases has files.
-func releases(t *testing.T) (commits []string) {
-	t.Helper()
-	entries, err := os.ReadDir(releaseFolder(""))
-	require.NoError(t, err)
-	for _, e := range entries {
-		commits = append(commits, e.Name())
-	}
-	require.NotEmpty(t, commits)
-	return commits
-}
-
 // unpack returns a folder with what a release has left behind, and what it had answered.
-func unpack(t *testing.T, commit string) (dir string, k kept) {
+func unpack(t *testing.T, release string) (dir string, k kept) {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join(releaseFolder(commit), "answers.json"))
+	raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "answers.json"))
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(raw, &k))
-	f, err := os.Open(filepath.Join(releaseFolder(commit), "files.tar.gz"))
+	f, err := os.Open(filepath.Join(releaseFolder(release), "files.tar.gz"))
 	require.NoError(t, err)
 	defer f.Close()
 	z, err := gzip.NewReader(f)
@@ -63,33 +52,51 @@ func TestKeptReleases(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	for _, commit := range releases(t) {
-		settings, err := filepath.Abs(filepath.Join(releaseFolder(commit), "holon.yaml"))
+	for release := range releaseCommits {
+		settings, err := filepath.Abs(filepath.Join(releaseFolder(release), "holon.yaml"))
 		require.NoError(t, err)
-		t.Run(commit+"/data of a killed node", func(t *testing.T) {
+		t.Run(release+"/data of a killed node", func(t *testing.T) {
 			t.Parallel()
-			dir, k := unpack(t, commit)
+			dir, k := unpack(t, release)
 			node := startBinary(t, k.binary(t), filepath.Join(dir, "data"), "--config", settings)
 			k.requireWhole(t, node)
 			if k.Planned != nil {
 				k.requireTrusted(t, node, filepath.Join(dir, "edge.pem"))
 			}
 		})
-		t.Run(commit+"/backup", func(t *testing.T) {
-			t.Parallel()
-			dir, k := unpack(t, commit)
-			runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, "backup"), "--data-dir", filepath.Join(dir, "restored"))
-			k.requireWhole(t, startBinary(t, k.binary(t), filepath.Join(dir, "restored")))
-		})
-		dump, err := os.ReadFile(filepath.Join(releaseFolder(commit), "database.sql"))
+		backups := []string{"backup"}
+		if release != "0.1" && release != "0.2" {
+			backups = append(backups, "continuous")
+			t.Run(release+"/moved module", func(t *testing.T) {
+				t.Parallel()
+				dir, k := unpack(t, release)
+				source, target := startMovers(t, k.binary(t), dir)
+				target.AwaitDelivered()
+				k.requireWhole(t, source)
+				require.NoFileExists(t, filepath.Join(source.Dir, "order.db"), "the record of the move overrules the source's flags")
+				source.Run("move", "order", "--to", source.Name)
+				target.Stop()
+				(&person{t: t, url: source.URL, token: k.Key}).ask(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
+			})
+		}
+		for _, backup := range backups {
+			t.Run(release+"/"+backup, func(t *testing.T) {
+				t.Parallel()
+				dir, k := unpack(t, release)
+				restored := filepath.Join(dir, "restored")
+				runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, backup), "--data-dir", restored)
+				k.requireWholeWithSessions(t, "sqlite", filepath.Join(restored, "user.db"), "sessions", restored)
+			})
+		}
+		dump, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.sql"))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // from before data could be on a server
 		}
 		require.NoError(t, err)
-		t.Run(commit+"/database", func(t *testing.T) {
+		t.Run(release+"/database", func(t *testing.T) {
 			t.Parallel()
 			var k kept
-			raw, err := os.ReadFile(filepath.Join(releaseFolder(commit), "database.json"))
+			raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.json"))
 			require.NoError(t, err)
 			require.NoError(t, json.Unmarshal(raw, &k))
 			database := postgrestest.Database(t)
@@ -97,7 +104,7 @@ func TestKeptReleases(t *testing.T) {
 			require.NoError(t, err)
 			_, err = db.ExecContext(t.Context(), string(dump))
 			require.NoError(t, errors.Join(err, db.Close()))
-			k.requireWhole(t, startBinary(t, k.binary(t), t.TempDir(), "--database", database))
+			k.requireWholeWithSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
 		})
 	}
 }
@@ -124,6 +131,31 @@ func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
 	renewed, err := old.Renew(t.Context(), new(net.Dialer).DialContext, node.GossipAddr())
 	require.NoError(t, err)
 	require.Equal(t, old.Subject, renewed.Subject)
+}
+
+// requireWholeWithSessions starts a node on the data, and checks its sessions before it calls requireWhole. No session lasts for more
+// than a year, so it first shifts the times in the table of sessions, as if the release had written them just now.
+func (k *kept) requireWholeWithSessions(t *testing.T, driver, database, table, dir string, args ...string) {
+	t.Helper()
+	if k.OpenSession != "" {
+		db, err := sql.Open(driver, database)
+		require.NoError(t, err)
+		_, err = db.ExecContext(t.Context(), `UPDATE `+table+` SET used_at = $1, created_at = created_at - used_at + $1,
+			expires_at = expires_at - used_at + $1, kept_until = kept_until - used_at + $1`, time.Now().UnixMicro())
+		require.NoError(t, errors.Join(err, db.Close()))
+	}
+	node := startBinary(t, k.binary(t), dir, args...)
+	if bob := (&person{t: t, url: node.URL}); k.OpenSession != "" {
+		bob.token = bob.refresh(200, k.OpenSession).field(t, "access_token")
+		bob.ask(200, "GET", "/orders", "")
+		require.Equal(t, "invalid_refresh_token", bob.refresh(401, k.EndedSession).field(t, "code"))
+	}
+	k.requireWhole(t, node)
+}
+
+func (p *person) refresh(code int, token string) answer {
+	p.t.Helper()
+	return p.ask(code, "POST", "/sessions/refresh", `{"refresh_token":"`+token+`"}`)
 }
 
 // requireWhole holds a node to all that was answered, and to what follows from it once the events have had their effect.
@@ -160,6 +192,6 @@ func (k *kept) requireWhole(t *testing.T, node *process) {
 		k.Planned.requireKept(t, ada, node, "overdue")
 	}
 	changed := ada.ask(200, "PUT", "/users/"+users[0]["id"].(string)+"/password", `{"current_password":"correct horse","password":"correct horse"}`)
-	ada.ask(200, "POST", "/sessions/refresh", `{"refresh_token":"`+changed.field(t, "refresh_token")+`"}`)
+	ada.refresh(200, changed.field(t, "refresh_token"))
 	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "") // a new password ends no API key
 }

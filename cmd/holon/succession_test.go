@@ -174,7 +174,7 @@ func TestFromPlainToSealed(t *testing.T) {
 	t.Parallel()
 	release := ""
 	if testenv.Proving() {
-		release = buildRelease(t, "47fb551")
+		release = buildRelease(t, "0.1")
 	}
 	onMachine(t, func(m *machine) {
 		f := newFive(m)

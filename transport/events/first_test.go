@@ -12,7 +12,7 @@ import (
 	"holon/transport/events"
 )
 
-// firstRoad leads to a node of commit 47fb551: it takes arrays only, applies a higher schema as if it knew it, and refuses an
+// firstRoad leads to a node of release 0.1: it takes arrays only, applies a higher schema as if it knew it, and refuses an
 // unknown topic for good.
 type firstRoad struct {
 	*road

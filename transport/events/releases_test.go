@@ -14,7 +14,7 @@ import (
 func TestEarlierReleases(t *testing.T) {
 	t.Parallel()
 	for commit, accepted := range map[string][]byte{
-		"47fb551": {0x81, 0x82, 0x60, 0x60}, // an array of an array of two empty texts
+		"0.1":     {0x81, 0x82, 0x60, 0x60}, // an array of an array of two empty texts
 		"48771b5": {0xa1, 0x01, 0x81, 0xa0}, // a map with an array of an empty map
 	} {
 		t.Run(commit, func(t *testing.T) {

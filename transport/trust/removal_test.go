@@ -172,11 +172,11 @@ func TestForgottenAuthorityStaysOut(t *testing.T) {
 	require.ErrorContains(t, err, "not of this cluster")
 }
 
-// TestAuthorityOfAnEarlierRelease reads what release 86a1bbc wrote on 1 January 2025 for two bundles, and then within one second for a
+// TestAuthorityOfAnEarlierRelease reads what release 0.2 wrote on 1 January 2025 for two bundles, and then within one second for a
 // rotation that gives a hundred years and the removal of stolen.
 func TestAuthorityOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join("testdata", "86a1bbc")
+	dir := filepath.Join("testdata", "0.2")
 	text, err := os.ReadFile(filepath.Join(dir, "authority.pem"))
 	require.NoError(t, err)
 	a, err := trust.ParseAuthority(text)

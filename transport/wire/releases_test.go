@@ -12,10 +12,10 @@ import (
 	"holon/transport/status"
 )
 
-// TestFirstRelease reads what nodes of commit 47fb551 send.
+// TestFirstRelease reads what nodes of release 0.1 send.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
-	kept := formatstest.Kept(t, "47fb551")
+	kept := formatstest.Kept(t, "0.1")
 	payload := func(name string, from int, want kind, id uint64) []byte {
 		k, got, size := parseHead(kept[name][from:])
 		require.Equal(t, []any{want, id}, []any{k, got})

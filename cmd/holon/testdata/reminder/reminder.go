@@ -1,5 +1,5 @@
 // Package reminder is a module with timers and a schedule, which holon's own modules lack. The tests of releases compile it with
-// earlier releases too, so it may use only what 86a1bbc exports.
+// earlier releases too, so it may use only what 0.2 exports.
 package reminder
 
 import (
