@@ -23,59 +23,36 @@ import (
 func TestBackupUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	const clients, users, backups = 16, 3, 3
+	const clients, backups = 16, 3
 	dir := t.TempDir()
 	node := start(t, dir)
-	people, ids := make([]*person, users), make([]string, users)
-	for i := range people {
-		people[i] = &person{t: t, url: node.URL}
-		ids[i] = people[i].register(fmt.Sprintf("user%d@example.com", i))
-	}
-	answered, leave := placeOrders(t, people, clients)
-	var before map[string]string
+	load := startLoad(t, loadOptions{perSecond: flatOut, maxClients: clients, signUps: 3}, node.URL)
+	var lost loss
 	var to string
 	var taken admin.BackupTaken
 	for n := range backups {
-		before = make(map[string]string)
-		answered.Range(func(key, id any) bool {
-			before[key.(string)] = id.(string)
-			return true
-		})
+		load.awaitOrders(clients)
 		to = filepath.Join(t.TempDir(), fmt.Sprint("backup", n))
-		out := holon(t, "backup", "--to", to, "--data-dir", dir, "-o", "json")
-		require.NoError(t, json.Unmarshal([]byte(out), &taken))
+		lost.backup = during(func() {
+			require.NoError(t, json.Unmarshal([]byte(holon(t, "backup", "--to", to, "--data-dir", dir, "-o", "json")), &taken))
+		})
 		require.Equal(t, []string{"order", "user"}, taken.Modules())
 	}
-	leave()
+	load.awaitOrders(2 * clients) // some of these began after the backup
+	lost.stop = during(load.stop)
 
 	elsewhere := t.TempDir()
 	out := holon(t, "restore", "--from", to, "--data-dir", elsewhere, "-o", "json")
 	var restored backup.Restored
 	require.NoError(t, json.Unmarshal([]byte(out), &restored))
 	other := start(t, elsewhere)
-	other.AwaitDelivered()
-	stored := make(map[string]bool)
-	for i, p := range people {
-		p.url = other.URL // the tokens are good there too: the keys came along
-		for id := range p.exact(ids[i]) {
-			stored[id] = true
-		}
-	}
-	for key, id := range before {
-		require.True(t, stored[id], "the order of %s was answered before the backup", key)
-	}
-	require.NotEmpty(t, before)
-	for key, id := range before {
-		var client, n int
-		_, err := fmt.Sscanf(key, "client%d-%d", &client, &n)
-		require.NoError(t, err)
-		again := people[client%users].ask(201, "POST", "/orders", bodyOf(n), "Idempotency-Key", key)
-		require.Equal(t, id, again.field(t, "id"))
-		require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
-		break
-	}
-	t.Logf("%d orders answered before the backup, %d in it, %d events waited in it for user; writers stood still for %d µs",
-		len(before), len(stored), restored.Stores[0].Prepared["open"], taken.HeldMicros)
+	load.setGateway(other.URL) // the tokens are good there too: the keys came along
+	load.requireExactAfter(lost, other)
+	first := load.purchases[0]
+	again := load.customer().ask(201, "POST", "/orders", first.body, "Idempotency-Key", first.key)
+	require.Equal(t, first.id, again.field(t, "id"))
+	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
+	t.Logf("%d events waited in the backup for user; writers stood still for %d µs", restored.Stores[0].Prepared["open"], taken.HeldMicros)
 }
 
 // TestRestoreVerb goes the way of an operator whose file is damaged: the node says what to type, and it helps.

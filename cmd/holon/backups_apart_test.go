@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,27 +31,17 @@ func TestBackupsOfTwoNodes(t *testing.T) {
 }
 
 func backUpApart(t *testing.T, first string) {
-	const users, clients = 2, 8
 	s := startSplit(t, t.TempDir())
-	people, ids := make([]*person, users), make([]string, users)
-	for i := range people {
-		people[i] = &person{t: t, url: s.gateway.URL}
-		ids[i] = people[i].register(fmt.Sprintf("user%d@example.com", i))
-	}
-	answered, leave := placeOrders(t, people, clients)
-	more := func() {
-		t.Helper()
-		was := countOf(answered)
-		require.Eventually(t, func() bool { return countOf(answered) > was+100 }, 30*time.Second, 10*time.Millisecond)
-	}
+	load := startLoad(t, loadOptions{perSecond: 200, signUps: 2}, s.gateway.URL)
 	second := map[string]string{"order": "user", "user": "order"}[first]
 	backups := t.TempDir()
+	taken := make(map[string]period)
 	for _, node := range []string{first, second} {
-		more()
-		holon(t, "backup", "--to", filepath.Join(backups, node), "--node", node, "--data-dir", s.dir)
+		load.awaitOrders(50)
+		taken[node] = during(func() { holon(t, "backup", "--to", filepath.Join(backups, node), "--node", node, "--data-dir", s.dir) })
 	}
-	more()
-	leave()
+	load.awaitOrders(50)
+	lost := loss{taken["order"], during(load.stop)}
 	s.stop()
 	for _, node := range []string{first, second} {
 		out := holon(t, "restore", "--from", filepath.Join(backups, node), "--replace", "--data-dir", s.dir)
@@ -60,16 +49,9 @@ func backUpApart(t *testing.T, first string) {
 	}
 
 	s = startSplit(t, s.dir)
-	for i, p := range people {
-		p.url = s.gateway.URL
-		p.agrees(ids[i])
-	}
-	before := countOf(answered)
-	answered, leave = placeOrders(t, people, clients)
-	more()
-	leave()
-	s.order.AwaitDelivered()
-	for i, p := range people {
-		t.Logf("%d of %d orders are there, counted exactly", len(p.exact(ids[i])), before)
-	}
+	load.setGateway(s.gateway.URL)
+	load.awaitCounts()
+	load.start()
+	load.awaitOrders(50)
+	load.requireExactAfter(lost, s.order)
 }

@@ -57,7 +57,7 @@ func (s *sharing) outage(fail, repair func()) {
 	failed := time.Now()
 	told := s.awaitReadyz(503)
 	if !s.mixed {
-		s.awaitRefusals(20)
+		s.load.awaitStatus(503, 20)
 	}
 	repair()
 	repaired := time.Now()
@@ -67,15 +67,15 @@ func (s *sharing) outage(fail, repair func()) {
 		return
 	}
 	over := ready
-	for _, r := range s.responses {
+	for _, r := range s.load.responses {
 		if (r.code >= 500 || r.began.Before(repaired)) && r.ended.After(over) {
 			over = r.ended
 		}
 	}
 	s.t.Logf("/readyz told after %s and was 200 again %s after the repair; all was over %s after the repair",
 		told.Sub(failed).Round(time.Millisecond), ready.Sub(repaired).Round(time.Millisecond), over.Sub(repaired).Round(time.Millisecond))
-	s.requireNone("late", func(r clientResponse) bool { return r.code >= 500 && r.ended.Sub(repaired) > recoveryLimit })
-	s.requireNone("neither 503 nor 504 for a commit that was on its way", func(r clientResponse) bool {
+	s.load.requireNone("late", func(r loadResponse) bool { return r.code >= 500 && r.ended.Sub(repaired) > recoveryLimit })
+	s.load.requireNone("neither 503 nor 504 for a commit that was on its way", func(r loadResponse) bool {
 		if r.code == 504 {
 			return r.method == "GET" || r.began.After(told) || r.field(s.t, "code") != "outcome_unknown"
 		}
@@ -122,7 +122,7 @@ func TestFailoverFromASilentHost(t *testing.T) {
 		began := time.Now()
 		late := start(t, s.dir, "--name", "late", "--database", address, "--join", s.nodes[0].GossipAddr())
 		t.Logf("a node started in %s", time.Since(began).Round(time.Millisecond))
-		(&person{t: t, url: late.URL, token: s.people[0].token}).ask(201, "POST", "/orders", oneBook)
+		(&person{t: t, url: late.URL, token: s.load.accounts[0].token}).ask(201, "POST", "/orders", oneBook)
 	})
 }
 

@@ -25,7 +25,7 @@ func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
 		initDatabase(t, database)
 		link := postgrestest.StartLink(t, database, 0)
 		node := start(t, t.TempDir(), "--database", link.Address)
-		openShop(t, node.URL).awaitAnswers(200)
+		startLoad(t, burstLoad(), node.URL).awaitOrders(150)
 		link.Silence()
 		node.Kill()
 		requireEnd(t, sessionsOf(t, database))

@@ -2,11 +2,9 @@ package main
 
 import (
 	"bufio"
-	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,37 +30,19 @@ func TestDatabaseCopy(t *testing.T) {
 		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
-	people, ids := make([]*person, 3), make([]string, 3)
-	known := make([]int, len(people))
-	// check starts a node and finds everything, and one order more than before.
+	node := start(t, dir)
+	load := startLoad(t, loadOptions{perSecond: 200, signUps: 3}, node.URL)
+	// check starts a node, finds all orders there, and places one more.
 	check := func(args ...string) *process {
 		t.Helper()
 		node := start(t, dir, args...)
-		for _, p := range people {
-			p.url = node.URL
-		}
-		node.AwaitDelivered()
-		for i, p := range people {
-			orders := len(p.exact(ids[i]))
-			require.GreaterOrEqual(t, orders, known[i])
-			p.ask(201, "POST", "/orders", oneBook)
-			known[i] = orders + 1
-		}
+		load.setGateway(node.URL)
+		load.requireExact(node)
+		load.requireOrder()
 		return node
 	}
-
-	node := start(t, dir)
-	for i := range people {
-		people[i] = &person{t: t, url: node.URL}
-		ids[i] = people[i].register(fmt.Sprintf("user%d@example.com", i))
-	}
-	answered, leave := placeOrders(t, people, 8)
-	require.Eventually(t, func() bool {
-		n := 0
-		answered.Range(func(_, _ any) bool { n++; return true })
-		return n > 200
-	}, 60*time.Second, 10*time.Millisecond)
-	leave()
+	load.awaitOrders(200)
+	load.stop()
 	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
 	require.Contains(t, try(exit.Taken, dir, url), "stop node n1")
 	node.Kill() // with events that nobody has yet

@@ -3,12 +3,8 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
@@ -35,7 +31,7 @@ func TestDiskLost(t *testing.T) {
 			t.Parallel()
 			s := openBackedShop(t, env)
 			for range losses {
-				s.order()
+				s.load.start()
 				s.awaitCatchUp()
 				<-time.After(rand.N(window(500*time.Millisecond, 3*time.Second))) // anywhere in a round
 				s.loseDisk()
@@ -53,7 +49,7 @@ func TestBackupTargetFails(t *testing.T) {
 	t.Run("s3", func(t *testing.T) {
 		t.Parallel()
 		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
-		s.order()
+		s.load.start()
 		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
 		if testenv.Proving() {
 			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after a minute
@@ -62,10 +58,10 @@ func TestBackupTargetFails(t *testing.T) {
 		s.loseDisk()
 
 		bucket.Hang()
-		s.kill()
+		s.node.Kill()
 		s.start() // it does not wait for the target
-		s.order()
-		s.awaitOrders(20)
+		s.load.start()
+		s.load.awaitOrders(20)
 		bucket.Back()
 		s.awaitCatchUp()
 		s.loseDisk()
@@ -76,7 +72,7 @@ func TestBackupTargetFails(t *testing.T) {
 		to := disk.dir + "/holon"
 		require.NoError(t, os.Mkdir(to, 0o700))
 		s := openBackedShop(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
-		s.order()
+		s.load.start()
 		s.survive(func() { disk.leave(0) }, disk.remove, "the disk is full")
 		s.survive(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
 		s.loseDisk()
@@ -88,7 +84,7 @@ func TestBackupServerCrashes(t *testing.T) {
 	t.Parallel()
 	server := targettest.OwnServer(t)
 	s := openBackedShop(t, toBucket(server.Bucket(t)))
-	s.order()
+	s.load.start()
 	s.awaitCatchUp()
 	s.survive(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")
 	s.loseDisk()
@@ -103,7 +99,7 @@ func (s *backedShop) survive(fail, mend func(), fault string) {
 		require.Contains(s.t, typed(s.t, exit.OK, s.dir, "describe"), fault)
 		s.node.AwaitOutput(fault)
 	}
-	s.awaitOrders(20)
+	s.load.awaitOrders(20)
 	lag := s.node.backup().Lag()
 	mend()
 	s.awaitCatchUp()
@@ -112,88 +108,30 @@ func (s *backedShop) survive(fail, mend func(), fault string) {
 
 // backedShop is a node with a continuous backup, and its customers.
 type backedShop struct {
-	t      *testing.T
-	dir    string
-	env    []string
-	node   *process
-	people map[string]*person // by user id
-
-	clients sync.WaitGroup
-	mu      sync.Mutex
-	// answered has the time of each order's 201, but for orders that a restore has lost.
-	answered map[string]time.Time
-	// dying is set before the node is killed. Until then no request may fail.
-	dying bool
+	t    *testing.T
+	dir  string
+	env  []string
+	node *process
+	load *orderLoad
 }
 
 func openBackedShop(t *testing.T, env []string) *backedShop {
 	t.Helper()
-	s := &backedShop{t: t, dir: t.TempDir() + "/data", env: env, people: map[string]*person{}, answered: map[string]time.Time{}}
-	s.start()
-	for i := range 2 {
-		p := &person{t: t, url: s.node.URL}
-		s.people[p.register(fmt.Sprintf("user%d@example.com", i))] = p
+	s := &backedShop{t: t, dir: t.TempDir() + "/data", env: env}
+	s.node = startWithEnv(t, env, s.dir)
+	options := loadOptions{mix: []customerVisit{orderWithoutKey}, perSecond: 100, signUps: 2}
+	if testenv.Proving() {
+		options.perSecond = 1600
 	}
+	s.load = newLoad(t, options, s.node.URL)
 	return s
 }
 
+// start runs the node again.
 func (s *backedShop) start() {
 	s.t.Helper()
-	s.node, s.dying = startWithEnv(s.t, s.env, s.dir), false
-	s.t.Cleanup(s.kill)
-	for _, p := range s.people {
-		p.url = s.node.URL
-	}
-}
-
-func (s *backedShop) kill() {
-	s.mu.Lock()
-	s.dying = true
-	s.mu.Unlock()
-	s.node.Kill()
-	s.clients.Wait()
-}
-
-// order places up to 200 orders a second until the node dies, or 1600 in a proof.
-func (s *backedShop) order() {
-	for _, p := range s.people {
-		for range 4 {
-			s.clients.Go(func() {
-				tick := time.NewTicker(window(40*time.Millisecond, 5*time.Millisecond))
-				defer tick.Stop()
-				for n := 0; s.orderOnce(p, n); n++ {
-					<-tick.C
-				}
-			})
-		}
-	}
-}
-
-func (s *backedShop) orderOnce(p *person, n int) (more bool) {
-	a, err := p.try("POST", "/orders", bodyOf(n))
-	at := time.Now()
-	if err == nil && a.code != 201 {
-		err = errors.New(string(a.raw))
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil {
-		s.answered[a.field(s.t, "id")] = at
-	} else if !s.dying {
-		s.t.Errorf("an order has failed: %v", err)
-	}
-	return err == nil
-}
-
-func (s *backedShop) awaitOrders(more int) {
-	s.t.Helper()
-	count := func() int {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return len(s.answered)
-	}
-	want := count() + more
-	require.Eventually(s.t, func() bool { return count() >= want }, 30*time.Second, 10*time.Millisecond, "no orders are taken")
+	s.node = startWithEnv(s.t, s.env, s.dir)
+	s.load.setGateway(s.node.URL)
 }
 
 func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
@@ -204,7 +142,7 @@ func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousB
 // awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
 func (s *backedShop) awaitCatchUp() {
 	s.t.Helper()
-	s.awaitOrders(10)
+	s.load.awaitOrders(10)
 	since := time.Now()
 	s.awaitBackup("the backup does not catch up", func(b *admin.ContinuousBackup) bool {
 		return len(b.Unsaved) == 0 && b.Fault == "" && b.Lag() < time.Since(since)-10*time.Millisecond
@@ -218,31 +156,15 @@ func (s *backedShop) loseDisk() {
 	t.Helper()
 	asked := time.Now()
 	shown := s.node.backup()
-	s.kill()
-	killed := time.Now()
+	killing := during(s.node.Kill)
+	s.load.stop()
+	s.load.requireNone("failures before the kill", func(r loadResponse) bool { return r.failed() && r.ended.Before(killing.began) })
 	require.Empty(t, shown.Unsaved)
 	require.NoError(t, os.RemoveAll(s.dir))
 
 	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
 	require.NotContains(t, said, "subscribers_ahead", "user has handled an event that order does not have")
 	s.start()
-	s.node.AwaitDelivered()
-	stored := map[string]storedOrder{}
-	for id, p := range s.people {
-		maps.Copy(stored, p.exact(id))
-	}
-
-	promised, oldest, lost := asked.Add(-shown.Lag()), killed, 0
-	for id, at := range s.answered {
-		if _, found := stored[id]; found {
-			continue
-		}
-		require.False(t, at.Before(promised), "order %s is lost, and was answered %s before a lag of %s was shown", id, asked.Sub(at), shown.Lag())
-		if lost++; at.Before(oldest) {
-			oldest = at
-		}
-		delete(s.answered, id)
-	}
-	t.Logf("lag shown %s, killed %s later; lost the %d orders of the last %s; %d are there, each counted once",
-		shown.Lag(), killed.Sub(asked).Round(time.Millisecond), lost, killed.Sub(oldest).Round(time.Millisecond), len(stored))
+	t.Logf("lag shown %s, killed %s later", shown.Lag(), killing.ended.Sub(asked).Round(time.Millisecond))
+	s.load.requireExactAfter(loss{backup: period{asked.Add(-shown.Lag()), killing.ended}, stop: killing}, s.node)
 }

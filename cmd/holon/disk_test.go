@@ -102,22 +102,34 @@ func (f filler) remove() {
 	require.NoError(f.t, os.Remove(f.path()))
 }
 
+var diskLoad = loadOptions{perSecond: 200}
+
+// requireReads requires that reading and signing in still work.
+func requireReads(t *testing.T, load *orderLoad) {
+	t.Helper()
+	account := load.accounts[0]
+	for _, path := range []string{"/orders", account.lastOrderPath(), "/users/" + account.id} {
+		load.customer().ask(200, "GET", path, "")
+	}
+	load.customer().signIn(account.email)
+}
+
 func lowDisk(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t)
 	node := start(t, dir, "--data-min-free", "16MiB")
-	crowd := newCrowd(t, node)
-	crowd.awaitOrders(100)
+	load := startLoad(t, diskLoad, node.URL)
+	load.awaitOrders(50)
 
 	fill := filler{t, dir}
 	fill.leave(12 << 20)
-	crowd.awaitRefusals(50)
-	refusal := crowd.ask(507, "POST", "/orders", oneBook)
+	load.awaitStatus(507, 50)
+	refusal := load.customer().ask(507, "POST", "/orders", oneBook)
 	require.NotEmpty(t, refusal.header.Get("Retry-After"))
 	require.Contains(t, string(refusal.raw), `"storage_full"`)
 	require.Contains(t, string(refusal.raw), "data.min_free")
-	crowd.requireReads()
-	health := crowd.ask(200, "GET", "/health", "")
+	requireReads(t, load)
+	health := load.customer().ask(200, "GET", "/health", "")
 	require.Contains(t, string(health.raw), `"degraded"`)
 	require.Contains(t, string(health.raw), `"unwell"`)
 	node.AwaitDelivered() // what was confirmed before is finished on what is left
@@ -127,12 +139,13 @@ func lowDisk(t *testing.T) {
 	require.Contains(t, string(admin.ask(200, "GET", "/metrics", "").raw), `holon_disk_low{module="order"} 1`)
 
 	fill.remove()
-	crowd.awaitOrders(100)
-	crowd.leave()
+	load.awaitOrders(50)
+	load.stop()
 	require.Eventually(t, func() bool { return node.CountSoFar("the disk has space again") == node.CountSoFar("the disk is low") }, 10*time.Second,
 		10*time.Millisecond, "each module says so by itself")
 	require.LessOrEqual(t, node.CountSoFar("the disk is low"), 3, "once a module")
-	crowd.requireExact(node)
+	load.requireExact(node)
+	load.requireNoFailures(0, 503, 507)
 }
 
 func fullDisk(t *testing.T) {
@@ -140,27 +153,27 @@ func fullDisk(t *testing.T) {
 	dir := smallDisk(t)
 	addr := nodetest.ReserveAddr(t)
 	node := start(t, dir, "--data-min-free", "0", "--http-addr", addr)
-	crowd := newCrowd(t, node)
+	load := startLoad(t, diskLoad, node.URL)
 	fill := filler{t, dir}
 	for range 2 {
-		crowd.awaitOrders(100)
+		load.awaitOrders(50)
 		fill.leave(0)
-		crowd.awaitRefusals(200)
-		crowd.requireReads()
+		load.awaitStatus(507, 100)
+		requireReads(t, load)
 		fill.remove()
 	}
-	crowd.awaitOrders(100)
+	load.awaitOrders(50)
 	require.Less(t, node.CountSoFar("\n"), 100, "an operator can read it: %s", node)
 
 	fill.leave(0)
-	crowd.awaitRefusals(100)
+	load.awaitStatus(507, 100)
 	node.Kill() // and started again while the disk is full, which may work, if all its files are there
 	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr)
 	fill.remove()
 	node.AwaitStarted()
-	crowd.awaitOrders(100)
-	crowd.leave()
-	crowd.requireExact(node)
+	load.awaitOrders(50)
+	load.requireExact(node)
+	load.requireNoFailures(0, 503, 507)
 }
 
 // subscribersDisk fills the disk of user alone, so that orders are placed and what user must learn of them waits.
@@ -169,19 +182,19 @@ func subscribersDisk(t *testing.T) {
 	dir, own := smallDisk(t), smallDisk(t)
 	require.NoError(t, os.Symlink(filepath.Join(own, "user.db"), filepath.Join(dir, "user.db")))
 	node := start(t, dir, "--data-min-free", "0")
-	crowd := newCrowd(t, node)
-	crowd.awaitOrders(100)
+	load := startLoad(t, diskLoad, node.URL)
+	load.awaitOrders(50)
 	fill := filler{t, own}
 	fill.leave(0)
 	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 1`)
-	crowd.awaitOrders(100)
-	crowd.leave()
-	crowd.requireReads()
+	load.awaitOrders(50)
+	load.stop()
+	requireReads(t, load)
 
-	require.NotContains(t, crowd.codes, 507)
+	load.requireNoFailures(0, 503)
 	fill.remove()
 	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 0`)
-	crowd.requireExact(node)
+	load.requireExact(node)
 	outages := node.CountSoFar("a subscriber accepts no events")
 	require.LessOrEqual(t, outages, 1, "once a minute at most: %s", node)
 	require.Equal(t, outages, node.AwaitCount("a subscriber accepts events again", outages))

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -42,13 +41,10 @@ func TestFrozenNodeComesBack(t *testing.T) {
 }
 
 func freeze(t *testing.T, module string, frozen time.Duration) {
-	const clients = 8
 	busy := window(time.Second, 4*time.Second) // of ordering before the node wakes
 	s := startSplit(t, t.TempDir())
 	old := map[string]*process{"order": s.order, "user": s.user}[module]
-	ada := &person{t: t, url: s.gateway.URL}
-	id := ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	load := newLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
 	old.AwaitDelivered()
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	holon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
@@ -64,29 +60,16 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 			!slices.ContainsFunc(seen.Nodes, func(n admin.ClusterNode) bool { return n.Node == module }) // calls follow the view, which lags behind homes
 	}, 10*time.Second, 10*time.Millisecond)
 
-	ada.url = s.gateway.URL
-	ada.ask(201, "POST", "/orders", oneBook)
+	load.requireOrder()
 	<-time.After(time.Until(woken) - busy)
-	answered, leave := placeOrders(t, []*person{ada}, clients)
+	load.start()
 	<-time.After(time.Until(woken))
 	old.Signal(syscall.SIGCONT)
 	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
 	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
 	old.RequireNoOutput("panic")
-	was := countOf(answered)
-	require.Eventually(t, func() bool { return countOf(answered) > was+50 }, 10*time.Second, 10*time.Millisecond)
-	leave()
-	for _, p := range []*process{s.order, s.user, second} {
-		if p != old {
-			p.AwaitDelivered()
-		}
-	}
-	there := ada.exact(id)
-	answered.Range(func(key, order any) bool {
-		require.NotZero(t, there[order.(string)], "the order of %s was answered and is gone", key) // Contains would walk the whole map
-		return true
-	})
-	t.Logf("%d orders answered while and after %s was back after %s: all there", countOf(answered), module, frozen)
+	load.awaitOrders(50)
+	load.requireExact(slices.DeleteFunc([]*process{s.order, s.user, second}, func(p *process) bool { return p == old })...)
 }
 
 // TestFrozenNodeMeetsItsCopy suspends a node and has a copy of its data go on under its name, as a machine that was restored from a
@@ -116,10 +99,8 @@ func meetCopy(t *testing.T) {
 	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	old := run(first)
 	old.AwaitStarted()
-	ada := &person{t: t, url: s.gateway.URL}
-	id := ada.register("ada@example.com")
-	answered, leave := placeOrders(t, []*person{ada}, 8)
-	require.Eventually(t, func() bool { return countOf(answered) > 50 }, 10*time.Second, 10*time.Millisecond)
+	load := startLoad(t, loadOptions{perSecond: flatOut}, s.gateway.URL)
+	load.awaitOrders(50)
 
 	require.NoError(t, old.Freeze())
 	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
@@ -127,26 +108,6 @@ func meetCopy(t *testing.T) {
 	heir.AwaitStarted()
 	old.Signal(syscall.SIGCONT)
 	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
-	was := countOf(answered)
-	require.Eventually(t, func() bool { return countOf(answered) > was+50 }, 10*time.Second, 10*time.Millisecond)
-	leave()
-	heir.AwaitDelivered()
-	there := make(map[string]bool)
-	for _, o := range ada.allOrders() {
-		there[o.ID] = true
-	}
-	gone := 0
-	answered.Range(func(_, order any) bool {
-		if !there[order.(string)] {
-			gone++
-		}
-		return true
-	})
-	require.Zero(t, gone, "answered and gone, of %d", countOf(answered))
-	ada.exact(id)
-}
-
-func countOf(answered *sync.Map) (n int) {
-	answered.Range(func(any, any) bool { n++; return true })
-	return n
+	load.awaitOrders(50)
+	load.requireExact(heir)
 }

@@ -46,9 +46,9 @@ const outage = 2 * time.Second
 type ordeal struct {
 	*sites
 	a, b *site
-	shop *steadyShop
+	load *orderLoad
 	// locals order at the gateways of a and b. If both nodes answered for order, some of their orders would be lost.
-	locals *steadyShop
+	locals *orderLoad
 }
 
 func newOrdeal(t *testing.T) *ordeal {
@@ -58,8 +58,8 @@ func newOrdeal(t *testing.T) *ordeal {
 	g := o.add("g", "gateway,registry,user")
 	o.a, o.b = o.add("a", "gateway,order"), o.add("b", "gateway")
 	o.agreed("order")
-	o.shop = newSteadyShop(t, "ada@example.com", moveRate(), g)
-	o.locals = newSteadyShop(t, "bob@example.com", moveRate()/10, o.a, o.b)
+	o.load = newMoveLoad(t, moveRate(), g)
+	o.locals = newMoveLoad(t, moveRate()/10, o.a, o.b)
 	return o
 }
 
@@ -115,9 +115,9 @@ func (o *ordeal) survive(fault moveFault, step string) {
 	t.Helper()
 	t.Logf("%s at %s", fault, step)
 	source, target := o.pair()
-	o.shop.open()
-	o.locals.open()
-	o.shop.awaitAnswers(moveRate() / 10)
+	o.load.start()
+	o.locals.start()
+	o.load.awaitOrders(moveRate() / 10)
 	typed := o.strike(fault, step, source, target)
 
 	away, other := source, target
@@ -137,10 +137,10 @@ func (o *ordeal) survive(fault moveFault, step string) {
 	}
 	code := typed.Wait()
 	home := o.agreed("order")
-	o.shop.awaitAnswers(moveRate() / 10)
-	o.shop.leave()
-	o.locals.leave()
-	t.Logf("%s at %s: order is on the %s; the command exits %d; %s", fault, step, map[*site]string{source: "source", target: "target"}[home], code, o.shop.summary())
+	o.load.awaitOrders(moveRate() / 10)
+	o.load.stop()
+	o.locals.stop()
+	t.Logf("%s at %s: order is on the %s; the command exits %d; %s", fault, step, map[*site]string{source: "source", target: "target"}[home], code, o.load)
 
 	switch {
 	case fault == killCommand && step != "expect":
@@ -155,10 +155,10 @@ func (o *ordeal) survive(fault moveFault, step string) {
 		require.Same(t, target, home, "after the hand-over")
 	}
 	if fault == killCommand || away == target && stepBefore(step, "sent") {
-		o.shop.requireNone("failures", hasFailed)
+		o.load.requireNoFailures()
 	}
-	o.shop.requireKept(o.processes()...)
-	o.locals.requireKept()
+	o.load.requireExact(o.processes()...)
+	o.locals.requireExact()
 }
 
 // requireWayOn is called while a node is away. At most one node runs order. If the other waits in the hand-over, describe says how to go on.

@@ -31,8 +31,8 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 		if row.fault == killTarget {
 			gone, left = o.b, o.a
 		}
-		o.shop.open()
-		o.shop.awaitAnswers(moveRate() / 4)
+		o.load.start()
+		o.load.awaitOrders(moveRate() / 4)
 		typed := o.strike(row.fault, row.step, o.a, o.b)
 		force := "move order --to " + left.Name + " --force"
 		require.Equal(t, 1, typed.Wait(), "%s", typed)
@@ -42,19 +42,18 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 
 		require.Contains(t, o.must(strings.Fields(force)...), "is lost")
 		require.Equal(t, []string{left.Name}, o.running("order"))
-		o.shop.awaitAnswers(200)
-		o.shop.requireKept(o.all[0].process, left.process)
-		t.Log(o.shop.summary())
+		o.load.awaitOrders(200)
+		o.load.requireExact(o.all[0].process, left.process)
 
-		o.shop.open()
-		o.locals.open()
+		o.load.start()
+		o.locals.start()
 		o.comeBack(gone)
 		require.Same(t, left, o.agreed("order"))
-		o.locals.awaitAnswers(10)
-		o.locals.leave()
-		o.shop.requireKept(o.processes()...)
-		o.shop.requireNone("failures", hasFailed)
-		o.locals.requireKept()
+		o.locals.awaitOrders(10)
+		o.locals.stop()
+		o.load.requireExact(o.processes()...)
+		o.load.requireNoFailures()
+		o.locals.requireExact()
 	})
 }
 

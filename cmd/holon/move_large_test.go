@@ -26,7 +26,7 @@ func TestMoveOfAGigabyte(t *testing.T) {
 	s.lan = newLAN(t)
 	g, a, b := s.add("g", "gateway,registry,user"), s.add("a", "order"), s.add("b", "none")
 	s.agreed("order")
-	shop := newSteadyShop(t, "ada@example.com", moveRate(), g)
+	load := newMoveLoad(t, moveRate(), g)
 
 	var want string
 	s.inStore(a, func(db *sql.DB) {
@@ -45,19 +45,19 @@ func TestMoveOfAGigabyte(t *testing.T) {
 		file, err := os.Stat(filepath.Join(from.Dir, "order.db"))
 		require.NoError(t, err)
 		s.agreed("order")
-		shop.open()
-		shop.awaitAnswers(moveRate())
+		load.start()
+		load.awaitOrders(moveRate())
 		began := time.Now()
 		s.move("order", to)
 		took := time.Since(began)
-		shop.awaitAnswers(3 * moveRate())
-		shop.leave()
+		load.awaitOrders(3 * moveRate())
+		load.stop()
 		source, target := peakMemory(t, from.process), peakMemory(t, to.process)
 		t.Logf("%d MiB moved from %s to %s in %.1f s: %s; peak memory of the source %d MiB, of the target %d MiB",
-			file.Size()>>20, from.Name, to.Name, took.Seconds(), shop.summary(), source>>20, target>>20)
+			file.Size()>>20, from.Name, to.Name, took.Seconds(), load, source>>20, target>>20)
 		require.Less(t, max(source, target), memoryLimit)
-		shop.requireNone("failures", hasFailed)
-		shop.requireKept(s.processes()...)
+		load.requireNoFailures()
+		load.requireExact(s.processes()...)
 		s.inStore(to, func(db *sql.DB) {
 			require.Equal(t, "ok", queryValue[string](t, db, "PRAGMA integrity_check"))
 			require.Equal(t, want, hashOfFiller(t, db))

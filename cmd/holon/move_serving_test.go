@@ -3,8 +3,10 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +27,19 @@ func moveRate() int {
 	return 50
 }
 
+// newMoveLoad returns a load that keeps its rate while requests wait, and never retries. Its clients are on the machine of their gateway.
+func newMoveLoad(t *testing.T, perSecond int, gateways ...*site) *orderLoad {
+	t.Helper()
+	var urls []string
+	for _, g := range gateways {
+		urls = append(urls, g.URL)
+	}
+	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
+		return gateways[slices.Index(urls, "http://"+addr)].net.dial(addr)
+	}
+	return newLoad(t, loadOptions{mix: singleAttemptMix, perSecond: perSecond, maxClients: unlimitedClients, dial: dial}, urls...)
+}
+
 // trips is how often a module moves there and back.
 func trips(long int) int {
 	if testenv.Proving() {
@@ -34,21 +49,20 @@ func trips(long int) int {
 }
 
 // shuttle moves a module from a to b and back under load. No request may fail, and nothing may be lost or doubled.
-func (s *sites) shuttle(shop *steadyShop, module string, a, b *site, times int) {
+func (s *sites) shuttle(load *orderLoad, module string, a, b *site, times int) {
 	s.t.Helper()
 	s.agreed(module)
-	shop.open()
+	load.start()
 	for range times {
 		for _, to := range []*site{b, a} {
-			shop.awaitAnswers(moveRate() / 4)
+			load.awaitOrders(moveRate() / 4)
 			s.move(module, to)
 		}
 	}
-	shop.awaitAnswers(moveRate() / 4)
-	shop.leave()
-	s.t.Logf("%s moved there and back %d times: %s", module, times, shop.summary())
-	shop.requireNone("failures", hasFailed)
-	shop.requireKept(s.processes()...)
+	load.awaitOrders(moveRate() / 4)
+	s.t.Logf("%s moved there and back %d times", module, times)
+	load.requireExact(s.processes()...)
+	load.requireNoFailures()
 }
 
 // restart stops these nodes, and starts them in that order with their old flags.
@@ -70,16 +84,16 @@ func TestMoveOutOfOneProcess(t *testing.T) {
 	s := newSites(t)
 	s.lan = newLAN(t)
 	a, b := s.add("a", "all"), s.add("b", "none")
-	shop := newSteadyShop(t, "ada@example.com", moveRate(), a)
-	s.shuttle(shop, "order", a, b, trips(20))
+	load := newMoveLoad(t, moveRate(), a)
+	s.shuttle(load, "order", a, b, trips(20))
 
 	for _, home := range []*site{b, a}[:trips(2)] {
 		s.move("order", home)
 		s.restart(a, b)
 		require.Same(t, home, s.agreed("order"), "after both nodes have started with their old flags")
-		shop.open()
-		shop.awaitAnswers(moveRate() / 10)
-		shop.requireKept(a.process, b.process)
+		load.start()
+		load.awaitOrders(moveRate() / 10)
+		load.requireExact(a.process, b.process)
 	}
 }
 
@@ -91,15 +105,15 @@ func TestMoveBehindAGateway(t *testing.T) {
 	s := newSites(t)
 	g, a, b := s.add("g", "gateway"), s.add("a", "order,registry,reminder,user"), s.add("b", "none")
 	s.agreed("order")
-	shop := newSteadyShop(t, "ada@example.com", moveRate(), g)
-	s.shuttle(shop, "order", a, b, trips(20))
-	s.shuttle(shop, "user", a, b, trips(5))
+	load := newMoveLoad(t, moveRate(), g)
+	s.shuttle(load, "order", a, b, trips(20))
+	s.shuttle(load, "user", a, b, trips(5))
 
 	service := &person{t: t, url: g.URL, token: leaseKey(t, a.Dir)}
-	service.ask(200, "PUT", instancePath("shop", "one"), leaseOf("one", 600))
+	service.ask(200, "PUT", instancePath("load", "one"), leaseOf("one", 600))
 	for _, to := range []*site{b, a} {
 		s.move("registry", to)
-		require.Contains(t, string(service.ask(200, "GET", "/registry/services/shop", "").raw), `"rack":"one"`, "the lease has moved to %s", to.Name)
+		require.Contains(t, string(service.ask(200, "GET", "/registry/services/load", "").raw), `"rack":"one"`, "the lease has moved to %s", to.Name)
 	}
 	s.moveTimers(&person{t: t, url: g.URL}, a, b)
 
@@ -110,7 +124,7 @@ func TestMoveBehindAGateway(t *testing.T) {
 	for _, module := range []string{"order", "registry", "reminder", "user"} {
 		require.Same(t, b, s.agreed(module), "%s, after both nodes have started with their old flags", module)
 	}
-	shop.requireKept(a.process, b.process)
+	load.requireExact(a.process, b.process)
 }
 
 // moveTimers moves reminder while its timers come due, 50 a second. Each fires once, and its schedule goes on at each node.
@@ -168,12 +182,12 @@ func TestMoveWithoutACopy(t *testing.T) {
 	prove := func(s *sites, flags ...string) {
 		g, a, b := s.add("g", "gateway,registry,user", flags...), s.add("a", "order", flags...), s.add("b", "none", flags...)
 		s.agreed("order")
-		shop := newSteadyShop(s.t, "ada@example.com", moveRate(), g)
-		s.shuttle(shop, "order", a, b, trips(5))
+		load := newMoveLoad(s.t, moveRate(), g)
+		s.shuttle(load, "order", a, b, trips(5))
 		s.move("order", b)
 		s.restart(a, b)
 		require.Same(s.t, b, s.agreed("order"), "after both nodes have started with their old flags")
-		shop.requireKept(b.process)
+		load.requireExact(b.process)
 	}
 	t.Run("one data dir", func(t *testing.T) {
 		t.Parallel()
@@ -198,7 +212,7 @@ func TestMoveAmongOlderNodes(t *testing.T) {
 	s.dataDir, s.noTokens = "", true
 	b := s.add("b", "none")
 	s.agreed("order")
-	s.shuttle(newSteadyShop(t, "ada@example.com", moveRate(), g), "order", a, b, 5)
+	s.shuttle(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
 
 	for _, args := range [][]string{{"move", "order", "--to", "g"}, {"move", "user", "--to", "b"}} {
 		out, code := s.said(a, append(args, "--node", "a")...)

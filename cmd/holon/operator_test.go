@@ -44,7 +44,6 @@ func procedure(t *testing.T, page, heading string) (blocks [][]string) {
 // operator types the commands of the manual into a shell while customers order. Its folder has the default data dir, and stands in
 // for /backups and /usr/local/bin.
 type operator struct {
-	*customers
 	t         *testing.T
 	home, dir string
 	sh        *shell
@@ -53,6 +52,12 @@ type operator struct {
 	nodes map[string]*process
 	// prepare changes the command of each node before it runs; it may be nil.
 	prepare func(*exec.Cmd)
+	// gateway is the URL of the gateway that started last.
+	gateway string
+	// load is nil until open.
+	load *orderLoad
+	// loss is what the test's restore must undo. It is zero while nothing may be lost.
+	loss loss
 }
 
 func newOperator(t *testing.T) *operator {
@@ -62,7 +67,7 @@ func newOperator(t *testing.T) *operator {
 
 func newOperatorIn(t *testing.T, home string) *operator {
 	t.Helper()
-	o := &operator{t: t, home: home, dir: filepath.Join(home, "holon-data"), nodes: map[string]*process{}, customers: &customers{t: t}}
+	o := &operator{t: t, home: home, dir: filepath.Join(home, "holon-data"), nodes: map[string]*process{}}
 	bin, backups := filepath.Join(home, "bin"), filepath.Join(home, "backups")
 	require.NoError(t, os.Mkdir(bin, 0o755))
 	require.NoError(t, os.Mkdir(backups, 0o755))
@@ -155,7 +160,9 @@ func (o *operator) await(p *process) {
 	p.AwaitStarted()
 	o.nodes[p.Name] = p
 	if p.runs("gateway") {
-		o.url.Store(&p.URL)
+		if o.gateway = p.URL; o.load != nil {
+			o.load.setGateway(p.URL)
+		}
 	}
 }
 
@@ -176,6 +183,40 @@ func (o *operator) running() (nodes []*process) {
 	return nodes
 }
 
+// The customers are fast during commands and while a test waits for orders. Otherwise they leave the CPU to nodes that start.
+const slowOrderRate, fastOrderRate = 15, 150
+
+// open starts the customers.
+func (o *operator) open() {
+	o.t.Helper()
+	o.load = startLoad(o.t, loadOptions{perSecond: slowOrderRate, maxClients: 4, allowMissingOrders: true}, o.gateway)
+}
+
+// hurry speeds the customers up, if there are any, until done is called.
+func (o *operator) hurry() (done func()) {
+	if o.load == nil {
+		return func() {}
+	}
+	o.load.setRate(fastOrderRate)
+	return func() { o.load.setRate(slowOrderRate) }
+}
+
+// awaitOrders waits for n more orders, if there are customers.
+func (o *operator) awaitOrders(n int) {
+	o.t.Helper()
+	if o.load != nil {
+		defer o.hurry()()
+		o.load.awaitOrders(n)
+	}
+}
+
+// pause calls do while no request is in progress.
+func (o *operator) pause(do func()) {
+	o.load.stop()
+	do()
+	o.load.start()
+}
+
 // serve waits for more orders to be answered, unless a module is away.
 func (o *operator) serve() {
 	o.t.Helper()
@@ -184,29 +225,23 @@ func (o *operator) serve() {
 			return
 		}
 	}
-	o.more(10)
+	o.awaitOrders(8)
 }
 
 // check sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
 func (o *operator) check() {
 	o.t.Helper()
 	o.serve()
-	o.leave()
+	o.load.stop()
 	o.requireSettled()
 }
 
 // requireSettled is that check while no request is under way.
 func (o *operator) requireSettled() {
 	o.t.Helper()
-	settled := func() {
-		for _, p := range o.running() {
-			p.AwaitDelivered()
-		}
+	for _, p := range o.running() {
+		p.AwaitDelivered()
 	}
-	settled()
-	for id := range o.people {
-		o.person(id).agrees(id) // the nodes may still be comparing their modules
-	}
-	settled()
-	o.requireKept()
+	o.load.awaitCounts() // the nodes may still be comparing their modules
+	o.load.requireExactAfter(o.loss, o.running()...)
 }

@@ -5,9 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -84,6 +87,78 @@ func (p *person) signIn(email string) {
 	p.t.Helper()
 	a := p.ask(201, "POST", "/sessions", `{"email":"`+email+`","password":"correct horse"}`)
 	p.token = a.field(p.t, "access_token")
+}
+
+// bodyOf is the body of a client's nth order.
+func bodyOf(n int) string {
+	if n%2 == 0 {
+		return oneBook
+	}
+	return strings.Replace(oneBook, "EUR", "JPY", 1)
+}
+
+type storedOrder struct {
+	ID       string `json:"id"`
+	Status   string `json:"status"`
+	Currency string `json:"currency"`
+	Total    int64  `json:"total"`
+}
+
+// allOrders walks the pages of the person's orders.
+func (p *person) allOrders() []storedOrder {
+	p.t.Helper()
+	var out []storedOrder
+	for cursor := ""; ; {
+		a := p.ask(200, "GET", "/orders?limit=200&cursor="+cursor, "")
+		var page struct {
+			Items      []storedOrder `json:"items"`
+			NextCursor string        `json:"next_cursor"`
+		}
+		require.NoError(p.t, json.Unmarshal(a.raw, &page))
+		out = append(out, page.Items...)
+		if cursor = page.NextCursor; cursor == "" {
+			return out
+		}
+	}
+}
+
+// orderSums are the number and the totals of an account's orders that are not cancelled.
+type orderSums struct {
+	Count  int              `json:"order_count"`
+	Totals map[string]int64 `json:"order_totals"`
+}
+
+// sums returns the person's orders by id, their sums, and the sums that module user has counted from events.
+func (p *person) sums(user string) (orders map[string]storedOrder, stored, counted orderSums) {
+	p.t.Helper()
+	orders, stored.Totals = make(map[string]storedOrder), make(map[string]int64)
+	for _, o := range p.allOrders() {
+		require.Zero(p.t, orders[o.ID], "listed twice") // NotContains would walk the whole map
+		orders[o.ID] = o
+		if o.Status != "cancelled" {
+			stored.Count++
+			stored.Totals[o.Currency] += o.Total
+		}
+	}
+	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/users/"+user, "").raw, &counted))
+	return orders, stored, counted
+}
+
+// exact returns the person's orders by id. It fails the test unless module user has counted exactly these.
+func (p *person) exact(user string) map[string]storedOrder {
+	p.t.Helper()
+	orders, stored, counted := p.sums(user)
+	require.Equal(p.t, stored, counted, "module user's sums differ from the orders")
+	return orders
+}
+
+// agrees waits until module user has counted exactly the person's orders.
+func (p *person) agrees(user string) {
+	p.t.Helper()
+	require.Eventually(p.t, func() bool {
+		_, stored, counted := p.sums(user)
+		return stored.Count == counted.Count && maps.Equal(stored.Totals, counted.Totals)
+	}, 30*time.Second, 50*time.Millisecond, "module user's sums never match the orders")
 }
 
 // leaseKey is a key of ada's for leases of all names.

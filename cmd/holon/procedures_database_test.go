@@ -110,7 +110,7 @@ func TestDrainOnADatabaseAsWritten(t *testing.T) {
 	o.run("--name new -m user,order" + database + joined)
 	for _, line := range procedure(t, "cluster.md", "Drain a node")[0] {
 		if o.follow([]string{line}); line == "holon drain NODE" {
-			o.more(30)
+			o.awaitOrders(30)
 			o.pause(o.requireSettled)
 		}
 	}

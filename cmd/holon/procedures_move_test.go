@@ -48,6 +48,7 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 
 	force := procedure(t, "move.md", "A machine is gone for good")[0]
 	o.enter(exit.Failed, force[0])
+	o.serve() // these orders must be lost
 	o.loss.stop = during(func() { o.nodes["b"].Stop() })
 	require.Contains(t, o.enter(exit.OK, force[0]), "order runs on node a now")
 	o.check()

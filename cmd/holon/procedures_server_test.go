@@ -83,7 +83,7 @@ func TestPointInTimeAsWritten(t *testing.T) {
 
 	target := time.Now()
 	serve()
-	waiting.more(50)
+	waiting.awaitOrders(50)
 	stopped.nodes["shop"].Stop()
 	words := strings.NewReplacer("/backups", backups, "TIME", target.UTC().Format("2006-01-02 15:04:05.000000+00"))
 	require.Equal(t, "pg_ctl stop", blocks[1][0])
@@ -91,13 +91,13 @@ func TestPointInTimeAsWritten(t *testing.T) {
 	for _, line := range blocks[1][1:] {
 		sh.must(exit.OK, words.Replace(line))
 	}
-	waiting.more(30)
+	waiting.awaitOrders(30)
 	runUser()
 	stopped.run("--name shop" + stoppedDatabase)
 	serve()
 
 	for _, o := range shops {
-		o.leave()
+		o.load.stop()
 	}
 	for name, o := range shops {
 		t.Log(name)

@@ -62,7 +62,7 @@ func TestSystemdAsWritten(t *testing.T) {
 			if slices.Contains([]string{"enable", "start", "restart"}, verb) {
 				o.run("--name shop")
 			}
-			if o.people == nil {
+			if o.load == nil {
 				o.open()
 			}
 		}

@@ -64,9 +64,7 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 	} {
 		t.Run(place, func(t *testing.T) {
 			node := boot(t)
-			ada := &person{t: t, url: node.URL}
-			ada.register("ada@example.com")
-			load := startStream(ada) // half of it orders
+			load := startLoad(t, loadOptions{mix: streamLoad.mix, perSecond: 100}, node.URL) // half of it orders
 			module := func(chip string) string { return chip[strings.LastIndex(chip, "/")+1:] }
 			want := map[string]float64{
 				"http →gateway":              1,
@@ -101,7 +99,8 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 				require.Zero(t, l.Failed, "%+v", l)
 			}
 			require.Empty(t, now.Troubles)
-			load.end()
+			load.stop()
+			load.requireNoFailures()
 		})
 	}
 }
@@ -112,9 +111,7 @@ func TestPulseOfAKilledNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	c := newCrowd(t, s.gateway)
-	c.lossy = true
-	c.slow.Store(true)
+	load := startLoad(t, loadOptions{}, s.gateway.URL)
 	s.gateway.awaits("no orders", func(now admin.Pulse) bool { return lineIn(now, "g/gateway", "order/order").PerSecond > 0 })
 	s.order.Kill()
 
@@ -139,7 +136,8 @@ func TestPulseOfAKilledNode(t *testing.T) {
 			lineIn(now, "user/user", "another/order").Open == 0
 	})
 	require.Equal(t, "ready", rowIn(now, "another").State)
-	c.leave()
+	load.stop()
+	load.requireNoFailures(0, 503, 504)
 }
 
 // TestPulseOfAHandler has an application that is no contract's beside the gateway, and on a node of its own.

@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -91,8 +90,7 @@ func roll(t *testing.T, old, today string, groups []string, database string) {
 		o.follow(restart[1:])
 	}
 	o.open()
-	id := slices.Min(slices.Collect(maps.Keys(o.people)))
-	asked := func() *person { return o.person(id) }
+	id, asked := o.load.accounts[0].id, o.load.customer
 	reminds := strings.Contains(groups[2], "reminder")
 	var before planned
 	var timers []string
@@ -111,7 +109,7 @@ func roll(t *testing.T, old, today string, groups []string, database string) {
 	}
 	atWork := func() { // with the nodes as they are now
 		knew := counted()
-		o.more(50)
+		o.awaitOrders(30)
 		require.Eventually(t, func() bool { return counted() > knew }, 20*time.Second, 10*time.Millisecond, "user counts %d as before", knew)
 	}
 	for i := 1; i < len(groups) && database == ""; i++ {
@@ -141,7 +139,6 @@ func roll(t *testing.T, old, today string, groups []string, database string) {
 	if reminds {
 		before.requireKept(t, asked(), o.nodes["n3"], timers...)
 	}
-	t.Logf("%d answers over six upgrades and returns of nodes: all there, all counted once", len(o.answers()))
 }
 
 // wrapped returns a file that runs a binary under the binary's own name, wherever it is installed: by that name the test binary knows

@@ -49,9 +49,9 @@ func deploy(t *testing.T, image, path string) *platform {
 }
 
 func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
-	answers := 100
+	orders := 50
 	if testenv.Proving() {
-		answers = 2000
+		orders = 1500
 	}
 	pl.scale(3)
 	visitor := &person{t: t, url: platformURL}
@@ -60,14 +60,14 @@ func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 		return a.code == 200
 	}, time.Minute, 50*time.Millisecond)
 	visitor.ask(401, "GET", "/registry/nodes", "")
-	shop := openShop(t, platformURL)
+	load := startLoad(t, burstLoad(), platformURL)
 	step := func(name string, change func()) {
 		began := time.Now()
 		change()
 		took := time.Since(began)
 		pl.requireOneCluster()
-		shop.awaitAnswers(answers)
-		t.Logf("%s took %s; responses so far: %s", name, took.Round(100*time.Millisecond), shop)
+		load.awaitOrders(orders)
+		t.Logf("%s took %s; responses so far: %s", name, took.Round(100*time.Millisecond), load)
 	}
 	step("3 replicas", func() {})
 	if testenv.Proving() {
@@ -76,12 +76,10 @@ func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 	step(fmt.Sprint("3 to ", peak), func() { pl.scale(peak) })
 	step(fmt.Sprint(peak, " to 1"), func() { pl.scale(1) })
 	step("the update of 1", pl.update)
-	shop.leave()
-	shop.requireNone("failures", func(r clientResponse) bool { return r.code == 0 || r.code >= 400 })
-	for i, p := range shop.people {
-		p.agrees(shop.ids[i])
-	}
-	shop.requireExact()
+	load.stop()
+	load.requireNoFailures()
+	load.awaitCounts()
+	load.requireExact()
 }
 
 // requireOneCluster waits until each pod sees just the pods that run.

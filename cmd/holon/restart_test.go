@@ -49,15 +49,17 @@ func TestModuleRestartsUnderLoad(t *testing.T) {
 					urls = append(urls, nodes[i].URL)
 				}
 			}
-			restartUnderLoad(t, openShop(t, urls...), nodes)
+			options := burstLoad()
+			options.burst = options.perSecond / 10 // each restart waits for the next burst
+			restartUnderLoad(t, startLoad(t, options, urls...), nodes)
 		})
 	}
 }
 
-func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
+func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	t.Helper()
 	node := nodes[len(nodes)-1]
-	s.awaitAnswers(200)
+	load.awaitOrders(100)
 	series, goroutines := node.series(), node.goroutines()
 
 	var scraper sync.WaitGroup
@@ -80,17 +82,17 @@ func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
 		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
 		require.Empty(t, r.StopError)
 		took = append(took, r.TookMS)
-		s.awaitAnswers(4)
+		load.awaitOrders(3)
 	}
 	var last admin.Restarted
 	out := runBinary(t, binary, "restart", "order", node.Name, "-o", "json", "--config", "none", "--data-dir", node.Dir, "--node", nodes[0].Name)
 	require.NoError(t, json.Unmarshal(out, &last))
 	require.Equal(t, node.Name, last.Node, "another node passes the command on")
 
-	s.awaitAnswers(200)
+	load.awaitOrders(100)
 	stop()
-	s.requireExact(nodes...)
-	s.requireNone("failures", func(r clientResponse) bool { return r.code != 200 && r.code != 201 })
+	load.requireExact(nodes...)
+	load.requireNoFailures()
 	after := node.series()
 	for name := range series {
 		require.Contains(t, after, name)
@@ -100,9 +102,8 @@ func restartUnderLoad(t *testing.T, s *shoppers, nodes []*process) {
 	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
 	node.RequireNoOutput("level=ERROR", "level=WARN")
 	slices.Sort(took)
-	slowest := slices.MaxFunc(s.responses, func(a, b clientResponse) int { return int(a.ended.Sub(a.began) - b.ended.Sub(b.began)) })
-	t.Logf("a restart took %.0f ms (median), at most %.0f; slowest request %s; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",
-		took[len(took)/2], took[len(took)-1], slowest.ended.Sub(slowest.began), goroutines, node.goroutines(),
+	t.Logf("a restart took %.0f ms (median), at most %.0f; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",
+		took[len(took)/2], took[len(took)-1], goroutines, node.goroutines(),
 		series["process_open_fds"], after["process_open_fds"], len(series), len(after))
 	for _, n := range nodes {
 		n.Stop()

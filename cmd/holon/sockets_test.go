@@ -69,10 +69,8 @@ func TestRestarts(t *testing.T) {
 	}
 	node := begin()
 	require.Equal(t, s.URL, node.URL)
-	ada := &person{t: t, url: s.URL}
-	ada.register("ada@example.com")
 
-	load := startStream(ada)
+	load := startLoad(t, streamLoad, s.URL)
 	slowest := time.Duration(0)
 	for range restarts {
 		began := time.Now()
@@ -80,10 +78,9 @@ func TestRestarts(t *testing.T) {
 		node = begin()
 		slowest = max(slowest, time.Since(began))
 	}
-	placed := load.end()
-	node.AwaitDelivered()
-	require.Len(t, ada.allOrders(), placed)
-	t.Logf("%s: none lost over %d restarts; the slowest restart took %s", load, restarts, slowest.Round(time.Millisecond))
+	load.requireExact(node)
+	load.requireNoFailures()
+	t.Logf("the slowest of %d restarts took %s", restarts, slowest.Round(time.Millisecond))
 }
 
 // once sends a request that the client library does not repeat by itself: its body cannot be had again.

@@ -115,19 +115,19 @@ func TestKilledNodes(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	c := newCrowd(t, s.gateway)
-	c.lossy = true
+	load := startLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
+	c, order, account := load.customer(), load.accounts[0].lastOrderPath(), "/users/"+load.accounts[0].id
 	for _, victim := range []struct {
 		process     **process
 		name        string
 		gone, works string
 	}{
-		{&s.order, "order", c.first, "/users/" + c.id},
-		{&s.user, "user", "/users/" + c.id, c.first},
+		{&s.order, "order", order, account},
+		{&s.user, "user", account, order},
 	} {
-		c.awaitOrders(100)
+		load.awaitOrders(50)
 		(*victim.process).Kill()
-		c.slow.Store(true)
+		load.setRate(50) // leaves the CPU to the node that starts
 		began := time.Now()
 		a, err := c.try("GET", victim.gone, "")
 		if err == nil && a.code == http.StatusGatewayTimeout { // sent before the gateway had read the end of the connection
@@ -151,13 +151,12 @@ func TestKilledNodes(t *testing.T) {
 			a, err := c.try("GET", victim.gone, "")
 			return err == nil && a.code == 200
 		}, time.Second, time.Millisecond)
-		c.slow.Store(false)
+		load.setRate(200)
 		t.Logf("%s is routed %s after it was seen ready", victim.name, time.Since(ready).Round(time.Millisecond))
 	}
-	c.awaitOrders(100)
-	c.leave()
-	s.order.AwaitDelivered()
-	c.requireExact(s.order)
+	load.awaitOrders(50)
+	load.requireExact(s.order)
+	load.requireNoFailures(0, 503, 504)
 }
 
 // TestRestartOfTheOnlyNode restarts the only node of a module while clients send 200 requests a second. Not one fails: calls
@@ -166,19 +165,15 @@ func TestRestartOfTheOnlyNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
-	ada.register("ada@example.com")
-	load := startStream(ada)
+	load := startLoad(t, streamLoad, s.gateway.URL)
 	for range 4 {
-		load.asked(t, 50)
+		load.awaitOrders(25)
 		s.order.Stop()
 		s.order = s.launch("order")
 		s.order.AwaitStarted()
 	}
-	placed := load.end()
-	s.order.AwaitDelivered()
-	require.Len(t, ada.allOrders(), placed)
-	t.Log(load)
+	load.requireExact(s.order)
+	load.requireNoFailures()
 }
 
 // TestTakenNameEndsAStart holds that a second node of a name goes, and says how it may stay.
