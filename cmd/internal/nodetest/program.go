@@ -12,6 +12,7 @@ package nodetest
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -38,7 +39,7 @@ func CleanEnv() []string {
 
 // Command returns a command of the program that has not started.
 func (p Program) Command(args ...string) *exec.Cmd {
-	cmd := exec.Command(p.Path, args...)
+	cmd := exec.CommandContext(context.Background(), p.Path, args...) // Spawn kills it, after the cleanups that still need it
 	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
 	return cmd
 }
