@@ -23,10 +23,10 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *modules.Host
 		var calls *rpc.Dispatcher
-		m, desk := registryfx.Module(), new(atomic.Pointer[registryfx.Desk])
+		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Desk]), new(atomic.Pointer[registry.Admin])
 		p := modules.Placement{All: []modules.Module{m}, Placed: []string{m.Name}, Settings: map[string]any{m.Name: m.Settings()}}
 		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&h, &calls),
-			fx.Supply(desk, modules.Node{Name: "a", Boot: "boot"}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))
+			fx.Supply(desk, admin, modules.Node{Name: "a", Boot: "boot"}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))
 		require.NoError(t, h.StartModules(t.Context(), m.Name))
 		synctest.Wait()
 		s := api.NewClient(calls.For(contract.Gateway))
@@ -47,10 +47,11 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 		require.NoError(t, <-polled)
 		h.Remove(m.Name)
 		require.Nil(t, desk.Load())
+		require.Nil(t, admin.Load())
 
 		require.NoError(t, h.Prepare(t.Context(), m.Name))
 		require.NoError(t, h.StartModules(t.Context(), m.Name))
-		require.NotNil(t, desk.Load())
+		require.Same(t, desk.Load(), *admin.Load())
 		require.NotSame(t, first, desk.Load())
 		after, err := s.Changes(t.Context(), registry.ChangesRequest{Boot: before.Boot, Seq: 1})
 		require.NoError(t, err)
