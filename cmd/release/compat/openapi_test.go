@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,6 +13,8 @@ import (
 	"github.com/oasdiff/oasdiff/diff"
 	"github.com/oasdiff/oasdiff/load"
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/nodetest"
 )
 
 // TestOpenAPI holds that requests which an earlier release took are taken, and that its answers are still as it described them.
@@ -32,13 +33,7 @@ func TestOpenAPI(t *testing.T) {
 func document(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
-	binary := os.Getenv("HOLON_TEST_BINARY")
-	if binary == "" {
-		binary = filepath.Join(dir, "holon")
-		out, err := exec.Command("go", "build", "-C", root, "-o", binary, "./cmd/holon").CombinedOutput()
-		require.NoError(t, err, string(out))
-	}
-	ask := exec.Command(binary, "openapi")
+	ask := nodetest.Holon(t).Command("openapi")
 	ask.Dir, ask.Env = dir, []string{"HOME=" + dir}
 	out, err := ask.Output()
 	require.NoError(t, err)

@@ -27,7 +27,7 @@ import (
 
 const epoch = "1700000000"
 
-// holon returns the binary that all tests pack. An image is for Linux.
+// holon returns the binary that is released. An image is for Linux.
 func holon(t testing.TB) string {
 	if runtime.GOOS != "linux" {
 		return nodetest.Build(t, "cmd/holon", "GOOS=linux").Path
@@ -35,11 +35,14 @@ func holon(t testing.TB) string {
 	return nodetest.Holon(t).Path
 }
 
+// small returns a binary that is quick to compress, for the tests that only read the archive.
+func small(t testing.TB) string { return nodetest.Build(t, "cmd/generate", "GOOS=linux").Path }
+
 // packed runs the command and returns the files of its archive.
-func packed(t testing.TB) (raw []byte, files map[string][]byte) {
+func packed(t testing.TB, binary string) (raw []byte, files map[string][]byte) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "image.tar")
-	require.NoError(t, run([]string{"-binary", holon(t), "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, epoch))
+	require.NoError(t, run([]string{"-binary", binary, "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, epoch))
 	raw, err := os.ReadFile(out)
 	require.NoError(t, err)
 	files = map[string][]byte{}
@@ -72,13 +75,13 @@ func entries(t testing.TB, from io.Reader) func(yield func(*tar.Header, []byte) 
 }
 
 func TestEqualInputGivesEqualBytes(t *testing.T) {
-	first, _ := packed(t)
-	second, _ := packed(t)
+	first, _ := packed(t, small(t))
+	second, _ := packed(t, small(t))
 	require.True(t, bytes.Equal(first, second))
 }
 
 func TestBothReadingsLeadToTheSameBlobs(t *testing.T) {
-	_, files := packed(t)
+	_, files := packed(t, small(t))
 	used := map[string]bool{"index.json": true, "manifest.json": true, "oci-layout": true}
 	blob := func(d v1.Descriptor) []byte {
 		name := "blobs/sha256/" + d.Digest.Hex
@@ -109,9 +112,9 @@ func TestBothReadingsLeadToTheSameBlobs(t *testing.T) {
 }
 
 // rootOf returns the configuration of the image and its files, unpacked as an engine would.
-func rootOf(t testing.TB) (v1.ConfigFile, []byte) {
+func rootOf(t testing.TB, binary string) (v1.ConfigFile, []byte) {
 	t.Helper()
-	_, files := packed(t)
+	_, files := packed(t, binary)
 	entry := decode[tarball.Manifest](t, files["manifest.json"])[0]
 	r, err := gzip.NewReader(bytes.NewReader(files[entry.Layers[0]]))
 	require.NoError(t, err)
@@ -123,9 +126,9 @@ func rootOf(t testing.TB) (v1.ConfigFile, []byte) {
 }
 
 func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
-	config, layer := rootOf(t)
+	config, layer := rootOf(t, small(t))
 	require.Equal(t, "linux", config.OS)
-	info, err := buildinfo.ReadFile(holon(t))
+	info, err := buildinfo.ReadFile(small(t))
 	require.NoError(t, err)
 	require.Equal(t, (&release{info: info}).setting("GOARCH"), config.Architecture)
 
@@ -134,7 +137,7 @@ func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
 		listing = append(listing, fmt.Sprintf("%c %o %d:%d %s", h.Typeflag, h.Mode, h.Uid, h.Gid, h.Name))
 		require.EqualValues(t, 1700000000, h.ModTime.Unix(), h.Name)
 		if h.Name == "holon" {
-			binary, err := os.ReadFile(holon(t))
+			binary, err := os.ReadFile(small(t))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(binary, content))
 		}

@@ -19,7 +19,7 @@ func TestImageRuns(t *testing.T) {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("changing the root takes linux and root")
 	}
-	config, layer := rootOf(t)
+	config, layer := rootOf(t, holon(t))
 	root, err := os.MkdirTemp("", "root") // not below t.TempDir, which only its owner may enter
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
