@@ -110,7 +110,7 @@ race: ## run the tests with the race detector, except those that are too slow wi
 prove: ## run the tests that have a longer form for as long as the promise that they hold; more than an hour
 	GOBIN="$(CURDIR)/bin/tools" go install $(LITESTREAM)
 	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
-	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbit|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
+	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbitKill|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
 	cd cmd/interop/http2 && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
 	for dir in cmd/shop cmd/conduit; do (cd $$dir && HOLON_TEST_LONG=1 go test -v -count=1 -run '^TestChaos' -timeout 1h .) || exit 1; done
 
