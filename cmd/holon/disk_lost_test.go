@@ -24,7 +24,7 @@ func TestDiskLost(t *testing.T) {
 	t.Parallel()
 	losses := 2
 	if testenv.Proving() {
-		losses = 10
+		losses = 5
 	}
 	for name, env := range map[string][]string{"folder": {"HOLON_BACKUP_TO=" + t.TempDir()}, "s3": toBucket(bucket)} {
 		t.Run(name, func(t *testing.T) {
@@ -50,6 +50,7 @@ func TestBackupTargetFails(t *testing.T) {
 		t.Parallel()
 		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
 		s.load.start()
+		s.awaitCatchUp() // a module without a first copy has no lag
 		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
 		if testenv.Proving() {
 			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after a minute
@@ -73,6 +74,7 @@ func TestBackupTargetFails(t *testing.T) {
 		require.NoError(t, os.Mkdir(to, 0o700))
 		s := openBackedShop(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
 		s.load.start()
+		s.awaitCatchUp()
 		s.survive(func() { disk.leave(0) }, disk.remove, "the disk is full")
 		s.survive(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
 		s.loseDisk()

@@ -79,7 +79,6 @@ func (s *sites) restart(nodes ...*site) {
 // TestMoveOutOfOneProcess splits order out of a node that runs everything, to another machine.
 func TestMoveOutOfOneProcess(t *testing.T) {
 	testenv.Proof(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := newSites(t)
 	s.lan = newLAN(t)
@@ -109,7 +108,7 @@ func TestMoveBehindAGateway(t *testing.T) {
 	s.shuttle(load, "order", a, b, trips(20))
 	s.shuttle(load, "user", a, b, trips(5))
 
-	service := &person{t: t, url: g.URL, token: leaseKey(t, a.Dir)}
+	service := &person{t: t, url: g.URL, token: leaseKeyOf(t, a.Dir, load.accounts[0].email, "leases")}
 	service.ask(200, "PUT", instancePath("load", "one"), leaseOf("one", 600))
 	for _, to := range []*site{b, a} {
 		s.move("registry", to)

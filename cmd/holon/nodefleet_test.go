@@ -65,7 +65,8 @@ func TestFleetFaults(t *testing.T) {
 	client := &person{t: t, url: f.URL()}
 	signIn := func() time.Duration {
 		began := time.Now()
-		client.ask(401, "POST", "/sessions", `{"email":"nobody@example.com","password":"not the password"}`)
+		email := strconv.FormatInt(began.UnixNano(), 10) + "@example.com" // one account has only three guesses
+		client.ask(401, "POST", "/sessions", `{"email":"`+email+`","password":"not the password"}`)
 		return time.Since(began)
 	}
 	signIn()

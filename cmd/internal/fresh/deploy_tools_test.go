@@ -2,7 +2,6 @@ package fresh
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -70,14 +70,11 @@ func serve(t *testing.T, args ...string) {
 	})
 }
 
-// freePorts returns different ports that are free on loopback.
+// freePorts returns different loopback ports that no other test takes.
 func freePorts(t *testing.T, n int) (ports []string) {
 	t.Helper()
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		defer l.Close()
-		ports = append(ports, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+		ports = append(ports, strings.TrimPrefix(nodetest.ReserveAddr(t), "127.0.0.1:"))
 	}
 	return ports
 }
