@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,6 +28,9 @@ func TestShippedBinary(t *testing.T) {
 	node := startBinary(t, shipped, t.TempDir())
 	(&person{t: t, url: node.URL}).register("ada@example.com")
 	node.Stop()
+	stored, err := os.ReadFile(filepath.Join(node.Dir, "user.db"))
+	require.NoError(t, err)
+	require.True(t, bytes.Contains(stored, []byte("$argon2id$v=19$m=19456,t=2,p=1$")), "only test binaries may hash cheaply")
 }
 
 func TestVersionOfTheBuild(t *testing.T) {
