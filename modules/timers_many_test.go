@@ -19,7 +19,7 @@ import (
 // TestManyTimers has 2,000 timers go off within a second while as many wait for another year; or, in its long form, 100,000 within a minute
 // beside a million. Each goes off once, and those of a key in the order in which they are due.
 func TestManyTimers(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	t.Parallel()
 	due, waiting, within := 2_000, 2_000, time.Second
 	if testenv.Proving() {

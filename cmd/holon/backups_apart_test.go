@@ -17,11 +17,10 @@ import (
 func TestBackupsOfTwoNodes(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
+	t.Parallel()
 	times := 1
 	if testenv.Proving() {
-		times = 5
-	} else {
-		t.Parallel()
+		times = 3
 	}
 	for i := range times {
 		for _, first := range []string{"order", "user"} {

@@ -18,7 +18,6 @@ import (
 // TestPulledVersionIsExplainedAndRetried has two gateways pull a bad version. Every view says why, and one command undoes it on both.
 func TestPulledVersionIsExplainedAndRetried(t *testing.T) {
 	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	var fixed atomic.Bool
 	var asked atomic.Int64

@@ -91,7 +91,6 @@ func TestChaos(t *testing.T) {
 
 func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))

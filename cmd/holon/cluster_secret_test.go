@@ -59,7 +59,6 @@ func apart() {
 // old one is out afterwards, and one that has only the new one joins and learns where the data is.
 func TestNewSecretUnderLoad(t *testing.T) {
 	testenv.Proof(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
 	onMachine(t, func(m *machine) {
@@ -141,16 +140,12 @@ func (m *machine) keepsSecret(dir, text string, secrets ...string) {
 	}
 }
 
-// TestSecretByRestarts gives a secret to nodes that had believed everybody, and then rotates it, by rolling restarts under load. make prove
+// TestSecretByRestarts gives a secret to nodes that had believed everybody, and then rotates it, by rolling restarts under load. It
 // begins with the last release that had no such setting.
 func TestSecretByRestarts(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
+	old, next, release := trust.NewSecret(), trust.NewSecret(), buildRelease(t, "0.2")
 	t.Parallel()
-	old, next, release := trust.NewSecret(), trust.NewSecret(), ""
-	if testenv.Proving() {
-		release = buildRelease(t, "0.2")
-	}
 	onMachine(t, func(m *machine) {
 		f, three := newFive(m), theFive[:3]
 		f.args["a"] = append(f.args["a"], "--join", "10.9.0.2,10.9.0.3")
@@ -175,17 +170,12 @@ func TestSecretByRestarts(t *testing.T) {
 			flags   []string
 		}{{old, []string{"--insecure-network"}}, {old, nil}, {next + "," + old, nil}, {next, nil}} {
 			m.env = []string{"HOLON_CLUSTER_SECRET=" + step.secrets}
-			homes := func() {
+			f.under("c", func() {
 				for _, name := range []string{"b", "a"} {
 					restart(name, step.flags)
 					f.ask(f.web("c"), 201, "POST", "/orders", f.token, oneBook)
 				}
-			}
-			if testenv.Proving() { // on a busy machine the only node of a module may be away for longer than calls wait
-				f.under("c", homes)
-			} else {
-				homes()
-			}
+			})
 			f.under("a", func() { restart("c", step.flags) })
 		}
 	})

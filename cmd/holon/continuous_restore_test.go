@@ -78,7 +78,8 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 
 // TestGoBackAsWritten takes both modules back to one instant amid the orders.
 func TestGoBackAsWritten(t *testing.T) {
-	manual(t)
+	testenv.SkipIfShort(t)
+	t.Parallel()
 	o := newOperator(t)
 	const shop = "--name shop --backup-to /backups/holon --backup-every 100ms"
 	o.enter(exit.OK, "mkdir /backups/holon")

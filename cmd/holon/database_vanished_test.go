@@ -15,9 +15,7 @@ import (
 
 // TestConnectionsOfAVanishedNodeEnd loses a node's machine, which closes nothing. Within a minute the server has room for its replacement.
 func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("it waits for up to a minute: make prove runs it")
-	}
+	testenv.LongProof(t)
 	t.Parallel()
 	t.Run("behind a proxy that acknowledges keepalives", func(t *testing.T) {
 		t.Parallel()

@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestDatabaseCopyAsWritten moves the data to a server and back while orders come in. A copy that is typed while a node still runs is
 // refused, also for a replica that the operator has forgotten.
 func TestDatabaseCopyAsWritten(t *testing.T) {
+	testenv.LongProof(t)
 	manual(t)
 	o, database := newOperator(t), newDatabase(t)
 	o.means("postgres://holon@127.0.0.1:5432/holon", database)

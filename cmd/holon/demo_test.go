@@ -155,7 +155,6 @@ func TestDemoThatIsKilled(t *testing.T) {
 // TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.
 func TestDemoThatSplits(t *testing.T) {
 	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
 	t.Parallel()
 	d := piped(t, "--split")
 	require.Len(t, d.nodes(), 1)

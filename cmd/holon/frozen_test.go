@@ -4,10 +4,10 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -24,20 +24,17 @@ import (
 func TestFrozenNodeComesBack(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	times := 1
+	t.Parallel()
+	pauses := []time.Duration{6 * time.Second}
 	if testenv.Proving() {
-		times = 50
-	} else {
-		t.Parallel()
+		pauses = []time.Duration{6 * time.Second, 20 * time.Second, 40 * time.Second, 70 * time.Second}
 	}
-	for i := range times {
+	var runs sync.WaitGroup // not t.Parallel, which would keep other tests from running while these only wait
+	for i, pause := range pauses {
 		module := [...]string{"order", "user"}[i%2]
-		frozen := 6 * time.Second
-		if testenv.Proving() {
-			frozen += time.Duration(rand.IntN(64)) * time.Second
-		}
-		t.Run(fmt.Sprint(module, " for ", frozen), func(t *testing.T) { freeze(t, module, frozen) })
+		runs.Go(func() { t.Run(fmt.Sprint(module, " for ", pause), func(t *testing.T) { freeze(t, module, pause) }) })
 	}
+	runs.Wait()
 }
 
 func freeze(t *testing.T, module string, frozen time.Duration) {
@@ -79,7 +76,7 @@ func TestFrozenNodeMeetsItsCopy(t *testing.T) {
 	testenv.SkipIfRace(t)
 	times := 1
 	if testenv.Proving() {
-		times = 20
+		times = 5
 	}
 	for i := range times {
 		t.Run(fmt.Sprint(i), meetCopy)

@@ -182,9 +182,7 @@ func TestBothFailAThird(t *testing.T) {
 // TestOverloadedService offers a service three times what it can do. What it answers stays at 90 % of what it can, and soon after all
 // is as before.
 func TestOverloadedService(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("it needs the machine for itself: make prove")
-	}
+	testenv.LongProof(t)                           // not parallel: it needs the machine for itself
 	const slots, each = 50, 100 * time.Millisecond // 500 requests a second
 	room := make(chan struct{}, slots)
 	up := newService(t, func(w http.ResponseWriter, r *http.Request) {

@@ -181,6 +181,7 @@ func (r rule) violations(p listed, packages map[string]listed) (found []string) 
 
 // TestInternals holds what internal/ does not say: a module's own packages are no other module's business.
 func TestInternals(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for path, p := range packagesOf(t) {
 		owner, inside := moduleOf(path)
@@ -198,6 +199,7 @@ func TestInternals(t *testing.T) {
 
 // TestNeeds holds the declared needs and subscriptions against the contracts that a module really imports.
 func TestNeeds(t *testing.T) {
+	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	packages := packagesOf(t)

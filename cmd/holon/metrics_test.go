@@ -43,7 +43,7 @@ func (p *process) series() map[string]float64 {
 
 // TestIdleNodeHasFewSeries probes and scrapes nodes that have no clients: for some seconds, or for minutes in a proof.
 func TestIdleNodeHasFewSeries(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	rounds := 3

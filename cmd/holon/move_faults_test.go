@@ -198,7 +198,7 @@ func TestMoveSurvivesFaults(t *testing.T) {
 	})
 }
 
-// twoAtATime runs a subtest for each row. make prove runs one test at a time, but these mostly wait.
+// twoAtATime runs a subtest for each row. The subtests mostly wait, so two share one place among the parallel tests.
 func twoAtATime[Row any](t *testing.T, rows []Row, test func(*testing.T, Row)) {
 	var running sync.WaitGroup
 	turns := make(chan struct{}, 2)

@@ -17,6 +17,7 @@ import (
 // TestMoveWithAMachineGoneForGood kills one side in the hand-over, and types what the command, describe and the log say to do.
 func TestMoveWithAMachineGoneForGood(t *testing.T) {
 	testenv.LongProof(t)
+	t.Parallel()
 	type loss struct {
 		fault moveFault
 		step  string

@@ -23,8 +23,7 @@ import (
 // TestOutsideTheHeap has a node with many cores read a large store with all of them, and holds what it takes beside what Go
 // counts to what easeMemory leaves for that, and its files to what is kept back for them.
 func TestOutsideTheHeap(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
 	const rows = 30_000
 	dir := t.TempDir()
 	one := start(t, dir)

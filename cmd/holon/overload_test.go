@@ -55,9 +55,7 @@ func (p *process) fire(t testing.TB, v volley, how func(*exec.Cmd)) func() toll 
 // TestOverload asks a node for three times as much as it can do, and by many clients that ask again at once. It goes on answering,
 // in a time that is not much longer than at its full load, and refuses nobody soon after.
 func TestOverload(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("it needs the machine for itself: make prove; the packages of the gateway hold what is decided")
-	}
+	testenv.LongProof(t) // not parallel: it needs the machine for itself
 	if _, err := exec.LookPath("taskset"); err != nil || runtime.NumCPU() < 2 {
 		t.Skip("node and clients need a core each, and taskset to get it")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 // useDatabase points PostgreSQL's tools to a database, and returns the flags of a node that keeps these modules there.
@@ -31,6 +32,7 @@ func (o *operator) restoreSchema(module string) {
 
 // TestRestoreDumpAsWritten restores all modules or one from a dump, with the other on the server or in a file.
 func TestRestoreDumpAsWritten(t *testing.T) {
+	testenv.LongProof(t)
 	manual(t)
 	const both = "order,user"
 	for _, c := range []struct{ onServer, restored string }{{both, both}, {"user", "user"}, {"order", "order"}, {both, "order"}, {both, "user"}} {
@@ -64,6 +66,7 @@ func TestRestoreDumpAsWritten(t *testing.T) {
 
 // TestRestoreSchemaBesideOtherNodes restores one module of two on a server, while the node of the other goes on.
 func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
+	testenv.LongProof(t)
 	manual(t)
 	for restored, other := range map[string]string{"order": "user", "user": "order"} {
 		t.Run(restored, func(t *testing.T) {

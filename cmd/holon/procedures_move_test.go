@@ -17,7 +17,8 @@ import (
 
 // TestMovePageOnOneMachine follows docs/move.md there and back while customers order.
 func TestMovePageOnOneMachine(t *testing.T) {
-	manual(t)
+	testenv.SkipIfShort(t)
+	t.Parallel()
 	o := newOperator(t)
 	o.run("--name a")
 	o.open()

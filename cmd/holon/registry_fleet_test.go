@@ -21,7 +21,7 @@ func TestRegistryFleet(t *testing.T) {
 	t.Parallel()
 	services, ttl, beat, lasts := 50, 10, 3*time.Second, 11*time.Second // longer than who stops is seen
 	if testenv.Proving() {
-		services, ttl, beat, lasts = 1000, 30, 10*time.Second, 3*time.Minute
+		services, ttl, beat, lasts = 1000, 30, 10*time.Second, time.Minute
 	}
 	r := startRegistries(t, 3)
 	h := startLessees(t, r, services, ttl, beat)

@@ -20,15 +20,14 @@ import (
 // passes on one node counts, and what was written last is right whatever time its writer had.
 //
 // No process can be given a clock of its own: static binaries read the kernel's, which has one for all. So the binary is built
-// anew with a file of it replaced (go build -overlay). In the long form that is Go's own time.Now, so that the whole node is
-// off, which compiles everything once; else it is the clock that the registry is given.
+// anew with a file of it replaced (go build -overlay). That file has Go's own time.Now, so the whole node is off, and
+// everything compiles once more.
 func TestRegistryClockSkew(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
 	program := buildSkewed(t)
 	t.Parallel()
 	const ttl, beat = 10, 2 * time.Second
-	off := window(time.Hour, 25*time.Minute) // certificates let the clocks of whole nodes differ by an hour
+	off := 25 * time.Minute // certificates let the clocks of whole nodes differ by an hour
 	shifts := []time.Duration{off, 0, -off}
 	r := startRegistriesWith(t, len(shifts), func(i int, c *exec.Cmd) {
 		c.Path = program
@@ -65,7 +64,7 @@ func TestRegistryClockSkew(t *testing.T) {
 		r.kill(i)
 		r.start(i)
 	}
-	<-time.After(window(0, time.Minute))
+	<-time.After(time.Minute)
 	o.alike(ttl*time.Second + 5*time.Second)
 	t.Logf("all list the same, those that live, %s after others were stopped", time.Since(stopped).Round(10*time.Millisecond))
 	o.end()
@@ -78,17 +77,9 @@ func TestRegistryClockSkew(t *testing.T) {
 // buildSkewed builds the program so that CLOCK_SHIFT sets its clock off.
 func buildSkewed(t *testing.T) string {
 	t.Helper()
-	file, from, to := filepath.Join("..", "..", "modules", "registry", "registryfx", "module.go"), "Now: time.Now,", "Now: shift(time.Now),"
-	beside := "package registryfx\n\nimport (\n\t\"os\"\n\t\"time\"\n)\n\n" +
-		"func shift(now func() time.Time) func() time.Time {\n" +
-		"\td, _ := time.ParseDuration(os.Getenv(\"CLOCK_SHIFT\"))\n\treturn func() time.Time { return now().Add(d) }\n}\n"
-	if testenv.Proving() {
-		file, from, to = filepath.Join(goRoot(t), "src", "time", "time.go"), "mono := runtimeNow()\n", "mono := runtimeNow()\n\tsec += shift\n"
-		beside = "package time\n\nimport \"syscall\"\n\nvar shift = readShift()\n\nfunc readShift() int64 {\n" +
-			"\ttext, _ := syscall.Getenv(\"CLOCK_SHIFT\")\n\td, _ := ParseDuration(text)\n\treturn int64(d / Second)\n}\n"
-	}
-	file, err := filepath.Abs(file)
-	require.NoError(t, err)
+	file, from, to := filepath.Join(goRoot(t), "src", "time", "time.go"), "mono := runtimeNow()\n", "mono := runtimeNow()\n\tsec += shift\n"
+	beside := "package time\n\nimport \"syscall\"\n\nvar shift = readShift()\n\nfunc readShift() int64 {\n" +
+		"\ttext, _ := syscall.Getenv(\"CLOCK_SHIFT\")\n\td, _ := ParseDuration(text)\n\treturn int64(d / Second)\n}\n"
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, 1, strings.Count(string(text), from), "%s reads the clock in another way: %q", file, from)

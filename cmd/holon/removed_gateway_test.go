@@ -20,9 +20,7 @@ import (
 // TestRemovedGatewayLosesHandlers keeps a connection to a handler module busy with the certificate of a gateway that is removed. It ends.
 // The gateway that stays has connections with its former certificate too, and none of its requests fails.
 func TestRemovedGatewayLosesHandlers(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("make prove runs it: it waits until certificates have ended")
-	}
+	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	nodes := startGroups(t, withMarket(t), []string{"gateway,order,registry,user", "market"})

@@ -18,16 +18,11 @@ import (
 )
 
 // TestReplicasShareSlowJobs deploys a team's program with the files that it writes, and has a backlog worked off by one replica of the
-// subscriber, and then by three. Split, the module that announces keeps its one replica. Only make prove compares the times.
+// subscriber, and then by three. Split, the module that announces keeps its one replica.
 func TestReplicasShareSlowJobs(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
-	scaled, jobs := map[string]string{"split": "shop-export"}, 12
-	if testenv.Proving() {
-		scaled["all-in-one"], jobs = "shop", 120
-	}
-	for layout, deployment := range scaled {
+	testenv.LongProof(t) // not parallel: it compares times
+	const jobs = 120
+	for layout, deployment := range map[string]string{"split": "shop-export", "all-in-one": "shop"} {
 		t.Run(layout, func(t *testing.T) {
 			t.Parallel()
 			inOwnNetwork(t, func() {
@@ -46,9 +41,7 @@ func TestReplicasShareSlowJobs(t *testing.T) {
 				}
 				one, three := workOff(1), workOff(3)
 				t.Logf("%d jobs of %s: %s on one replica, %s on three, %.2f times as fast", jobs, slowJob, one, three, one.Seconds()/three.Seconds())
-				if testenv.Proving() {
-					require.Greater(t, one.Seconds()/three.Seconds(), 2.7)
-				}
+				require.Greater(t, one.Seconds()/three.Seconds(), 2.7)
 			})
 		})
 	}

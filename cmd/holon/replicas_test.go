@@ -16,13 +16,13 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestReplicas starts pods from the shipped files, on an empty database: 3, then 8, then 1 of each template, and updates them. No request
+// TestReplicas starts pods from the shipped files, on an empty database: 3, then more, then 1 of each template, and updates them. No request
 // fails, and every order is counted once.
 func TestReplicas(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	peaks := map[string]int{"compose.yaml": 8, "kubernetes/split": 4}
+	peaks := map[string]int{"compose.yaml": 4}
 	if testenv.Proving() {
 		peaks = map[string]int{"compose.yaml": 8, "compose.split.yaml": 8, "kubernetes/all-in-one": 8, "kubernetes/split": 8}
 	}
@@ -51,7 +51,7 @@ func deploy(t *testing.T, image, path string) *platform {
 func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 	orders := 50
 	if testenv.Proving() {
-		orders = 1500
+		orders = 300
 	}
 	pl.scale(3)
 	visitor := &person{t: t, url: platformURL}

@@ -17,7 +17,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestModuleRestartsUnderLoad stops and starts order 100 times on the last of three nodes.
+// TestModuleRestartsUnderLoad stops and starts order on the last of three nodes: 25 times, and 100 times in make prove.
 func TestModuleRestartsUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -77,7 +77,11 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	require.NoError(t, err)
 	operator := admin.Target{Name: node.Name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
 	var took []float64
-	for range 99 {
+	restarts := 25
+	if testenv.Proving() {
+		restarts = 100
+	}
+	for range restarts - 1 {
 		var r admin.Restarted
 		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
 		require.Empty(t, r.StopError)
@@ -97,7 +101,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	for name := range series {
 		require.Contains(t, after, name)
 	}
-	const slack = 10 // for connections that open with the load; what each run left behind would be 100
+	const slack = 10 // for connections that open with the load; a leak of one for each restart exceeds it
 	require.Less(t, after["process_open_fds"], series["process_open_fds"]+64+slack, "64 clients may keep a connection")
 	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
 	node.RequireNoOutput("level=ERROR", "level=WARN")

@@ -18,7 +18,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: filepath.Join("testdata", "script"), UpdateScripts: modulestest.Updating(),
 		Setup: func(e *testscript.Env) error {
-			if t := e.T().(testing.TB); slices.Contains([]string{"TestScripts/apikey", "TestScripts/events"}, t.Name()) {
+			if t := e.T().(testing.TB); !slices.Contains([]string{"TestScripts/describe", "TestScripts/config", "TestScripts/version"}, t.Name()) {
 				testenv.SkipIfShort(t)
 			}
 			e.Setenv("HOME", e.WorkDir)

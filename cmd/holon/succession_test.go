@@ -167,15 +167,11 @@ func (f *five) keptSight(p *process) {
 }
 
 // TestFromPlainToSealed gives certificates to nodes that had believed everybody, as the manual says, and then has them believe nobody
-// without, while clients ask. make prove begins with the last release that had no certificates.
+// without, while clients ask. It begins with the last release that had no certificates.
 func TestFromPlainToSealed(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
+	release := buildRelease(t, "0.1")
 	t.Parallel()
-	release := ""
-	if testenv.Proving() {
-		release = buildRelease(t, "0.1")
-	}
 	onMachine(t, func(m *machine) {
 		f := newFive(m)
 		now := maps.Clone(f.args)

@@ -34,7 +34,7 @@ var plants = []struct {
 // the same flags. A minute is enough for each kind of fault.
 func TestChaos(t *testing.T) {
 	testenv.LongProof(t)
-	var runs sync.WaitGroup // not t.Parallel: make prove allows one test at a time, and these mostly wait
+	var runs sync.WaitGroup // not t.Parallel, which allows few at a time: these mostly wait
 	defer runs.Wait()
 	runs.Go(func() { t.Run("no defect", func(t *testing.T) { chaos(t, os.Args[0], 0) }) })
 	for _, plant := range plants {

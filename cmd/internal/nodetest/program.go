@@ -32,9 +32,12 @@ type Program struct {
 	Prepare func(*exec.Cmd)
 }
 
-// CleanEnv returns the environment without the settings that developers have for their own nodes.
+// CleanEnv returns the environment without the settings that developers have for their own nodes. It also drops GOGC, which make sets
+// for the compiler: a node collects garbage as it does in production.
 func CleanEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") || strings.HasPrefix(e, "OTEL_") })
+	return slices.DeleteFunc(os.Environ(), func(e string) bool {
+		return strings.HasPrefix(e, "HOLON_") || strings.HasPrefix(e, "OTEL_") || strings.HasPrefix(e, "GOGC=")
+	})
 }
 
 // Command returns a command of the program that has not started.

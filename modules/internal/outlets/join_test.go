@@ -93,9 +93,7 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 
 // A replica that drains is not among those that deliver, so nobody sees that it lacks the outlet.
 func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("it may wait a minute: set HOLON_TEST_LONG")
-	}
+	testenv.LongProof(t) // it may wait for a minute
 	t.Parallel()
 	s := onServer(t)
 	old, err := s.wire(t, withoutOutlet)
@@ -112,9 +110,7 @@ func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
 }
 
 func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
-	if !testenv.Proving() {
-		t.Skip("it may wait a minute: set HOLON_TEST_LONG")
-	}
+	testenv.LongProof(t) // it may wait for a minute
 	t.Parallel()
 	s := onServer(t)
 	old := s.start(t)

@@ -116,7 +116,7 @@ func (n *restarting) handled(t *testing.T) int {
 
 // TestModulesRestartUnderTraffic restarts the announcing and the consuming module in turns, while events are announced and metrics gathered.
 func TestModulesRestartUnderTraffic(t *testing.T) {
-	testenv.SkipIfShort(t)
+	testenv.Proof(t)
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
 		t.Parallel()
