@@ -8,11 +8,15 @@ FOLLOWS := $(shell sed -n 's/^const Release = "\(.*\)"/\1/p' cmd/internal/progra
 COMMIT  := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 VERSION ?= $(if $(findstring .,$(COMMIT)),,$(FOLLOWS)-)$(COMMIT)
 LDFLAGS := -s -w -buildid= -X main.version=$(VERSION)
-BUILD   := go build -ldflags '$(LDFLAGS)'
+BUILD    = $(GO) build -ldflags '$(LDFLAGS)'
 
 # Every target, and every build that a test starts, compiles as the released binary is compiled. So they share one build cache.
+# The linker strips the data for debuggers, so the compiler need not write it.
+SHARED_FLAGS       := -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
-export GOFLAGS     := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
+export GOFLAGS     := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(SHARED_FLAGS)
+# The compiler and the tests spend much of their time collecting garbage otherwise.
+GO := GOGC=400 go
 
 PREFIX   ?= /usr/local
 INTO     := $(DESTDIR)$(PREFIX)
@@ -24,35 +28,46 @@ FOR_ZSH  := $(INTO)/share/zsh/site-functions/_holon
 FOR_FISH := $(INTO)/share/fish/vendor_completions.d/holon.fish
 
 # Tools are run at a pinned version, so that they are no dependency of the module.
-GOLANGCI := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-NFPM     := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
-SQLC     := go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
+GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+NFPM     := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+SQLC     := $(GO) run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1
 VULN     := go run golang.org/x/vuln/cmd/govulncheck@v1.9.0
+GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 # Litestream's command, in the version of its library in go.mod.
 LITESTREAM = github.com/benbjohnson/litestream/cmd/litestream@$(shell go list -m -f '{{.Version}}' github.com/benbjohnson/litestream)
 # A number of inputs, not a time: go test may fail when a time runs out in the middle of one.
 FUZZTIME ?= 20000x
 COUNT    ?= 1
 
-# Many tests wait, so more of them run at once than there are cores. make lint runs vet.
-JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
-TEST := go test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m
+# Many tests wait, so more of them run at once than there are cores. make lint runs vet. Only test binaries are linked with cheap
+# password hashes.
+JOBS       ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+TEST_FLAGS := -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m -ldflags=-X=holon/modules/user/internal/core.cheapHashes=yes
+GO_TEST    := $(GO) test
+# $(call timed,NAME) is a go test that keeps its output in bin/logs/NAME.json, and prints the time of each slow test.
+timed = GOGC=400 $(CURDIR)/bin/tools/gotestsum --format-hide-empty-pkg --hide-summary skipped --jsonfile $(CURDIR)/bin/logs/$(1).json \
+  --post-run-command "$(CURDIR)/bin/tools/gotestsum tool slowest --threshold 5s" --
+
 # The race detector would spend most of its time in SQLite's translated C and in the arithmetic of passwords and signatures. It
 # still watches the SQLite driver, database/sql and all of holon.
 UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
-# To save time, the race run leaves out packages whose own code starts no goroutine.
-RACED = $(filter-out holon/docs holon/configs% holon/modules/storage/move holon/modules/user/internal/api holon/modules/order/internal/api,$(shell go list ./...))
-RACE := -race $(UNWATCHED:%=-gcflags=%=-race=false)
-# The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
-NESTED      = $(patsubst %/go.mod,%,$(shell find cluster cmd configs modules transport -name go.mod -not -path 'modules/gateway/peers/*' | sort))
-TEST_NESTED = HOLON_TEST_BINARY="$(CURDIR)/bin/holon" go test -vet=off -count=1 ./...
-# The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
-INTEROP     := cmd/interop/broker
-FUZZED      = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
-SQLC_FILES  = $(shell find cmd modules -name sqlc.yaml)
+RACE := -race $(foreach pkg,$(UNWATCHED),'-gcflags=$(pkg)=-race=false -dwarf=false')
+# Without atexit_sleep_ms, each process that a test starts would sleep for a second at its end.
+RACE_ENV := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 
-.PHONY: help run build install uninstall test full skipped compiled nested race prove lint vuln fuzz compat keep picture bench check image sbom package generate generated
+# $(call packages_with,DIR,PATTERN) lists the packages of a Go module that have a match for a pattern in or below their folder.
+packages_with = $(shell go list -C $(1) -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r pkg dir; do grep -rqE --include='*.go' '$(2)' "$$dir" && echo $$pkg; done)
+CONCURRENT    = $(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc)
+with_proofs   = $(call packages_with,$(1),testenv\.(Long)?Proof)
+
+# The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
+NESTED      := cmd/conduit cmd/interop cmd/release cmd/shop
+WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
+FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
+SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
+
+.PHONY: help run build install uninstall test full race remaining nested check prove proofs reproducible lint vuln fuzz compat keep picture bench image sbom package generate generated
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -81,43 +96,67 @@ uninstall: ## remove what make install has installed
 	rm -f $(addprefix $(UNITS)/, holon.service holon.socket holon@.service)
 	rm -rf $(DOC)
 
-test: ## test the change at hand: units, contracts, a journey on one node and on three
-	$(TEST) -short ./...
+test: ## run the quick tests of every package: units, contracts, a journey on one node and on three
+	$(GO_TEST) $(TEST_FLAGS) -short ./...
 
-# testenv.SkipIfShort lists the tests that it skips in the file HOLON_TEST_SKIPPED, so that no test runs twice.
-WITH_LIST = export HOLON_TEST_SKIPPED=$$(mktemp); trap 'rm "$$HOLON_TEST_SKIPPED"' EXIT
+full: ## run all tests of this Go module but the long proofs, without the race detector
+	$(GO_TEST) $(TEST_FLAGS) ./...
 
-full: ## make test, and then the tests that it leaves out
-	@$(WITH_LIST); $(MAKE) test && $(MAKE) skipped
+bin/tools/gotestsum:
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(GOTESTSUM)
 
-# These wait the most, so more run at once.
-skipped:
-	@set -eo pipefail; \
-	awk -F '\t' '{run[$$1] = run[$$1] "|" $$2} END {for (dir in run) print dir "\t" substr(run[dir], 2)}' "$$HOLON_TEST_SKIPPED" | sort | \
-	  tr '\t\n' '\0\0' | xargs -0 -n 2 -P $(JOBS) sh -c 'cd "$$0" && $(TEST) -parallel $$((2 * $(JOBS))) -run "$$1" .'
+# The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
+race: bin/tools/gotestsum ## run the tests of concurrent code with the race detector, except those that are too slow with it
+	@$(RACE_ENV) RAPID_CHECKS=10 $(call timed,race) $(TEST_FLAGS) $(RACE) -shuffle=on $(CONCURRENT)
+	@cd cmd/interop && $(RACE_ENV) $(call timed,brokers) $(TEST_FLAGS) $(RACE) -count=1 ./broker/...
 
-nested: build ## test the nested Go modules: the console in a browser, the example programs, GORM and sqlx, the image, ACME, HTTP/2 and gRPC, brokers, the peers of benchmarks
-	for dir in $(NESTED); do (cd $$dir && $(TEST_NESTED:./...=) $$(go list ./... | grep -Ev '/(compat|interop/broker)$$')) || exit 1; done
-	cd $(INTEROP) && $(TEST) -parallel $$((2 * $(JOBS))) -count=1 ./...
+# remaining runs the tests that make test and make race have both left out. They wait the most, so more run at once. Some tests of
+# cmd/holon need the machine for themselves, so that package runs alone.
+remaining: bin/tools/gotestsum
+	@set -ef; set -- $$(awk -f .ci/remaining.awk bin/logs/test.json bin/logs/race.json); run=$$1; shift; \
+	$(call timed,system) $(TEST_FLAGS) -parallel $$((2 * $(JOBS))) -run "$$run" ./cmd/holon; \
+	$(call timed,remaining) $(TEST_FLAGS) -run "$$run" $$(printf '%s\n' "$$@" | grep -vx holon/cmd/holon)
 
-# Without atexit_sleep_ms each process that a test runs would sleep for a second at its end. transport/web comes first because
-# it waits for a minute. Property tests try all of their 100 cases in make full.
-race: ## run the tests with the race detector, except those that are too slow with it
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 RAPID_CHECKS=10 $(TEST) $(RACE) -shuffle=on ./transport/web $(RACED)
-	cd $(INTEROP) && CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -short .
+nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, the console in a browser, HTTP/2, gRPC, ACME, ORMs, the image
+	@for dir in $(NESTED); do \
+	  (cd $$dir && $(WITH_BINARY) $(call timed,$${dir##*/}) $(TEST_FLAGS) -count=1 $$(go list ./... | grep -Ev '/(compat|interop/broker.*)$$')) || exit 1; \
+	done
 
-# -short leaves out what is no proof; they run one at a time, because each looks at what a node can do.
-prove: ## run the tests that have a longer form for as long as the promise that they hold; more than an hour
-	GOBIN="$(CURDIR)/bin/tools" go install $(LITESTREAM)
-	PATH="$(CURDIR)/bin/tools:$$PATH" HOLON_TEST_LONG=1 go test -short -v -count=1 -p 1 -parallel 1 -timeout 3h ./...
-	cd $(INTEROP) && HOLON_TEST_LONG=1 go test -v -count=1 -run '^(TestKills|TestRabbitKill|TestKafkaWithTLSToAPortWithout)$$' -timeout 30m .
-	cd cmd/interop/http2 && HOLON_TEST_LONG=1 go test -v -count=1 -run 'TestRestartUnderLoad|TestGRPCInterop' .
-	for dir in cmd/shop cmd/conduit; do (cd $$dir && HOLON_TEST_LONG=1 go test -v -count=1 -run '^TestChaos' -timeout 1h .) || exit 1; done
+# $(call steps,TARGETS) makes one target after the other, and prints the time of each.
+steps = for step in $(1); do TIMEFORMAT="== make $$step: %0R s, %0U + %0S s of CPU"; time $(MAKE) -o build $$step || exit 1; done
 
-lint: ## gofmt, go vet, go mod tidy, golangci-lint
+check: build bin/tools/gotestsum ## everything that a change must pass, with the time of each step and of each slow test
+	@$(call steps,test GO_TEST='$(call timed,test)')
+	@$(call steps,compat generated lint race remaining nested)
+
+prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing and a second build; under an hour
+	@$(call steps,proofs fuzz reproducible)
+
+# -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/holon runs alone.
+proofs: export HOLON_TEST_LONG := 1
+proofs: export PATH := $(CURDIR)/bin/tools:$(PATH)
+proofs:
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
+	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 1h -short -count=1 ./cmd/holon
+	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/holon,$(call with_proofs,.))
+	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
+	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true
+
+# The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates
+# and examples stay as they are, because the packages contain their text. The copy has no history, so neither build records one.
+reproducible: ## build the image, the SBOMs and the packages twice, and compare them
+	set -e; export GOFLAGS="$$GOFLAGS -buildvcs=false"; copy=$$(mktemp -d); trap 'rm -rf "$$copy"' EXIT; \
+	tar -c --exclude=./.git --exclude=./bin . | tar -x -C "$$copy"; \
+	find "$$copy" -name '*.go' -not -path '*/cmd/internal/fresh/*' -not -path '*/configs/examples/*' -exec sed -i '$$a //' {} +; \
+	rm -rf bin/packages; \
+	for tree in . "$$copy"; do \
+	  $(MAKE) -C "$$tree" image sbom package VERSION=twice REVISION=twice SOURCE_DATE_EPOCH=1700000000 PACKAGES=$(ARCH); \
+	done; \
+	for file in holon holon.cdx.json holon-image.tar holon-image.cdx.json packages; do diff -r "bin/$$file" "$$copy/bin/$$file"; done
+
+lint: ## gofmt, go mod tidy, and golangci-lint, which includes go vet
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
-	for dir in . $(NESTED); do (cd $$dir && go mod tidy -diff && go vet ./... && $(GOLANGCI) run) || exit 1; done
-	GOOS=darwin go vet ./modules/storage ./cmd/...
+	for dir in . $(NESTED); do (cd $$dir && go mod tidy -diff && $(GOLANGCI) run) || exit 1; done
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \
@@ -127,7 +166,7 @@ vuln: ## look for known vulnerabilities, where their database can be reached
 fuzz: ## run every fuzz target for FUZZTIME
 	@set -e; dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
 	for pkg in $(FUZZED); do \
-	  go test -vet=off -c -fuzz . -ldflags '-s -w' -o "$$dir/fuzz" $$pkg; \
+	  $(GO) test -vet=off -c -fuzz . -ldflags '-s -w' -o "$$dir/fuzz" $$pkg; \
 	  for target in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$pkg/*_test.go | cut -c 6-); do \
 	    echo "$$pkg $$target"; \
 	    (cd $$pkg && "$$dir/fuzz" -test.run '^$$' -test.fuzz "^$$target$$" -test.fuzztime $(FUZZTIME) \
@@ -139,7 +178,7 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd cmd/release/bench/rpc && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd cmd/release/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
-	cd $(INTEROP) && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
+	cd cmd/interop/broker && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
@@ -155,27 +194,10 @@ picture: ## take the README's picture anew: the console during holon demo, in Ch
 	cd cmd/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
 compat: build ## check the Go API and the OpenAPI document against the latest release, and run a program written for 0.1
-	cd cmd/release/compat && $(TEST_NESTED)
+	cd cmd/release/compat && $(WITH_BINARY) $(GO_TEST) $(TEST_FLAGS) -count=1 ./...
 
 keep: ## when you make a release: record both APIs, so that make compat guards them
 	cd cmd/release/compat && go test -count=1 -run 'TestAPI$$|TestOpenAPI$$' ./... -update
-
-# compiled fills the build cache for make race and make fuzz.
-compiled:
-	for dir in . $(INTEROP); do CGO_ENABLED=1 go list -C $$dir -export -test -deps $(RACE) ./... > /dev/null || exit 1; done
-	for pkg in $(FUZZED); do go test -vet=off -c -fuzz . -ldflags '-s -w' -o /dev/null $$pkg || exit 1; done
-
-# The tests that make test skips leave the cores idle for much of their time. So the steps that only compute run beside them, at the lowest
-# priority, and print when they are done.
-check: build ## everything a change must pass, with the time of each step (FUZZTIME=500x is enough before a commit)
-	@set -e; $(WITH_LIST); \
-	steps() { for step; do TIMEFORMAT="== make $$step: %0R s"; time $$NICE $(MAKE) -o build $$step || return 1; done; }; \
-	steps compat test; \
-	set -m; (out=$$(NICE='nice -n 19' steps lint generated compiled 2>&1) && failed=0 || failed=1; echo "$$out"; exit $$failed) & beside=$$!; \
-	set +m; trap 'kill -- -$$beside' INT TERM; \
-	steps skipped || { kill -- -$$beside 2>/dev/null; exit 1; }; \
-	wait $$beside; \
-	steps nested race fuzz
 
 # The image is for linux and ARCH, and neither an engine nor a registry is asked; the Dockerfile is for who has an engine.
 ARCH     ?= $(shell go env GOARCH)
