@@ -70,6 +70,7 @@ func fleet(t *testing.T, f *clustertest.Fleet, size int) {
 }
 
 func TestPartitionHeals(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for _, size := range []int{2, 6, 30} {
 		clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 			nodes := f.Start(size)

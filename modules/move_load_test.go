@@ -18,6 +18,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/user/userfx"
 	"holon/transport/contract"
@@ -131,6 +132,7 @@ func (l *load) stop() {
 }
 
 func TestMoveUnderCallsAndEvents(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	tr := &trade{settled: make(map[string][]int64)}
 	s := newSite(t, tr.shop(), tr.books(), toy("z", []contract.Caller{"z"}))

@@ -206,7 +206,7 @@ func TestOtherDataIsRefused(t *testing.T) {
 	p.AwaitOutput("on node order at ", "the same with --new-store order")
 	require.NoDirExists(t, elsewhere, "a refused start leaves nothing")
 
-	p = start(t, elsewhere, append(args, "--new-store", "order")...)
+	start(t, elsewhere, append(args, "--new-store", "order")...)
 	require.Empty(t, ada.allOrders(), "as was asked for")
 	p = s.launch("order") // and the former data has no home any more
 	require.Equal(t, exit.Taken, p.Wait(), "%s", p)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/trust"
 )
@@ -89,6 +90,7 @@ func TestRemovalEndsAllFormerAuthorities(t *testing.T) {
 
 // TestChangesWithinOneSecond must not cut off the nodes that stay. Each name is a removal, and an empty one a rotation.
 func TestChangesWithinOneSecond(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	var fleet []string
 	for i := range 60 {

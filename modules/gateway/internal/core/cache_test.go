@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/gateway/internal/core"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -87,6 +88,7 @@ func TestCacheFollowsTheKeys(t *testing.T) {
 
 // A small cache, many tokens and a key that comes and goes: whatever the order, nobody is taken for another.
 func TestCacheUsedAtOnce(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, s := &clock{}, answering(with(key))
 	ring := started(t, core.NewKeyring(s, t.TempDir()+"/keys.json", time.Millisecond, discard, time.Now))

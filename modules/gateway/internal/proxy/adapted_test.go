@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/adapter"
 )
 
@@ -161,6 +162,7 @@ func TestAdaptedTerms(t *testing.T) {
 
 // TestAdaptedLateWriter has something of a handler's write on when that has returned: it lands in nobody's answer.
 func TestAdaptedLateWriter(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, start := range both {
 		s := newShop()

@@ -15,11 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestAnswersAreNotMixedUp has clients ask by kept connections for answers of all kinds, of which some are not read to the end: each gets
 // its own.
 func TestAnswersAreNotMixedUp(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	kinds := map[string]http.HandlerFunc{
 		"length": func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Header.Get("X-Id")) },
