@@ -18,6 +18,12 @@ export GOFLAGS     := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS 2>/dev
 # The compiler and the tests spend much of their time collecting garbage otherwise.
 GO := GOGC=400 go
 
+# Tests and the linker write gigabytes that nobody keeps. They go to memory if TMPDIR is not set, and /dev/shm has 4 GB free and
+# may hold programs.
+ifneq ($(shell ! grep -qs ' /dev/shm .*noexec' /proc/mounts && df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 4000000'),)
+test full race remaining nested proofs fuzz: export TMPDIR ?= /dev/shm
+endif
+
 PREFIX   ?= /usr/local
 INTO     := $(DESTDIR)$(PREFIX)
 MAN      := $(INTO)/share/man/man1
@@ -67,7 +73,7 @@ WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
 FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
 
-.PHONY: help run build install uninstall test full race remaining nested check prove proofs reproducible lint vuln fuzz compat keep picture bench image sbom package generate generated
+.PHONY: help run build install uninstall test full race remaining nested check prove proofs darwin reproducible lint vuln fuzz compat keep picture bench image sbom package generate generated
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -129,8 +135,8 @@ check: build bin/tools/gotestsum ## everything that a change must pass, with the
 	@$(call steps,test GO_TEST='$(call timed,test)')
 	@$(call steps,compat generated lint race remaining nested)
 
-prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing and a second build; under an hour
-	@$(call steps,proofs fuzz reproducible)
+prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; under an hour
+	@$(call steps,proofs fuzz darwin reproducible)
 
 # -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/holon runs alone.
 proofs: export HOLON_TEST_LONG := 1
@@ -141,6 +147,10 @@ proofs:
 	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/holon,$(call with_proofs,.))
 	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
 	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true
+
+# Nothing that it compiles is run, so the compiler need not optimize.
+darwin:
+	GOOS=darwin $(GO) vet '-gcflags=all=-N -l -dwarf=false' ./modules/storage ./cmd/...
 
 # The second build is in another folder, and has one more comment in every file, or it would come from the build cache. The templates
 # and examples stay as they are, because the packages contain their text. The copy has no history, so neither build records one.
