@@ -70,6 +70,7 @@ func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	require.InDelta(t, 60, h.refused(t, "calls"), 0)
 	close(let)
 	require.NoError(t, <-first)
+	eventually(t, func() bool { return h.InFlight() == 0 }, "the server frees the slot after it has responded")
 	_, err := ask(t.Context(), c, "a.b", make([]byte, 1<<20))
 	require.NoError(t, err)
 	eventually(t, func() bool { return h.Held() == 0 }, "all given back")
