@@ -128,11 +128,11 @@ nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, t
 	  (cd $$dir && $(WITH_BINARY) $(call timed,$${dir##*/}) $(TEST_FLAGS) -count=1 $$(go list ./... | grep -Ev '/(compat|interop/broker.*)$$')) || exit 1; \
 	done
 
-# $(call steps,TARGETS) makes one target after the other, and prints the time of each.
-steps = for step in $(1); do TIMEFORMAT="== make $$step: %0R s, %0U + %0S s of CPU"; time $(MAKE) -o build $$step || exit 1; done
+# $(call steps,TARGETS,VARIABLES) makes one target after the other, and prints the time of each.
+steps = for step in $(1); do TIMEFORMAT="== make $$step: %0R s, %0U + %0S s of CPU"; time $(MAKE) -o build $$step $(2) || exit 1; done
 
 check: build bin/tools/gotestsum ## everything that a change must pass, with the time of each step and of each slow test
-	@$(call steps,test GO_TEST='$(call timed,test)')
+	@$(call steps,test,GO_TEST='$(call timed,test)')
 	@$(call steps,compat generated lint race remaining nested)
 
 prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; under an hour
