@@ -73,7 +73,7 @@ func TestEmptyRoot(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Run("migrate", func(t *testing.T) {
-		root := t.TempDir()
+		root := dirOnDisk(t)
 		s := newStore(t, params(filepath.Join(root, "data")))
 		require.NoError(t, s.Open(t.Context()))
 		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
@@ -85,7 +85,7 @@ func TestEmptyRoot(t *testing.T) {
 		runBare(t, "migrate", root)
 	})
 	t.Run("restore", func(t *testing.T) {
-		root := t.TempDir()
+		root := dirOnDisk(t)
 		db, err := storage.New(params(t.TempDir()))
 		require.NoError(t, err)
 		eventlog.New(db)
@@ -111,6 +111,15 @@ func TestEmptyRoot(t *testing.T) {
 		require.NoError(t, os.Mkdir(filepath.Join(root, "data"), 0o700))
 		runBare(t, "restore", root)
 	})
+}
+
+// dirOnDisk returns a temporary folder in /var/tmp. TMPDIR may be in memory, where files count against a process's memory limit.
+func dirOnDisk(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/var/tmp", "holon-test-")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	return dir
 }
 
 const nobody = 65534
