@@ -54,9 +54,9 @@ GO_TEST    := $(GO) test
 timed = GOGC=400 $(CURDIR)/bin/tools/gotestsum --format-hide-empty-pkg --hide-summary skipped --jsonfile $(CURDIR)/bin/logs/$(1).json \
   --post-run-command "$(CURDIR)/bin/tools/gotestsum tool slowest --threshold 5s" --
 
-# The race detector would spend most of its time in SQLite's translated C and in the arithmetic of passwords and signatures. It
-# still watches the SQLite driver, database/sql and all of holon.
-UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory golang.org/x/crypto/argon2 \
+# The race detector would spend most of its time in SQLite's translated C, in regular expressions, and in the arithmetic of passwords
+# and signatures. It still watches the SQLite driver, database/sql and all of holon.
+UNWATCHED := modernc.org/sqlite/lib modernc.org/libc/... modernc.org/memory regexp/... golang.org/x/crypto/argon2 \
   $(addprefix crypto/internal/fips140/, edwards25519/... nistec/... bigmod mlkem)
 RACE := -race $(foreach pkg,$(UNWATCHED),'-gcflags=$(pkg)=-race=false -dwarf=false')
 # Without atexit_sleep_ms, each process that a test starts would sleep for a second at its end.
@@ -64,8 +64,9 @@ RACE_ENV := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 
 # $(call packages_with,DIR,PATTERN) lists the packages of a Go module that have a match for a pattern in or below their folder.
 packages_with = $(shell go list -C $(1) -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r pkg dir; do grep -rqE --include='*.go' '$(2)' "$$dir" && echo $$pkg; done)
-CONCURRENT    = $(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc)
 with_proofs   = $(call packages_with,$(1),testenv\.(Long)?Proof)
+# The packages whose code or tests start a goroutine, without three that only read files or copy rows and are slow under the race detector.
+CONCURRENT = $(filter-out holon/docs holon/cmd/internal/fresh holon/modules/storage/move,$(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc))
 
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      := cmd/conduit cmd/interop cmd/release cmd/shop

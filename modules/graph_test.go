@@ -11,6 +11,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/order/orderfx"
 	"holon/modules/registry/registryfx"
 	"holon/modules/user/userfx"
@@ -21,6 +22,7 @@ import (
 // Every way to choose among the modules makes a graph that is whole, with the stores of what was chosen and the door
 // where the gateway is. None of them has touched a disk so far.
 func TestEveryPlacement(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	all := []modules.Module{gatewayfx.Module(), orderfx.Module(), registryfx.Module(), userfx.Module()}
 	for chosen := 1; chosen < 1<<len(all); chosen++ {

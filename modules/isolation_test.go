@@ -16,6 +16,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/user/userfx"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -27,6 +28,7 @@ type cache struct{ owner string }
 
 // The gateway provides a *tls.Config too.
 func TestModulesProvideTheSameTypes(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/command"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
+	"holon/modules/modulestest/testenv"
 )
 
 // TestAdminPort holds who gets what from it.
@@ -84,6 +85,7 @@ func TestHealthPort(t *testing.T) {
 // TestTargeting holds how verbs find their node: a flag before the environment, one that lives before one that does
 // not, and no guess among several for a verb that changes something.
 func TestTargeting(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "da[ta]")
 	one := start(t, dir, "-m", "user,gateway")

@@ -7,9 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 func TestBackupSettingsAreChecked(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, verb := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {

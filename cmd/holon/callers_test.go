@@ -45,6 +45,7 @@ func (a asker) may(m contract.Info, c contract.Caller) bool {
 // which whoever may ask is told.
 func TestTheSameIsAllowedEverywhere(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info

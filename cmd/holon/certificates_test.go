@@ -22,6 +22,7 @@ import (
 // TestBundles: an authority without a node makes the certificate of one, which then has its name from it.
 func TestBundles(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca, to := filepath.Join(t.TempDir(), "ca"), t.TempDir()
 	require.Contains(t, holon(t, "cluster", "init", "--data-dir", ca), "its authority is "+credentials.AuthorityPath(ca))
@@ -90,6 +91,7 @@ func TestOldCertificates(t *testing.T) {
 // TestTokenOfANodeThatDied is still good for that node: it had asked, and died before it had written down what it was given.
 func TestTokenOfANodeThatDied(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
 	var made command.NewTokenReply

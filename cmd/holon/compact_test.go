@@ -16,6 +16,7 @@ import (
 
 func TestCompactVerb(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

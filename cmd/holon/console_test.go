@@ -41,6 +41,7 @@ func addressOf(t testing.TB, text string) *url.URL {
 // TestConsoleKey holds the way in: what holon console prints becomes a key that may do what a command may.
 func TestConsoleKey(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

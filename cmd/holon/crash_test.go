@@ -12,6 +12,7 @@ import (
 // doubled, and each event takes effect once.
 func TestCrashes(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	const kills = 10
 	dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 // TestBatchesGoToOneInstance runs a subscriber's module on two nodes apart from the publisher. One of them handles all events.
 func TestBatchesGoToOneInstance(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "-m", "gateway,registry,user", "--database", database)

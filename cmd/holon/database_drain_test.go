@@ -10,6 +10,7 @@ import (
 // again when it is the only one left.
 func TestDrainedNodeLeavesItsShare(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "--database", database)

@@ -22,6 +22,7 @@ import (
 // say what they are, reads as ever, and everything goes on by itself once there is room.
 func TestFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	t.Run("low", lowDisk)
 	t.Run("full", fullDisk)

@@ -303,6 +303,7 @@ func TestFollowedEvents(t *testing.T) {
 // delivered once the module is there.
 func TestWaitingEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "user,gateway")

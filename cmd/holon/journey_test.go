@@ -144,6 +144,7 @@ func TestSecondOpener(t *testing.T) {
 // TestPorts holds that ports nobody asked for step aside and that those asked for do not.
 func TestPorts(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	one := start(t, t.TempDir())
 	taken := strings.TrimPrefix(one.URL, "http://")

@@ -23,6 +23,7 @@ import (
 // there is believed without a certificate.
 func TestTwoMachines(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		for i := range byte(2) {

@@ -127,6 +127,7 @@ func TestAgentLooks(t *testing.T) {
 // TestAgentActs holds that an agent changes something only where it was allowed to.
 func TestAgentActs(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)

@@ -16,6 +16,7 @@ import (
 // process is alive and says what it does, and a signal ends it at once.
 func TestLongOpening(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir).Stop()

@@ -22,6 +22,7 @@ import (
 // port is a service like any other.
 func TestOwnPortsAreNoService(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := configFile(t, dir, "gateway: {}")

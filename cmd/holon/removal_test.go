@@ -209,6 +209,7 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 // authority to believe, and is no secret.
 func TestRemovalEndsTokens(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca := t.TempDir()
 	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()

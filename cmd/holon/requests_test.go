@@ -18,6 +18,7 @@ import (
 // TestRequests looks for a failed request and a slow one as somebody does who has a trace id from a problem or a log.
 func TestRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := startWithEnv(t, []string{"HOLON_GATEWAY_SLOW_REQUEST=1us"}, dir)

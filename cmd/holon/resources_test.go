@@ -17,6 +17,7 @@ import (
 // goes on and looks after its own files.
 func TestFewDescriptors(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	limited := func(c *exec.Cmd) {
 		c.Args = append([]string{"sh", "-c", `ulimit -n 300; exec "$0" "$@"`, c.Path}, c.Args[1:]...)

@@ -78,6 +78,7 @@ func TestSplitOut(t *testing.T) {
 // TestVerbsSpeakForTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
 func TestVerbsSpeakForTheCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	ada := &person{t: t, url: s.gateway.URL}

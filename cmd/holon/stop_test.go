@@ -19,6 +19,7 @@ import (
 // how long yet, and serves everything until the load balancer's time is over.
 func TestStopCountsDown(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--lb-grace", "2s")

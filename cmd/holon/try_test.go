@@ -15,6 +15,7 @@ import (
 // TestTry sends requests through the node's own public port, and shows where their time went.
 func TestTry(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)

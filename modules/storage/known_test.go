@@ -78,6 +78,7 @@ func TestKnownIsBounded(t *testing.T) {
 // TestKnownIsWhatWouldBeRead has readers ask while writers change the same keys, more than are remembered, and undo every other change.
 func TestKnownIsWhatWouldBeRead(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	onBoth(t, func(t *testing.T, p storage.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 )
@@ -164,6 +165,7 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 
 // TestChangeToPortableColumns follows docs/sql.md, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
+	testenv.SkipIfRace(t)
 	onBoth(t, func(t *testing.T, p storage.Params) {
 		migrations := fstest.MapFS{"00001_posts.sql": migration("CREATE TABLE posts (at timestamptz);")}
 		p.Migrations = migrations

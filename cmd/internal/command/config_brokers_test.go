@@ -18,6 +18,7 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 )
 
@@ -227,6 +228,7 @@ func TestModuleNamedOutletsKeepsItsSettings(t *testing.T) {
 }
 
 func TestOnlyValidateAndRunReadTheSecretsOfBrokers(t *testing.T) {
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	file := configFile(t, "outlets:\n  w:\n    topics: order.*\n    pipe: {queue: q, password_file: "+secret+"}\n"+

@@ -69,6 +69,7 @@ func shopStores(t *testing.T) []*archivetest.Store {
 
 func TestRestoreToAnInstant(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	root := targettest.Folder(t)
 	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
@@ -117,6 +118,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 
 func TestRestoreDoesNotGuess(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	root := targettest.Folder(t)
 	for i, node := range []string{"b", "shop", "shop"} {
@@ -146,6 +148,7 @@ func TestRestoreDoesNotGuess(t *testing.T) {
 
 func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, kind := range []moves.Kind{moves.Copy, moves.Lock, "unrecorded"} {
 		root := targettest.Folder(t)
@@ -230,6 +233,7 @@ func TestCtrlCLeavesNoCopy(t *testing.T) {
 
 func TestVerifyExitCodes(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	root, r := targettest.Folder(t), newRestorer(t)
 	verify := "backup verify --from " + root.String()

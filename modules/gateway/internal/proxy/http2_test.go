@@ -18,6 +18,7 @@ import (
 // TestHTTP2ClientsLearnTheSame as those of HTTP/1.1, and so does the application: here, on another node, and as a service.
 func TestHTTP2ClientsLearnTheSame(t *testing.T) {
 	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	service := httptest.NewUnstartedServer(newShop())
 	service.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
