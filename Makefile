@@ -50,6 +50,8 @@ COUNT    ?= 1
 JOBS       ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 TEST_FLAGS := -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m -ldflags=-X=holon/modules/user/internal/core.cheapHashes=yes
 GO_TEST    := $(GO) test
+# The slow tests of cmd/holon wait the most, so twice as many of them run at once.
+WAITING    := -parallel $(shell echo $$((2 * $(JOBS))))
 # $(call timed,NAME) is a go test that keeps its output in bin/logs/NAME.json, and prints the time of each slow test.
 timed = GOGC=400 $(CURDIR)/bin/tools/gotestsum --format-hide-empty-pkg --hide-summary skipped --jsonfile $(CURDIR)/bin/logs/$(1).json \
   --post-run-command "$(CURDIR)/bin/tools/gotestsum tool slowest --threshold 5s" --
@@ -117,11 +119,11 @@ race: bin/tools/gotestsum ## run the tests of concurrent code with the race dete
 	@$(RACE_ENV) RAPID_CHECKS=10 $(call timed,race) $(TEST_FLAGS) $(RACE) -shuffle=on $(CONCURRENT)
 	@cd cmd/interop && $(RACE_ENV) $(call timed,brokers) $(TEST_FLAGS) $(RACE) -count=1 ./broker/...
 
-# remaining runs the tests that make test and make race have both left out. They wait the most, so more run at once. Some tests of
-# cmd/holon need the machine for themselves, so that package runs alone.
+# remaining runs the tests that make test and make race have both left out. Some tests of cmd/holon need the machine for
+# themselves, so that package runs alone.
 remaining: bin/tools/gotestsum
 	@set -ef; set -- $$(awk -f .ci/remaining.awk bin/logs/test.json bin/logs/race.json); run=$$1; shift; \
-	$(call timed,system) $(TEST_FLAGS) -parallel $$((2 * $(JOBS))) -run "$$run" ./cmd/holon; \
+	$(call timed,system) $(TEST_FLAGS) $(WAITING) -run "$$run" ./cmd/holon; \
 	$(call timed,remaining) $(TEST_FLAGS) -run "$$run" $$(printf '%s\n' "$$@" | grep -vx holon/cmd/holon)
 
 nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, the console in a browser, HTTP/2, gRPC, ACME, ORMs, the image
@@ -144,7 +146,7 @@ proofs: export HOLON_TEST_LONG := 1
 proofs: export PATH := $(CURDIR)/bin/tools:$(PATH)
 proofs:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
-	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 1h -short -count=1 ./cmd/holon
+	@$(call timed,proofs-system) $(TEST_FLAGS) $(WAITING) -timeout 1h -short -count=1 ./cmd/holon
 	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/holon,$(call with_proofs,.))
 	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
 	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true

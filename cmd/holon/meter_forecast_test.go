@@ -2,12 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/holon/testdata/shapes"
@@ -46,28 +46,26 @@ func TestForecast(t *testing.T) {
 // forecastRounds is how many requests of a route the meter keeps.
 const forecastRounds = 64
 
-// compareForecast returns how many routes it has compared.
+// compareForecast returns how many routes it has compared. The meter assumes a fixed cost for a call to another node, but the real one
+// depends on the processor. So each forecast is first corrected by the median cost of this run.
 func compareForecast(t *testing.T, before, after admin.Meter) int {
 	t.Helper()
-	compared, ms := 0, func(d time.Duration) float64 { return d.Seconds() * 1000 }
-	for _, r := range before.Routes {
-		if r.Requests < forecastRounds { // it only prepared the others
-			continue
-		}
-		compared++
-		measured := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
-		require.Equal(t, [2]int{r.Calls.Median, r.InARow.Median}, [2]int{measured.Calls.Median, measured.InARow.Median}, r.Route)
-		off := 100 * float64(r.Forecast-measured.Took) / float64(measured.Took)
-		crossing := (measured.Took-r.Took)/time.Duration(r.InARow.Median) - before.RTT
-		line := fmt.Sprintf("%-30s %2d calls, %2d in a row: %5.2f ms, forecast %5.2f, measured %5.2f (%+3.0f %%); crossing cost %.2f",
-			r.Route, r.Calls.Median, r.InARow.Median, ms(r.Took), ms(r.Forecast), ms(measured.Took), off, ms(crossing))
-		if off < -20 || off > 20 {
-			t.Error(line)
-		} else {
-			t.Log(line)
-		}
+	// Routes with fewer requests only prepared the others.
+	routes := slices.DeleteFunc(before.Routes, func(r admin.MeterRoute) bool { return r.Requests < forecastRounds })
+	var measured, costs []time.Duration
+	for _, r := range routes {
+		split := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
+		require.Equal(t, [2]int{r.Calls.Median, r.InARow.Median}, [2]int{split.Calls.Median, split.InARow.Median}, r.Route)
+		measured, costs = append(measured, split.Took), append(costs, (split.Took-r.Took)/time.Duration(r.InARow.Median)-before.RTT)
 	}
-	return compared
+	slices.Sort(costs)
+	cost := costs[len(costs)/2]
+	t.Logf("a call to another node costs %s beside the round trip; the meter assumes %s", cost, before.Crossing)
+	for i, r := range routes {
+		t.Logf("%-30s %2d calls, %2d in a row: %s, forecast %s, measured %s", r.Route, r.Calls.Median, r.InARow.Median, r.Took, r.Forecast, measured[i])
+		assert.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.InARow.Median)*(cost-before.Crossing), 0.2, r.Route)
+	}
+	return len(routes)
 }
 
 // splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
