@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/holon/testdata/shapes"
@@ -63,7 +62,7 @@ func compareForecast(t *testing.T, before, after admin.Meter) int {
 	t.Logf("a call to another node costs %s beside the round trip; the meter assumes %s", cost, before.Crossing)
 	for i, r := range routes {
 		t.Logf("%-30s %2d calls, %2d in a row: %s, forecast %s, measured %s", r.Route, r.Calls.Median, r.InARow.Median, r.Took, r.Forecast, measured[i])
-		assert.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.InARow.Median)*(cost-before.Crossing), 0.2, r.Route)
+		require.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.InARow.Median)*(cost-before.Crossing), 0.2, r.Route)
 	}
 	return len(routes)
 }
