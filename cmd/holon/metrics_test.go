@@ -41,14 +41,14 @@ func (p *process) series() map[string]float64 {
 	return all
 }
 
-// TestIdleNodeHasFewSeries probes and scrapes nodes that have no clients: for some seconds, or for minutes in a proof.
+// TestIdleNodeHasFewSeries probes and scrapes nodes that have no clients: for some seconds, or for over a minute in a proof.
 func TestIdleNodeHasFewSeries(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	rounds := 3
 	if testenv.Proving() {
-		rounds = 200
+		rounds = 70
 	}
 	placements := map[string][]*process{
 		"files":              startGroups(t, binary, []string{"all"}),

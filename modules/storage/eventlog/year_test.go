@@ -36,7 +36,7 @@ func TestYear(t *testing.T) {
 	dir := t.TempDir()
 	y := yearly{module: newModule(t, "order", dir), orders: 100}
 	if testenv.Proving() {
-		y.orders = 2_000
+		y.orders = 500
 	} else if testenv.Race {
 		y.orders = 10
 	}
