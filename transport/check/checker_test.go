@@ -34,6 +34,15 @@ func (w *world) set(err error) {
 	w.err = err
 }
 
+// answer gives err to the next n probes. It counts them, because they come at random intervals of 9 to 11 s.
+func (w *world) answer(t *testing.T, n int, err error) {
+	t.Helper()
+	w.set(err)
+	want := w.asks() + n
+	require.Eventually(t, func() bool { return w.asks() == want }, time.Duration(n)*12*time.Second, 100*time.Millisecond)
+	synctest.Wait()
+}
+
 func (w *world) mineIs(mine bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -84,19 +93,16 @@ func TestRiseAndFall(t *testing.T) {
 		<-time.After(3 * time.Second)
 		require.Equal(t, []string{"passing"}, w.told(), "one good answer is enough for one nobody had asked")
 
-		w.set(errors.New(": down"))
-		<-time.After(21 * time.Second)
+		w.answer(t, 2, errors.New(": down"))
 		require.Equal(t, []string{"passing"}, w.told(), "two bad ones are not enough")
-		<-time.After(11 * time.Second)
+		w.answer(t, 1, errors.New(": down"))
 		require.Equal(t, []string{"passing", "failing: down"}, w.told())
-		w.set(errors.New(": worse"))
-		<-time.After(22 * time.Second)
+		w.answer(t, 2, errors.New(": worse"))
 		require.Equal(t, []string{"passing", "failing: down", "failing: worse"}, w.told(), "another reason is told once")
 
-		w.set(nil)
-		<-time.After(10 * time.Second)
+		w.answer(t, 1, nil)
 		require.Len(t, w.told(), 3, "one good answer is not enough")
-		<-time.After(12 * time.Second)
+		w.answer(t, 1, nil)
 		require.Equal(t, "passing", w.told()[3])
 	})
 }
