@@ -15,6 +15,7 @@ import (
 	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/mesh"
+	"holon/transport/rpc"
 	"holon/transport/trust"
 )
 
@@ -29,8 +30,7 @@ type net struct {
 	mesh *mesh.Node
 }
 
-// patience is how long a call waits for a module: short, because tests ask for some that nobody serves, and long enough for a connection
-// on a machine that is busy.
+// patience is how long a call waits for a module. It is short, because tests ask for some that nobody serves.
 const patience = 500 * time.Millisecond
 
 const (
@@ -123,6 +123,20 @@ func (w *net) listen() error {
 	w.mesh.Listen(w.ln, func(error) {})
 	w.mesh.Remote().Start()
 	return nil
+}
+
+// connect opens the connections to these modules in advance. On a busy machine a TLS handshake can outlast the patience of a call.
+func (w *net) connect(t *testing.T, d *rpc.Dispatcher, callees []string) {
+	t.Helper()
+	for _, module := range callees {
+		if w == nil || module == w.name || w.where[module] == nil {
+			continue
+		}
+		require.Eventually(t, func() bool {
+			_ = d.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
+			return slices.ContainsFunc(w.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
+		}, settledWithin, time.Millisecond, "%s cannot connect to module %s", w.name, module)
+	}
 }
 
 func (w *net) hangUp() error {

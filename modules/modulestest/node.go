@@ -117,7 +117,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	return n
 }
 
-// start has all parts listen, and starts each after those that it needs.
+// start has all parts listen, starts each after those that it needs, and connects them.
 func (n *Node) start() {
 	for _, u := range n.units {
 		require.NoError(n.t, u.listen())
@@ -125,6 +125,19 @@ func (n *Node) start() {
 	for _, u := range n.inOrder() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
+	for _, u := range n.units {
+		callees := modules.Names(n.placed) // of the gateway and of the test
+		if u.api == nil && len(u.placed) == 1 {
+			callees = n.needs(u.placed[0])
+		}
+		u.net.connect(n.t, u.dispatcher, callees)
+	}
+}
+
+// needs returns the modules that a module may call.
+func (n *Node) needs(module string) []string {
+	m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == module })]
+	return slices.Concat(m.Needs, m.Uses)
 }
 
 // Stop stops the node. A test may call it early, and more than once.
@@ -144,10 +157,7 @@ func (n *Node) inOrder() (units []*unit) {
 	if len(n.units) <= 1 {
 		return n.units
 	}
-	for _, name := range wiring.Order(modules.Names(n.placed), func(name string) []string {
-		m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })]
-		return slices.Concat(m.Needs, m.Uses)
-	}) {
+	for _, name := range wiring.Order(modules.Names(n.placed), n.needs) {
 		units = append(units, n.unit(name))
 	}
 	return units
