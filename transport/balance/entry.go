@@ -31,6 +31,8 @@ type Entry struct {
 	gone                  bool
 	// away is nil where nobody tries whether the instance can be reached.
 	away *atomic.Bool
+	// rank is read once for each pick. away changes without the lock, and a pick that read it for each rank could miss the entry.
+	rank int
 }
 
 // Away reports whether the instance cannot be reached, as far as somebody knows.

@@ -165,6 +165,7 @@ func (s *Set) begin(key string, repeatable bool, leaveOut []*Entry, ranks int) *
 			e.inFlight++
 			return e
 		}
+		e.rank = rank(e)
 	}
 	// By how much they are wanted: ready ones, draining ones, and when there is nothing else ejected ones and those that cannot
 	// be reached.
@@ -188,7 +189,7 @@ func (s *Set) choose(key string, wanted int, leaveOut []*Entry) *Entry {
 	}
 	byID := make(map[string]*Entry)
 	for _, e := range s.entries {
-		if rank(e) == wanted && !slices.Contains(leaveOut, e) {
+		if e.rank == wanted && !slices.Contains(leaveOut, e) {
 			byID[e.instance.ID] = e
 		}
 	}
@@ -224,7 +225,7 @@ func (s *Set) PickAt(node string) *Entry {
 func (s *Set) two(wanted int, leaveOut []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
-		if rank(e) != wanted || slices.Contains(leaveOut, e) {
+		if e.rank != wanted || slices.Contains(leaveOut, e) {
 			continue
 		}
 		// Each pair is as likely as any other: reservoir sampling of two (Vitter's algorithm R).

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -322,3 +323,24 @@ func TestFollow(t *testing.T) {
 }
 
 func factory(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
+
+// TestPickWhileAnInstanceComesBack: the only instance is chosen whether it is away or not, so also while that changes.
+func TestPickWhileAnInstanceComesBack(t *testing.T) {
+	var away, done atomic.Bool
+	s := balance.NewSet(balance.Params{Factory: factory, Away: func(balance.Instance) *atomic.Bool { return &away }})
+	_, bad := s.Update([]string{balance.Instance{ID: "a~b1", Addr: "10.0.0.1:1"}.String()})
+	require.Empty(t, bad)
+	var flipping sync.WaitGroup
+	defer flipping.Wait()
+	defer done.Store(true)
+	flipping.Go(func() {
+		for !done.Load() {
+			away.Store(!away.Load())
+		}
+	})
+	for range 50_000 {
+		e := s.Pick(false, nil)
+		require.NotNil(t, e)
+		e.Done(balance.Unknown)
+	}
+}
