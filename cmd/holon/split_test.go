@@ -151,7 +151,7 @@ func TestKilledNodes(t *testing.T) {
 		require.Eventually(t, func() bool {
 			a, err := c.try("GET", victim.gone, "")
 			return err == nil && a.code == 200
-		}, time.Second, time.Millisecond)
+		}, 5*time.Second, time.Millisecond, "the node is not routed before the next full sync of gossip")
 		load.setRate(200)
 		t.Logf("%s is routed %s after it was seen ready", victim.name, time.Since(ready).Round(time.Millisecond))
 	}

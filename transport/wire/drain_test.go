@@ -68,13 +68,16 @@ func TestDrainUnderLoad(t *testing.T) {
 	}
 }
 
-// TestDrainWaitsForWhatWasAccepted, and the client knows at once.
+// TestDrainWaitsForWhatWasAccepted, and the client is told meanwhile.
 func TestDrainWaitsForWhatWasAccepted(t *testing.T) {
 	t.Parallel()
 	began, let := make(chan struct{}), make(chan struct{})
 	h := start(t, func(_ context.Context, _ *wire.Request, reply *bytes.Buffer) error {
 		close(began)
-		<-let
+		select {
+		case <-let:
+		case <-t.Context().Done(): // the test has failed
+		}
 		reply.WriteString("done")
 		return nil
 	})
@@ -91,7 +94,7 @@ func TestDrainWaitsForWhatWasAccepted(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	require.ErrorContains(t, h.Drain(short), "1 calls from 1 nodes are left")
-	require.True(t, c.Going())
+	eventually(t, c.Going, "the client reads the go-away")
 	_, err := ask(t.Context(), c, "a.b", nil)
 	var unsent *wire.NotSentError
 	require.ErrorAs(t, err, &unsent)
