@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,4 +34,17 @@ func (p *process) backup() *admin.ContinuousBackup {
 	var s admin.NodeStatus
 	p.Get("/status", &s)
 	return s.Continuous
+}
+
+// backedUp waits until the continuous backup has all that the node has committed so far. Under load its lag may never be zero.
+func (p *process) backedUp() {
+	p.t.Helper()
+	began := time.Now()
+	require.Eventually(p.t, func() bool {
+		var s admin.NodeStatus
+		waited := time.Since(began)
+		err := admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &s)
+		b := s.Continuous
+		return err == nil && b != nil && b.Generation != "" && b.Lag() <= waited && len(b.Unsaved) == 0
+	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p)
 }

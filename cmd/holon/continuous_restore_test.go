@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/superfly/ltx"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/archive"
 	"holon/cmd/internal/archive/target"
 	"holon/cmd/internal/archive/target/targettest"
@@ -29,19 +28,6 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
-
-// backedUp waits until the continuous backup has all that the node has committed so far. Under load its lag may never be zero.
-func (p *process) backedUp() {
-	p.t.Helper()
-	began := time.Now()
-	require.Eventually(p.t, func() bool {
-		var s admin.NodeStatus
-		waited := time.Since(began)
-		err := admin.Target{Admin: p.Admin}.Look(p.t.Context(), "/status", &s)
-		b := s.Continuous
-		return err == nil && b != nil && b.Generation != "" && b.Lag() <= waited && len(b.Unsaved) == 0
-	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p)
-}
 
 // TestLostFirstNodeAsWritten destroys the disk with the cluster's key while customers order.
 func TestLostFirstNodeAsWritten(t *testing.T) {
