@@ -15,6 +15,10 @@ import (
 // errAlone tells an effect that the batch it was in is undone, and that it is to be tried by itself.
 var errAlone = errors.New("undone with its neighbours")
 
+// errContended ends a batch that the server has rolled back again and again. A long transaction loses to short ones that change the
+// same rows, however often it is tried. So the effects of the batch wait again, for smaller batches.
+var errContended = errors.New("the batch conflicts with other transactions")
+
 // applier has the effects of events that are handled at the same time written together. A turn with the store and a way
 // back from it for each would cost more than most effects do. Handlers may run again by nature, so a batch in which one
 // fails is undone and each is tried alone.
@@ -38,14 +42,19 @@ type turn struct {
 	// runs is how often the handler has run in its batch, and took how long the last time.
 	runs int
 	took time.Duration
-	lead chan struct{}
-	done chan error
+	// divisible is set while the turn is in a batch that could be smaller.
+	divisible bool
+	lead      chan struct{}
+	done      chan error
 }
 
 // once runs an effect unless it has happened before, and reports whether it ran.
 func (a *applier) once(ctx context.Context, r Receipt, handle func(context.Context) error) (bool, error) {
 	t := &turn{lead: make(chan struct{}, 1), done: make(chan error, 1)}
 	t.effect = Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
+		if t.divisible && t.runs >= contendedRuns {
+			return errContended
+		}
 		began := time.Now()
 		t.overran, t.failed = a.overruns.run(ctx, r, handle)
 		t.runs, t.took = t.runs+1, time.Since(began)
@@ -113,22 +122,31 @@ func (a *applier) write(ctx context.Context, leader *turn) {
 	n := len(batch)
 	effects := make([]*Effect, n)
 	for i, t := range batch {
-		effects[i] = &t.effect
+		effects[i], t.runs, t.divisible = &t.effect, 0, n > wideBatch
 	}
 	err := errAlone
-	defer func() {
-		a.mu.Lock()
-		a.writing--
-		a.pace.learn(batch, time.Now())
-		a.pass()
-		a.mu.Unlock()
-		for _, t := range batch {
-			t.done <- err
-		}
-	}()
+	defer func() { a.finish(batch, err) }()
 	// The others are not bound by the patience of the one that leads.
-	if err = a.inbox.OnceEach(context.WithoutCancel(ctx), effects); err != nil && n > 1 && !ofTheStore(err, batch) {
+	err = a.inbox.OnceEach(context.WithoutCancel(ctx), effects)
+	if err != nil && n > 1 && !errors.Is(err, errContended) && !ofTheStore(err, batch) {
 		err = errAlone
+	}
+}
+
+// finish gives the turns of a batch their outcome, or puts a contended batch back at the head of the queue.
+func (a *applier) finish(batch []*turn, err error) {
+	a.mu.Lock()
+	a.writing--
+	a.pace.learn(batch, time.Now())
+	if errors.Is(err, errContended) {
+		a.pace.limit = max(len(batch)/2, wideBatch)
+		a.waiting, batch = append(batch, a.waiting...), nil
+	}
+	a.pass()
+	a.mu.Unlock()
+	for _, t := range batch {
+		t.divisible = false
+		t.done <- err
 	}
 }
 
@@ -137,13 +155,13 @@ func (a *applier) write(ctx context.Context, leader *turn) {
 func (a *applier) gather(leader *turn) []*turn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for before := -1; len(a.waiting) != before && len(a.waiting) < a.pace.size-1; {
+	for before := -1; len(a.waiting) != before && len(a.waiting) < a.pace.room()-1; {
 		before = len(a.waiting)
 		a.mu.Unlock()
 		runtime.Gosched()
 		a.mu.Lock()
 	}
-	n := min(len(a.waiting), a.pace.size-1)
+	n := min(len(a.waiting), a.pace.room()-1)
 	batch := append([]*turn{leader}, a.waiting[:n]...)
 	a.waiting = a.waiting[n:]
 	return batch

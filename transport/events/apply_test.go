@@ -71,3 +71,29 @@ func TestBatchThatFails(t *testing.T) {
 		})
 	}
 }
+
+// TestContendedBatchesShrink has PostgreSQL roll back every third run of a handler, as when another node changes the same rows all the time.
+// Only a small batch can commit.
+func TestContendedBatchesShrink(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	h := newHouse(t)
+	h.till = openOnServer(t, "till")
+	var runs atomic.Int64
+	h.handle = func(ctx context.Context, s sale) error {
+		if runs.Add(1)%3 != 0 {
+			return h.post(ctx, s)
+		}
+		tx, err := h.till.queries.Within(ctx)
+		if err == nil {
+			_, err = tx.ExecContext(ctx, "DO $$ BEGIN RAISE serialization_failure; END $$")
+		}
+		return err
+	}
+	h.run(t)
+	const sales = 64
+	h.sellEach(t, sales, 1, 1)
+	require.Eventually(t, func() bool { return len(h.entries(t, events.Delivered)) == sales }, time.Minute, 10*time.Millisecond)
+	require.Empty(t, h.logs.of("subscriber returned an error"))
+	require.Len(t, h.postings(t), sales)
+}

@@ -17,10 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
-	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
-	"holon/modules/storage/postgres"
-	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
@@ -103,19 +99,8 @@ func TestRetryRollsBackEachAttempt(t *testing.T) {
 func TestRetryAfterAnAbortedTransaction(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	database, err := postgres.Parse(postgrestest.Database(t))
-	require.NoError(t, err)
-	_, err = postgres.Prepare(t.Context(), database, database, []string{"till"})
-	require.NoError(t, err)
-	db, err := storage.New(storage.Params{
-		Module: "till", Dir: t.TempDir(), Migrations: nothing, Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
-	})
-	require.NoError(t, err)
 	h := newHouse(t)
-	h.till = &module{Log: eventlog.New(db), db: db}
-	h.till.queries = storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
-	require.NoError(t, db.Open(t.Context()))
-	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	h.till = openOnServer(t, "till")
 	h.settings.Retry = []time.Duration{time.Hour}
 
 	var mended atomic.Bool

@@ -9,6 +9,8 @@ type pace struct {
 	// width is how many batches are written at once, and size how many effects each has at most.
 	width, size int
 	shared      bool
+	// limit bounds the size. A contended batch sets it to half its own size, and each other batch raises it by one.
+	limit int
 	// undone rises with each run of a batch that was undone, and falls with each batch that needed only one.
 	undone int
 	// narrowUntil is when several batches may be tried again.
@@ -22,6 +24,8 @@ const (
 	wideBatches, wideBatch = 8, 2
 	// roundTrip is the least time that a handler takes which waits for a server.
 	roundTrip = 150 * time.Microsecond
+	// contendedRuns is how often a batch may run before it is divided.
+	contendedRuns = 4
 	// Batches run one at a time for narrowFor when undone has reached undoneLimit.
 	undoneLimit = 24
 	narrowFor   = 30 * time.Second
@@ -29,13 +33,17 @@ const (
 
 func newPace(shared bool) pace {
 	if shared {
-		return pace{width: 1, size: waitingBatch, shared: true}
+		return pace{width: 1, size: waitingBatch, limit: serverBatch, shared: true}
 	}
-	return pace{width: 1, size: fileBatch}
+	return pace{width: 1, size: fileBatch, limit: fileBatch}
 }
+
+// room is how many effects the next batch may have.
+func (p *pace) room() int { return min(p.size, p.limit) }
 
 // learn sets the pace by a batch that has ended.
 func (p *pace) learn(batch []*turn, now time.Time) {
+	p.limit = min(p.limit+1, serverBatch)
 	ran, waited, runs := 0, 0, 0
 	for _, t := range batch {
 		ran, runs = ran+min(t.runs, 1), max(runs, t.runs)

@@ -14,6 +14,8 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/events/eventstest"
 )
 
@@ -29,9 +31,25 @@ var nothing = fstest.MapFS{"00001_nothing.sql": {Data: []byte("-- +goose Up\nSEL
 
 func openModule(t testing.TB, dir, name string) *module {
 	t.Helper()
-	db, err := storage.New(storage.Params{Module: name, Dir: dir, Migrations: nothing, Log: slog.New(slog.DiscardHandler)})
+	return openStore(t, storage.Params{Module: name, Dir: dir})
+}
+
+// openOnServer opens a module on PostgreSQL.
+func openOnServer(t testing.TB, name string) *module {
+	t.Helper()
+	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)
-	m := &module{Log: eventlog.New(db), db: db, dir: dir}
+	_, err = postgres.Prepare(t.Context(), database, database, []string{name})
+	require.NoError(t, err)
+	return openStore(t, storage.Params{Module: name, Dir: t.TempDir(), Server: &storage.Server{Database: database}})
+}
+
+func openStore(t testing.TB, p storage.Params) *module {
+	t.Helper()
+	p.Migrations, p.Log = nothing, slog.New(slog.DiscardHandler)
+	db, err := storage.New(p)
+	require.NoError(t, err)
+	m := &module{Log: eventlog.New(db), db: db, dir: p.Dir}
 	m.queries = storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
