@@ -148,8 +148,7 @@ func TestOneOfTwoFails(t *testing.T) {
 	require.Zero(t, seen.take()[500])
 }
 
-// TestBothFailAThird: two instances that answer 500 to 30 in 100. Attempts stay below 1.1 of what is offered, as far as what
-// was saved up before goes, and requests go on.
+// TestBothFailAThird: two instances that answer 500 to 30 in 100. Attempts stay within the retry budget, and requests go on.
 func TestBothFailAThird(t *testing.T) {
 	t.Parallel()
 	var n atomic.Int64
@@ -163,9 +162,9 @@ func TestBothFailAThird(t *testing.T) {
 	a, b := newService(t, third), newService(t, third)
 	node := gatewayTo(t, "", a, b)
 	var seen tally
+	began := time.Now()
 	stop := clients(t, 10, 20*time.Millisecond, node.URL+"/x", &seen)
-	lasts := window(10*time.Second, 60*time.Second)
-	<-time.After(lasts)
+	<-time.After(window(10*time.Second, 60*time.Second))
 	stop()
 	offered, codes := 0, seen.take()
 	for _, n := range codes {
@@ -173,7 +172,8 @@ func TestBothFailAThird(t *testing.T) {
 	}
 	attempts := a.asked.Load() + b.asked.Load()
 	t.Logf("%d offered, %d attempts (%.3f), answers %v, %d and %d by instance", offered, attempts, float64(attempts)/float64(offered), codes, a.asked.Load(), b.asked.Load())
-	require.LessOrEqual(t, float64(attempts), 1.1*float64(offered)+3, "three were saved up at the start")
+	// The budget begins with 3 retries. It gains one for 10 requests, or 3 a second while the clients stall.
+	require.LessOrEqual(t, float64(attempts), 1.1*float64(offered)+3+3*time.Since(began).Seconds())
 	require.Positive(t, a.asked.Load())
 	require.Positive(t, b.asked.Load())
 	require.Zero(t, codes[503]+codes[502]+codes[0])
