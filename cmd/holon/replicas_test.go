@@ -21,10 +21,11 @@ import (
 func TestReplicas(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	peaks := map[string]int{"compose.yaml": 4}
-	if testenv.Proving() {
+	if testenv.Proving() { // not parallel: so many nodes would make those of other tests miss their deadlines
 		peaks = map[string]int{"compose.yaml": 8, "compose.split.yaml": 8, "kubernetes/all-in-one": 8, "kubernetes/split": 8}
+	} else {
+		t.Parallel()
 	}
 	for file, peak := range peaks {
 		t.Run(strings.ReplaceAll(file, "/", " "), func(t *testing.T) {
