@@ -155,13 +155,13 @@ func (a *applier) finish(batch []*turn, err error) {
 func (a *applier) gather(leader *turn) []*turn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for before := -1; len(a.waiting) != before && len(a.waiting) < a.pace.room()-1; {
+	for before := -1; len(a.waiting) != before && len(a.waiting) < a.pace.nextSize()-1; {
 		before = len(a.waiting)
 		a.mu.Unlock()
 		runtime.Gosched()
 		a.mu.Lock()
 	}
-	n := min(len(a.waiting), a.pace.room()-1)
+	n := min(len(a.waiting), a.pace.nextSize()-1)
 	batch := append([]*turn{leader}, a.waiting[:n]...)
 	a.waiting = a.waiting[n:]
 	return batch

@@ -9,7 +9,7 @@ type pace struct {
 	// width is how many batches are written at once, and size how many effects each has at most.
 	width, size int
 	shared      bool
-	// limit bounds the size. A contended batch sets it to half its own size, and each other batch raises it by one.
+	// limit caps the size after conflicts. It drops to half of a contended batch, and rises by one with each batch after that.
 	limit int
 	// undone rises with each run of a batch that was undone, and falls with each batch that needed only one.
 	undone int
@@ -35,11 +35,11 @@ func newPace(shared bool) pace {
 	if shared {
 		return pace{width: 1, size: waitingBatch, limit: serverBatch, shared: true}
 	}
-	return pace{width: 1, size: fileBatch, limit: fileBatch}
+	return pace{width: 1, size: fileBatch, limit: serverBatch}
 }
 
-// room is how many effects the next batch may have.
-func (p *pace) room() int { return min(p.size, p.limit) }
+// nextSize is how many effects the next batch may have.
+func (p *pace) nextSize() int { return min(p.size, p.limit) }
 
 // learn sets the pace by a batch that has ended.
 func (p *pace) learn(batch []*turn, now time.Time) {
