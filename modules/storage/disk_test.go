@@ -6,15 +6,18 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// smallDisk mounts a file system of so many bytes and returns its root. It takes the right to mount; where everything
-// must be tried a machine without it fails.
+// smallDisk mounts a file system of the given size and returns its root. Without the right to mount, the test is skipped,
+// or fails in CI.
+//
+// The test must not be parallel. A process that another test starts holds all our open files between fork and exec, so
+// a deleted file would free its space at an unknown time.
 func smallDisk(t *testing.T, bytes int, options ...string) string {
 	t.Helper()
+	t.Setenv("TMPDIR", os.TempDir()) // changes nothing, but panics in a parallel test
 	dir := t.TempDir()
 	if err := mount(dir, strings.Join(append(options, "size="+strconv.Itoa(bytes)), ",")); err != nil {
 		if os.Getenv("CI") == "true" {
@@ -22,9 +25,7 @@ func smallDisk(t *testing.T, bytes int, options ...string) string {
 		}
 		t.Skipf("a small disk cannot be mounted: %v", err)
 	}
-	t.Cleanup(func() { // a program that another test starts has our files too, until it is that program
-		require.Eventually(t, func() bool { return unmount(dir) == nil }, 10*time.Second, time.Millisecond)
-	})
+	t.Cleanup(func() { require.NoError(t, unmount(dir)) })
 	return dir
 }
 

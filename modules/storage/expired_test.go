@@ -20,7 +20,6 @@ import (
 func TestFullOfExpiredEvents(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
 	_, log, announce := logOn(t, smallDisk(t, 48<<20))
 	var err error
 	for round := range 3 {
@@ -43,7 +42,6 @@ func TestFullOfExpiredEvents(t *testing.T) {
 // TestReserveOutlastsFreePages has a store use up the free pages of its file at once. They are no room any more, so the reserve stays.
 func TestReserveOutlastsFreePages(t *testing.T) {
 	testenv.SkipIfShort(t)
-	t.Parallel()
 	disk := smallDisk(t, 48<<20)
 	db, log, announce := logOn(t, disk)
 	for range 800 {

@@ -21,7 +21,6 @@ func requireFull(t *testing.T, err error) {
 }
 
 func TestFullDisk(t *testing.T) {
-	t.Parallel()
 	root := smallDisk(t, 8<<20)
 	p := params(filepath.Join(root, "data"))
 	s := newStore(t, p)
@@ -69,7 +68,6 @@ func TestFullDisk(t *testing.T) {
 
 // After a crash nothing can be read before the journal was, which takes a file that may be gone.
 func TestFullDiskAfterACrash(t *testing.T) {
-	t.Parallel()
 	root := smallDisk(t, 8<<20)
 	p := params(filepath.Join(root, "data"))
 	c := startChild(t, "write", p.Dir)
@@ -90,7 +88,6 @@ func TestFullDiskAfterACrash(t *testing.T) {
 
 // Some file systems run out of files and not of space; the database cannot say so.
 func TestDiskWithoutFiles(t *testing.T) {
-	t.Parallel()
 	root := smallDisk(t, 8<<20, "nr_inodes=16")
 	p := params(filepath.Join(root, "data"))
 	s := newStore(t, p)
