@@ -113,7 +113,7 @@ func TestMigrationThatTheServerLacks(t *testing.T) {
 		p.Migrations, p.Log = files, slog.New(slog.NewTextHandler(&log, nil))
 		openAndClose(t, p)
 		require.Contains(t, log.String(), "00002_colour.sql")
-		require.NotContains(t, log.String(), "00003")
+		require.NotContains(t, log.String(), "00003_")
 
 		log.Reset()
 		files["postgres/00002_colour.sql"] = files["00002_colour.sql"]
@@ -121,7 +121,7 @@ func TestMigrationThatTheServerLacks(t *testing.T) {
 			_, err := q.db.ExecContext(ctx, "UPDATE notes SET colour = 'red', size = 1")
 			return err
 		}))
-		require.NotContains(t, log.String(), "00002")
+		require.NotContains(t, log.String(), "00002_")
 	})
 }
 

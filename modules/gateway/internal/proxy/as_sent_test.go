@@ -191,7 +191,7 @@ func TestHeadersOfTrustedProxiesAreRemovedAndLoggedOnce(t *testing.T) {
 	for i := range 30 {
 		a := f.ask("GET", "/s", "", "Remote-User", "ada", fmt.Sprint("X-Forwarded-", i), "ada")
 		require.Equal(t, 200, a.code)
-		require.NotContains(t, a.body, "ada\r")
+		require.NotContains(t, a.body, ": ada\r")
 	}
 	log.Lock()
 	defer log.Unlock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	rpcstatus "google.golang.org/grpc/status"
 
-	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/modulestest/testenv"
@@ -63,15 +61,6 @@ func (f canaryFront) version(name, version string) balance.VersionState {
 
 // pulls sends requests until 2.0.0 is pulled or has had 40, which is over twice what a broken version needs, and reports whether it is pulled.
 func (f canaryFront) pulls(name string, send func()) bool {
-	// An instance gets no requests until the gateway has reached it once, and a guard compares nothing meanwhile.
-	require.Eventually(f.t, func() bool {
-		for _, s := range f.door.Services() {
-			if slices.ContainsFunc(s.Instances, func(i gateway.Instance) bool { return i.Away }) {
-				return false
-			}
-		}
-		return true
-	}, 10*time.Second, time.Millisecond)
 	for range 200 {
 		if v := f.version(name, "2.0.0"); v.Why != "" || v.Requests >= 40 {
 			break
@@ -126,12 +115,12 @@ func TestCanaryPullSurvivesReloadAndRestart(t *testing.T) {
 	})
 	bad, restarted := newUpstream(t, answersWith(500)), newUpstream(t, echo)
 	f := newCanaryFront(t, nil, canaryRoute())
-	f.door.Follow([]registry.Change{leased("api", "a", "1.0.0", good), leased("api", "b", "2.0.0", bad)})
+	f.follow(leased("api", "a", "1.0.0", good), leased("api", "b", "2.0.0", bad))
 	require.True(t, f.pulls("api", func() { f.ask("POST", "/x", "") }))
 
-	f.door.Follow([]registry.Change{{Service: "api", ID: "b"}})
+	f.follow(registry.Change{Service: "api", ID: "b"})
 	require.NotEmpty(t, f.version("api", "2.0.0").Why, "it is listed without an instance")
-	f.door.Follow([]registry.Change{leased("api", "c", "2.0.0", restarted)})
+	f.follow(leased("api", "c", "2.0.0", restarted))
 	f.load(with(canaryRoute(good.URL, restarted.URL), func(r *routes.Route) { r.Weights[1].Weight = 100 }))
 	ill.Store(true)
 	for range 10 {

@@ -20,6 +20,7 @@ import (
 
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/registry"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -155,14 +156,33 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 		f.door.Close()
 	})
 	f.addr, f.server = ln.Addr().String(), server
+	f.awaitProbes()
 	return f
 }
 
 func (f *front) load(all ...routes.Route) routes.Diff {
 	f.t.Helper()
+	defer f.awaitProbes()
+	return f.door.Load(f.table(all...))
+}
+
+func (f *front) follow(changes ...registry.Change) {
+	f.t.Helper()
+	f.door.Follow(changes)
+	f.awaitProbes()
+}
+
+// awaitProbes waits until the gateway has probed each new address. Before that, all requests go to those that answered first.
+func (f *front) awaitProbes() {
+	f.t.Helper()
+	require.Eventually(f.t, f.door.Probed, 10*time.Second, time.Millisecond)
+}
+
+func (f *front) table(all ...routes.Route) *routes.Table {
+	f.t.Helper()
 	table, err := routes.New(all, nil, &routes.Beside{Builtins: []routes.Builtin{{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}}, Handlers: f.handlers})
 	require.NoError(f.t, err)
-	return f.door.Load(table)
+	return table
 }
 
 // to is a route for everybody to upstreams.

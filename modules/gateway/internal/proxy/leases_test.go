@@ -40,8 +40,8 @@ func TestLeasedServices(t *testing.T) {
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "service shop is not available: it has no instance (none is registered under the route's service; see holon registry ls)")
 
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", one), leased("pay", "1", "1.0.0", two),
-		{Service: "user", ID: "n~b", Instance: &registry.Instance{ID: "n~b", Kind: registry.KindModule, Address: "127.0.0.1:1"}}})
+	f.follow(leased("shop", "1", "1.0.0", one), leased("pay", "1", "1.0.0", two),
+		registry.Change{Service: "user", ID: "n~b", Instance: &registry.Instance{ID: "n~b", Kind: registry.KindModule, Address: "127.0.0.1:1"}})
 	for range 4 {
 		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
 	}
@@ -51,22 +51,22 @@ func TestLeasedServices(t *testing.T) {
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "none of its instances is of version ^2")
 
-	f.door.Follow([]registry.Change{leased("shop", "2", "2.0.0", two)})
+	f.follow(leased("shop", "2", "2.0.0", two))
 	require.Equal(t, 200, f.ask("GET", "/next", "").code)
 	require.Equal(t, 1, two.count())
 
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", one, failing)})
+	f.follow(leased("shop", "1", "1.0.0", one, failing))
 	for range 6 {
 		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
 	}
 	require.Equal(t, 4, one.count(), "it fails its checks")
-	f.door.Follow([]registry.Change{{Service: "shop", ID: "2"}})
+	f.follow(registry.Change{Service: "shop", ID: "2"})
 	require.Equal(t, 200, f.ask("GET", "/shop", "").code, "one that fails its checks is better than nobody")
 	require.Equal(t, 5, one.count())
 
 	f.load(toService("shop", "/other", "shop"))
 	require.Equal(t, 200, f.ask("GET", "/other", "").code, "a reload forgets nobody")
-	f.door.Follow([]registry.Change{{Service: "shop", ID: "1"}, {Service: "shop", ID: "1"}, {Service: "none", ID: "1"}})
+	f.follow(registry.Change{Service: "shop", ID: "1"}, registry.Change{Service: "shop", ID: "1"}, registry.Change{Service: "none", ID: "1"})
 	require.Equal(t, 503, f.ask("GET", "/other", "").code)
 }
 
@@ -78,9 +78,9 @@ func TestLeasedWeights(t *testing.T) {
 	f := newFront(t, with(toService("shop", "/shop", "shop"), func(r *routes.Route) {
 		r.Weights = []routes.Weight{{Version: "1.0.0", Weight: 9}, {Version: "1.1.0", Weight: 1}}
 	}))
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", old), leased("shop", "2", "1.1.0", canary), leased("shop", "3", "1.1.0", canary, func(i *registry.Instance) {
+	f.follow(leased("shop", "1", "1.0.0", old), leased("shop", "2", "1.1.0", canary), leased("shop", "3", "1.1.0", canary, func(i *registry.Instance) {
 		i.Address = strings.TrimPrefix(gone.URL, "http://")
-	}), leased("shop", "4", "3.0.0", canary)})
+	}), leased("shop", "4", "3.0.0", canary))
 	for range 200 {
 		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
 	}
@@ -93,7 +93,7 @@ func TestLeasesGoNowhereElse(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	f := newFront(t, toService("shop", "/shop", "shop"))
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", u, func(i *registry.Instance) { i.Address = "0.0.0.0:" + i.Address[strings.LastIndex(i.Address, ":")+1:] })})
+	f.follow(leased("shop", "1", "1.0.0", u, func(i *registry.Instance) { i.Address = "0.0.0.0:" + i.Address[strings.LastIndex(i.Address, ":")+1:] }))
 	got := f.ask("GET", "/shop", "")
 	require.Equal(t, http.StatusServiceUnavailable, got.code)
 	require.Contains(t, got.body, registry.ErrElsewhere.Error())
@@ -113,7 +113,7 @@ func TestOwnPortsAreNoUpstreams(t *testing.T) {
 			return nil
 		}
 	}, toService("leased", "/leased", "shop"), to("fixed", "/fixed", admin), to("shop", "/shop", shop))
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", admin)})
+	f.follow(leased("shop", "1", "1.0.0", admin))
 	for _, path := range []string{"/leased", "/fixed"} {
 		got := f.ask("GET", path, "")
 		require.Equal(t, http.StatusServiceUnavailable, got.code)
@@ -126,6 +126,6 @@ func TestOwnPortsAreNoUpstreams(t *testing.T) {
 func TestUnavailableNamesTheWeights(t *testing.T) {
 	t.Parallel()
 	f := newFront(t, with(toService("shop", "/shop", "shop"), func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "2.0.0", Weight: 1}} }))
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", newUpstream(t, echo))})
+	f.follow(leased("shop", "1", "1.0.0", newUpstream(t, echo)))
 	require.Contains(t, f.ask("GET", "/shop", "").body, "none of its instances is of a version that has a weight")
 }

@@ -88,7 +88,8 @@ func TestInstanceThatFallsSilent(t *testing.T) {
 	t.Parallel()
 	gone, _ := silent(t)
 	good := newUpstream(t, echo)
-	f := newFrontWith(t, func(*proxy.Params) {}, to("s", "/s", gone, good))
+	f := newFront(t)
+	f.door.Load(f.table(to("s", "/s", gone, good)))
 	for range 10 {
 		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
 	}
@@ -104,7 +105,8 @@ func TestNobodyAnswers(t *testing.T) {
 		u, _ := silent(t)
 		all = append(all, u)
 	}
-	f := newFront(t, to("s", "/s", all...))
+	f := newFront(t)
+	f.door.Load(f.table(to("s", "/s", all...)))
 	got := f.ask("GET", "/s", "")
 	require.Equal(t, "service_unavailable", got.problem())
 	require.Contains(t, got.body, "no answer to the attempt to connect")

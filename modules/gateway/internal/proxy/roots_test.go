@@ -30,7 +30,7 @@ func TestAuthoritiesOfOnesOwn(t *testing.T) {
 	})
 	for _, roots := range []*x509.CertPool{own, x509.NewCertPool()} {
 		f := newFrontWith(t, func(p *proxy.Params) { p.Roots = roots }, to("fixed", "/fixed", u), toService("leased", "/leased", "shop"))
-		f.door.Follow([]registry.Change{lease})
+		f.follow(lease)
 		for _, path := range []string{"/fixed", "/leased"} {
 			got := f.ask("GET", path, "")
 			if roots == own {
@@ -59,6 +59,6 @@ func TestSecureInstanceComesLate(t *testing.T) {
 		})})
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
-	f.door.Follow([]registry.Change{leased("shop", "1", "1.0.0", open)})
+	f.follow(leased("shop", "1", "1.0.0", open))
 	require.Equal(t, 200, f.ask("GET", "/shop", "").code)
 }

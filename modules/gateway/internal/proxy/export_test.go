@@ -1,0 +1,15 @@
+package proxy
+
+// Probed reports whether the first probe of every upstream address has succeeded or failed.
+func (d *Door) Probed() bool { return d.fixed.lines.probed() && d.outward.lines.probed() }
+
+func (l *lines) probed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, n := range l.known {
+		if n.away.Load() && !n.told.Load() {
+			return false
+		}
+	}
+	return true
+}
