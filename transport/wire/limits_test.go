@@ -191,9 +191,8 @@ func TestAnswersWaitForAPeerThatDoesNotRead(t *testing.T) {
 	require.GreaterOrEqual(t, replies, 300)
 }
 
-// TestManyCallsLeaveNothing behind: neither memory that is accounted for nor goroutines beyond those that wait.
+// TestManyCallsLeaveNothing checks that finished calls hold no memory. It measures the heap of the process, so it is not parallel.
 func TestManyCallsLeaveNothing(t *testing.T) {
-	t.Parallel()
 	h := start(t, echo)
 	c, s := dial(t, h.addr)
 	burst := func() {
