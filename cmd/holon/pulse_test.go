@@ -74,13 +74,17 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 				"event user→order.customers": 0,
 			}
 			now := node.awaits("not the lines of the load", func(now admin.Pulse) bool {
+				// If the first order overtakes the event about its account, order asks user once. The line of that call stays, idle.
+				lines := slices.DeleteFunc(slices.Clone(now.Lines), func(l admin.PulseLine) bool {
+					return l.Kind == admin.LineCall && module(l.From) == "order" && module(l.To) == "user" && l.PerSecond == 0
+				})
 				requests := 0.0
-				for _, l := range now.Lines {
+				for _, l := range lines {
 					if l.Kind == admin.LineHTTP {
 						requests += l.PerSecond
 					}
 				}
-				for _, l := range now.Lines {
+				for _, l := range lines {
 					to := module(l.To)
 					if l.Kind == admin.LineEvent {
 						to = l.Subscriber
@@ -90,7 +94,7 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 						return false
 					}
 				}
-				return len(now.Lines) == len(want)
+				return len(lines) == len(want)
 			})
 			for _, l := range now.Lines {
 				if l.Kind != admin.LineHTTP {
