@@ -138,6 +138,29 @@ func TestServerThatDies(t *testing.T) {
 	}
 }
 
+// TestServerThatGoesSilent has far more writes wait than can run at once. All are refused, and none waits until its deadline.
+func TestServerThatGoesSilent(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
+	s := openStore(t, onServer(t, link.Address))
+	end := link.Silence()
+	defer end()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	errs := make([]error, 1000)
+	var all sync.WaitGroup
+	for i := range errs {
+		all.Go(func() { errs[i] = s.insert(ctx, fmt.Sprint(i), "") })
+	}
+	all.Wait()
+	for _, err := range errs {
+		require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
+	}
+	end()
+	require.Eventually(t, func() bool { return s.insert(t.Context(), "later", "") == nil }, 20*time.Second, 10*time.Millisecond)
+}
+
 // TestServerThatIsLate is waited for by a node that starts.
 func TestServerThatIsLate(t *testing.T) {
 	testenv.SkipIfShort(t)

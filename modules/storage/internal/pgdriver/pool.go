@@ -29,7 +29,8 @@ type Config struct {
 const (
 	// Without a limit of its own a pool takes one of serverShares of the server's connections, within these bounds.
 	serverShares, leastLimit, mostLimit = 6, 4, 16
-	// takeWait is how long a statement waits for a connection, and silentWait how long when the last try has got no answer.
+	// takeWait is how long a statement waits for a connection. After a try to connect that has got no answer, statements wait only
+	// for the first silentWait of the next try. If each waited that long, those queued behind them would miss their deadlines.
 	takeWait, silentWait = 5 * time.Second, time.Second
 )
 
@@ -63,6 +64,8 @@ type Pool struct {
 	writing int
 	// failure is that of the last try to connect, nil when it went well.
 	failure *ConnectError
+	// dialing is when the current try to connect began, and zero between tries.
+	dialing time.Time
 }
 
 // waiter waits for a connection. It gets nil if the server cannot be reached.
@@ -160,7 +163,9 @@ func (p *Pool) await(ctx context.Context, r *Role) (*conn, error) {
 	case p.failure == nil:
 		wait += p.config.Server.ConnectTimeout // to tell why there is none
 	case errors.Is(p.failure, context.DeadlineExceeded) && !p.config.Private:
-		wait = silentWait
+		if wait = silentWait; !p.dialing.IsZero() {
+			wait -= time.Since(p.dialing)
+		}
 	}
 	p.serve()
 	p.mu.Unlock()

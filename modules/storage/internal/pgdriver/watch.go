@@ -67,6 +67,9 @@ func (p *Pool) keepDialing(ctx context.Context, dials <-chan struct{}) {
 		for _, w := range p.waiting {
 			w.tried = wanted
 		}
+		if wanted {
+			p.dialing = time.Now()
+		}
 		p.mu.Unlock()
 		if !wanted {
 			continue
@@ -98,7 +101,7 @@ func (p *Pool) add(c *conn) {
 	if p.config.Limit == 0 {
 		p.limit = min(max(c.allowed/serverShares, leastLimit), mostLimit)
 	}
-	p.failure, p.open = nil, append(p.open, c)
+	p.failure, p.dialing, p.open = nil, time.Time{}, append(p.open, c)
 	c.retired = len(p.open) > p.limit
 	p.mu.Unlock()
 	p.put(c)
@@ -107,7 +110,7 @@ func (p *Pool) add(c *conn) {
 // fail notes that no connection was opened, and reports whether somebody goes on waiting: for one that the pool has, or for room on the server.
 func (p *Pool) fail(err *ConnectError) (waits bool) {
 	p.mu.Lock()
-	p.failure = err
+	p.failure, p.dialing = err, time.Time{}
 	gone := !err.answers && p.doubts()
 	for _, c := range p.open {
 		c.retired = c.retired || gone
