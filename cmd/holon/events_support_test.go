@@ -108,12 +108,17 @@ func (o *office) open(t *testing.T, config string, args ...string) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	code := make(chan int, 1)
 	go func() {
-		code <- command.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1", "--log-level", "error",
+		code <- command.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1",
 			"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"}, args...),
 			program.Environment{Program: o.program, Out: &output, Err: &output})
 	}()
 	o.stop = sync.OnceValue(func() int { cancel(); return <-code })
-	t.Cleanup(func() { require.Zero(t, o.stop(), "%s", &output) })
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the output of the node:\n%s", &output)
+		}
+		require.Zero(t, o.stop(), "%s", &output)
+	})
 	require.Eventually(t, func() bool {
 		recorded, err := admin.RecordedNodes(o.program, o.dir)
 		var s admin.NodeStatus

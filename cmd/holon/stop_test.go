@@ -73,7 +73,12 @@ func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 	front, back := &office{person: person{t: t}, program: tested}, &office{person: person{t: t}, program: tested}
 	front.open(t, "modules: [gateway, registry, user]")
 	back.open(t, "modules: [order]", "--name", "n2", "--join", front.gossip, "--database", newDatabase(t))
-	id := front.order(1)
+	id := front.register("ada@example.com")
+	require.Eventually(t, func() bool { // on a busy machine, gossip can take longer than a call waits for an instance
+		a, err := front.try("GET", "/orders", "")
+		return err == nil && a.code == http.StatusOK
+	}, 30*time.Second, 10*time.Millisecond, "the gateway does not reach order")
+	front.ask(http.StatusCreated, "POST", "/orders", oneBook)
 	back.settled()
 	require.Len(t, front.exact(id), 1)
 }
