@@ -138,7 +138,7 @@ func TestServerThatDies(t *testing.T) {
 	}
 }
 
-// TestServerThatGoesSilent has far more writes wait than can run at once. All are refused, and none waits until its deadline.
+// TestServerThatGoesSilent checks that 1,000 queued writes are all refused before their deadline, and that writes work again later.
 func TestServerThatGoesSilent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -89,7 +89,7 @@ func TestInstanceThatFallsSilent(t *testing.T) {
 	gone, _ := silent(t)
 	good := newUpstream(t, echo)
 	f := newFront(t)
-	f.door.Load(f.table(to("s", "/s", gone, good)))
+	f.door.Load(f.table(to("s", "/s", gone, good))) // unlike f.load, this does not wait for the probes
 	for range 10 {
 		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
 	}
@@ -106,7 +106,7 @@ func TestNobodyAnswers(t *testing.T) {
 		all = append(all, u)
 	}
 	f := newFront(t)
-	f.door.Load(f.table(to("s", "/s", all...)))
+	f.door.Load(f.table(to("s", "/s", all...))) // unlike f.load, this does not wait for the probes
 	got := f.ask("GET", "/s", "")
 	require.Equal(t, "service_unavailable", got.problem())
 	require.Contains(t, got.body, "no answer to the attempt to connect")

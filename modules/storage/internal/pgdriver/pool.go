@@ -29,8 +29,8 @@ type Config struct {
 const (
 	// Without a limit of its own a pool takes one of serverShares of the server's connections, within these bounds.
 	serverShares, leastLimit, mostLimit = 6, 4, 16
-	// takeWait is how long a statement waits for a connection. After a try to connect that has got no answer, statements wait only
-	// for the first silentWait of the next try. If each waited that long, those queued behind them would miss their deadlines.
+	// takeWait is how long a statement waits for a connection. silentWait replaces it after a connection attempt has timed out, and
+	// counts from the start of the next attempt. If it counted for each statement, queued writes would miss their deadlines.
 	takeWait, silentWait = 5 * time.Second, time.Second
 )
 
@@ -64,7 +64,7 @@ type Pool struct {
 	writing int
 	// failure is that of the last try to connect, nil when it went well.
 	failure *ConnectError
-	// dialing is when the current try to connect began, and zero between tries.
+	// dialing is when the current connection attempt began, and zero between attempts.
 	dialing time.Time
 }
 
