@@ -14,9 +14,6 @@ func Queued(db *DB) int { return len(db.engine.(*file).queue) }
 // QueueLimit is how many may.
 const QueueLimit = queueLimit
 
-// Unname is what happens to a statement before it is prepared.
-var Unname = unname
-
 // CheckUnclean looks for damage in the file of db, of which it is told the size.
 func CheckUnclean(db *DB, ctx context.Context, bytes int64) error {
 	return db.engine.(*file).checkUnclean(ctx, bytes)

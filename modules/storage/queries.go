@@ -5,11 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
 	"sync"
 
+	"holon/modules/storage/internal/sqlscan"
 	"holon/transport/contract"
 )
 
@@ -200,34 +198,7 @@ type unnamed struct{ DBTX }
 
 // PrepareContext prepares the statement.
 func (u unnamed) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	return u.DBTX.PrepareContext(ctx, unname(query))
-}
-
-// parameter also finds the strings, names and comments that a $ in them is no parameter of.
-var parameter = regexp.MustCompile(`\$[0-9]+|'[^']*'|"[^"]*"|--[^\n]*|/\*(?s:.*?)\*/`)
-
-// question finds the parameters of the other form.
-var question = regexp.MustCompile(`\?[0-9]*|'[^']*'|"[^"]*"|--[^\n]*|/\*(?s:.*?)\*/`)
-
-func unname(query string) string {
-	if !strings.Contains(query, "$") {
-		return query
-	}
-	next := 1
-	inOrder := true
-	plain := parameter.ReplaceAllStringFunc(query, func(found string) string {
-		number, isParameter := strings.CutPrefix(found, "$")
-		if !isParameter {
-			return found
-		}
-		inOrder = inOrder && number == strconv.Itoa(next)
-		next++
-		return "?"
-	})
-	if !inOrder {
-		return query
-	}
-	return plain
+	return u.DBTX.PrepareContext(ctx, sqlscan.Unnumbered(query))
 }
 
 // pinned is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool

@@ -3,12 +3,13 @@ package pgdriver
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/modules/storage/internal/sqlscan"
 )
 
 // isScript reports whether SQL without arguments is sent as it is: it may be several statements, or one that is not worth preparing.
@@ -17,13 +18,20 @@ func isScript(text string) bool {
 	return kind == other || kind == begins || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
 }
 
-var (
-	// quotes finds strings, bodies of functions and comments, and goesOn a statement behind the end of a transaction.
-	quotes = regexp.MustCompile(`(?s)'[^']*'|\$\w*\$.*?\$\w*\$|--[^\n]*|/\*.*?\*/`)
-	goesOn = regexp.MustCompile(`(?i)(^|;)\s*(COMMIT|ROLLBACK)(\s+(WORK|TRANSACTION))?\s*;\s*\w`)
+var errGoesOn = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them by themselves")
 
-	errGoesOn = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them by themselves")
-)
+// goesOn reports whether a script has a statement after the end of a transaction.
+func goesOn(text string) bool {
+	first, ends := true, false // whether a token begins its statement, and whether a statement has ended the transaction
+	for _, token := range sqlscan.Tokens(text) {
+		if first && ends && token != ";" {
+			return true
+		}
+		ends = first && sqlscan.IsOneOf(token, "COMMIT", "ROLLBACK") || ends && sqlscan.IsOneOf(token, "WORK", "TRANSACTION", ";")
+		first = token == ";"
+	}
+	return false
+}
 
 // script runs SQL as psql would, and returns the result of its last statement.
 func (s *Session) script(ctx context.Context, text string) (tag pgconn.CommandTag, err error) {
@@ -31,7 +39,7 @@ func (s *Session) script(ctx context.Context, text string) (tag pgconn.CommandTa
 		return tag, s.failed(ctx, err)
 	}
 	s.StopGuessing() // it may be a SAVEPOINT: what follows needs its errors at once
-	if s.conn.pooled && goesOn.MatchString(quotes.ReplaceAllString(text, " ")) {
+	if s.conn.pooled && goesOn(text) {
 		return tag, s.finish(ctx, nil, false, errGoesOn)
 	}
 	framed := s.tx.begin == nil && !s.conn.inTransaction() && !s.owns()

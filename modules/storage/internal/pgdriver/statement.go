@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -15,6 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"holon/modules/storage/internal/sqlscan"
 )
 
 // statement is SQL, and what the server has said of its parameters and columns.
@@ -33,12 +34,7 @@ type statement struct {
 // key tells statements apart: the same text means other tables in another schema.
 type key struct{ schema, text string }
 
-var (
-	lastName atomic.Int64
-	// verb finds the first word of a statement, behind comments.
-	verb   = regexp.MustCompile(`^(?:\s|--.*|/\*(?s:.*?)\*/)*(\w*)`)
-	writes = regexp.MustCompile(`(?i)\b(INSERT|UPDATE|DELETE|MERGE)\b`)
-)
+var lastName atomic.Int64
 
 func newStatement(k key) *statement {
 	return &statement{key: k, name: "holon_" + strconv.FormatInt(lastName.Add(1), 10), kind: kindOf(k.text)}
@@ -63,10 +59,15 @@ var kinds = map[string]kind{
 	"SELECT": selects, "WITH": selects, "INSERT": changes, "UPDATE": changes, "DELETE": changes, "BEGIN": begins, "START": begins,
 }
 
-func kindOf(text string) kind {
-	k := kinds[strings.ToUpper(verb.FindStringSubmatch(text)[1])]
-	if k == selects && writes.MatchString(text) {
-		return mayChange
+func kindOf(text string) (k kind) {
+	for _, token := range sqlscan.Tokens(text) {
+		if k == other { // the first token
+			if k = kinds[strings.ToUpper(token)]; k != selects {
+				break
+			}
+		} else if sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE") {
+			return mayChange
+		}
 	}
 	return k
 }

@@ -1,9 +1,9 @@
 package portable
 
 import (
-	"regexp"
-	"slices"
 	"strings"
+
+	"holon/modules/storage/internal/sqlscan"
 )
 
 // token is a word, a literal or a sign of SQL, and where it stands.
@@ -14,22 +14,16 @@ type token struct {
 
 type tokens []token
 
-var tokenPattern = regexp.MustCompile(`--[^\n]*|/\*(?s:.*?)\*/|'(?:[^']|'')*'|"(?:[^"]|"")*"|[\w$\x{80}-\x{10FFFF}]+|::|\S`)
-
 // scan splits SQL, and leaves out comments.
 func scan(sql string) (all tokens) {
-	for _, at := range tokenPattern.FindAllStringIndex(sql, -1) {
-		if text := sql[at[0]:at[1]]; !strings.HasPrefix(text, "--") && !strings.HasPrefix(text, "/*") {
-			all = append(all, token{text, at[0], at[1]})
-		}
+	for at, text := range sqlscan.Tokens(sql) {
+		all = append(all, token{text, at, at + len(text)})
 	}
 	return all
 }
 
 // is reports whether the token is one of some keywords or signs.
-func (t token) is(words ...string) bool {
-	return slices.ContainsFunc(words, func(word string) bool { return strings.EqualFold(t.text, word) })
-}
+func (t token) is(words ...string) bool { return sqlscan.IsOneOf(t.text, words...) }
 
 // cut returns what follows some words, and whether the tokens begin with them.
 func (ts tokens) cut(words string) (tokens, bool) {

@@ -10,6 +10,7 @@ import (
 
 	sqlite "modernc.org/sqlite/lib"
 
+	"holon/modules/storage/internal/sqlscan"
 	"holon/transport/contract"
 )
 
@@ -88,8 +89,8 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 
 func (c *conn) callOf(text string, named []driver.NamedValue) *call {
 	call := &call{statement: parse(text), args: make([]any, len(named))}
-	if c.handle.postgres && call.questions && len(named) > 0 {
-		call.text = call.numbered()
+	if c.handle.postgres && len(named) > 0 {
+		call.text = sqlscan.Numbered(text)
 	}
 	for i, a := range named {
 		if call.args[i] = a.Value; a.Name != "" {

@@ -1,7 +1,6 @@
 package sqldriver
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,29 +30,12 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestNumbered(t *testing.T) {
-	t.Parallel()
-	st := parse(`SELECT ?, '?''?', "?", $$?$$, ?5, ? -- ?`)
-	require.True(t, st.questions)
-	require.Equal(t, `SELECT $1, '?''?', "?", $$?$$, $5, $6 -- ?`, st.numbered())
-	require.Equal(t, `SELECT 1 LIMIT $1 OFFSET $7`, parse(`SELECT 1 LIMIT?OFFSET?7`).numbered())
-	require.False(t, parse(`SELECT data ? $1`).questions)
-}
-
 func FuzzParse(f *testing.F) {
 	for text := range kinds {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		st, end := parse(text), 0
-		for at, token := range tokens(text) {
-			require.True(t, at >= end && token != "" && strings.HasPrefix(text[at:], token))
-			end = at + len(token)
-		}
-		if !strings.Contains(text, "?") {
-			require.Equal(t, text, st.numbered())
-		}
-		require.Equal(t, st.kind, parse("/* DELETE */ "+text).kind, "a comment changes nothing")
+		require.Equal(t, parse(text).kind, parse("/* DELETE */ "+text).kind, "a comment changes nothing")
 		require.NotEqual(t, reads, parse("DELETE FROM t; "+text).kind)
 	})
 }

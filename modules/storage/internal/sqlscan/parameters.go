@@ -1,0 +1,58 @@
+package sqlscan
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Numbered returns a statement with $1, $2, … for its question marks, as PostgreSQL needs it. A statement that has such a
+// parameter already is returned as it is: there, a question mark is an operator.
+func Numbered(text string) string {
+	if !strings.Contains(text, "?") {
+		return text
+	}
+	out := make([]byte, 0, len(text)+len(text)/4)
+	next, copied := 0, 0
+	for at, token := range Tokens(text) {
+		if isNumbered(token) {
+			return text
+		}
+		if token[0] != '?' {
+			continue
+		}
+		n := next + 1
+		if len(token) > 1 {
+			n, _ = strconv.Atoi(token[1:]) // the server refuses a number that is too large
+		}
+		next = max(next, n) // as SQLite counts
+		out, copied = append(out, text[copied:at]...), at+len(token)
+		if at > 0 && (isWord(text[at-1]) || text[at-1] == '$') { // LIMIT$1 would be one word
+			out = append(out, ' ')
+		}
+		out = strconv.AppendInt(append(out, '$'), int64(n), 10)
+		if copied < len(text) && isWord(text[copied]) {
+			out = append(out, ' ')
+		}
+	}
+	return string(append(out, text[copied:]...))
+}
+
+// Unnumbered returns a statement with question marks for $1, $2, … if these come in that order, each once. Any other statement is
+// returned as it is.
+func Unnumbered(text string) string {
+	var out []byte
+	next, copied := 1, 0
+	for at, token := range Tokens(text) {
+		if !isNumbered(token) {
+			continue
+		}
+		if token[1:] != strconv.Itoa(next) {
+			return text
+		}
+		out = append(append(out, text[copied:at]...), '?')
+		next, copied = next+1, at+len(token)
+	}
+	return string(out) + text[copied:]
+}
+
+func isNumbered(token string) bool { return len(token) > 1 && token[0] == '$' && isDigit(token[1]) }

@@ -1,0 +1,88 @@
+// Package sqlscan splits SQL into tokens, and translates the parameters of a statement between the two engines. It knows the
+// strings, quoted names and comments of SQLite and PostgreSQL, so that nothing in them is taken for a keyword or a parameter.
+package sqlscan
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// IsOneOf reports whether a token is one of the keywords or signs, in any case.
+func IsOneOf(token string, words ...string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return len(word) == len(token) && strings.EqualFold(word, token) })
+}
+
+// Tokens yields the words, parameters, quoted texts and other characters of SQL with their offsets. It leaves out spaces and comments.
+func Tokens(text string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for at := 0; at < len(text); {
+			n, counts := tokenAt(text[at:])
+			if counts && !yield(at, text[at:at+n]) {
+				return
+			}
+			at += n
+		}
+	}
+}
+
+// tokenAt returns the length of the first token, and false for a space or a comment. What is not closed reaches to the end.
+func tokenAt(s string) (n int, counts bool) {
+	through := func(from int, end string) int {
+		if at := strings.Index(s[from:], end); at >= 0 {
+			return from + at + len(end)
+		}
+		return len(s)
+	}
+	while := func(is func(byte) bool) int {
+		n := 1
+		for n < len(s) && is(s[n]) {
+			n++
+		}
+		return n
+	}
+	switch c := s[0]; {
+	case c <= ' ':
+		return 1, false
+	case strings.HasPrefix(s, "--"):
+		return through(2, "\n"), false
+	case strings.HasPrefix(s, "/*"):
+		return through(2, "*/"), false
+	case c == '\'' || c == '"' || c == '`':
+		for n < len(s) && s[n] == c { // a doubled quote does not end the text
+			n = through(n+1, s[:1])
+		}
+		return n, true
+	case strings.HasPrefix(s, "::"):
+		return 2, true
+	case strings.HasPrefix(s, "E'") || strings.HasPrefix(s, "e'"):
+		return escapedAt(s), true
+	case c == '?' || isNumbered(s):
+		return while(isDigit), true
+	case c == '$':
+		if n = while(isWord); n < len(s) && s[n] == '$' {
+			return through(n+1, s[:n+1]), true
+		}
+		return n, true
+	case isWord(c):
+		return while(func(c byte) bool { return isWord(c) || c == '$' }), true
+	}
+	return 1, true
+}
+
+// escapedAt returns the length of a string of the form E'it\'s'.
+func escapedAt(s string) int {
+	for i := 2; i < len(s); i++ {
+		if s[i] == '\\' || strings.HasPrefix(s[i:], "''") {
+			i++
+		} else if s[i] == '\'' {
+			return i + 1
+		}
+	}
+	return len(s)
+}
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+func isWord(c byte) bool {
+	return isDigit(c) || c == '_' || c >= 0x80 || 'a' <= c|0x20 && c|0x20 <= 'z'
+}

@@ -1,0 +1,39 @@
+package storage_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestBindAndSQLReadQuestionMarksAlike on a server, where they must tell parameters from texts and operators.
+func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := openStore(t, onServer(t, postgrestest.Database(t)))
+	for _, c := range []struct {
+		query, want string
+		args        []any
+	}{
+		{`SELECT $$why?$$`, "why?", nil},
+		{`SELECT $a$why?$a$ || E'\'?' || ?`, "why?'?x", []any{"x"}},
+		{`SELECT CAST('{"a":1}'::jsonb ? $1 AS text)`, "true", []any{"a"}},
+		{`SELECT CAST('{"a":1}'::jsonb ? 'a' AS text)`, "true", nil},
+		{`SELECT 'x' LIMIT?`, "x", []any{1}},
+		{`SELECT ?2 || ?1 || ?`, "bac", []any{"a", "b", "c"}},
+	} {
+		var got string
+		assert.NoError(t, s.Read(t.Context(), func(ctx context.Context, q *notes) error {
+			return q.db.QueryRowContext(ctx, c.query, c.args...).Scan(&got)
+		}), c.query)
+		assert.Equal(t, c.want, got, c.query)
+		require.NoError(t, storage.SQL(s.DB).QueryRowContext(t.Context(), c.query, c.args...).Scan(&got), c.query)
+		require.Equal(t, c.want, got, c.query)
+	}
+}
