@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -59,6 +60,8 @@ type logStore struct {
 	counter   timerCounter
 	trimmed   trimmedLog
 	skipper   skipper
+	// finder is for Checkpointed.Unknown.
+	finder Checkpointed
 	// These are also nil for a log in a file.
 	shared      SharedLog
 	polled      PolledLog
@@ -75,6 +78,7 @@ func adaptLog(log Log, m *missing) logStore {
 		counter:   optional[timerCounter](log, nil, nil),
 		trimmed:   optional[trimmedLog](log, nil, nil),
 		skipper:   optional[skipper](log, nil, nil),
+		finder:    withCheckpoints(log),
 
 		shared:      ifShared[SharedLog](log),
 		checkpoints: ifShared[Checkpointed](log),
@@ -92,8 +96,9 @@ type inboxStore struct {
 	compared ComparedInbox
 	jobs     JobInbox
 	named    SharedInbox
-	// lister is for Checkpointed.Handled, which a file answers too. checkpoints is nil for a file.
+	// lister is for Checkpointed.Handled, which every file answers too.
 	lister, checkpoints Checkpointed
+	rewinder            rewinder
 	// shared says that a server keeps the inbox.
 	shared bool
 }
@@ -106,8 +111,9 @@ func adaptInbox(inbox Inbox, m *missing) inboxStore {
 		jobs:     optional[JobInbox](inbox, nil, m, "the check that a job is not prepared twice"),
 		named:    optional[SharedInbox](inbox, nil, nil),
 		lister:   optional[Checkpointed](inbox, nil, nil),
+		rewinder: optional[rewinder](inbox, nil, nil),
 
-		checkpoints: ifShared[Checkpointed](inbox),
+		checkpoints: withCheckpoints(inbox),
 		shared:      ifShared[SharedLog](inbox) != nil,
 	}
 }
@@ -135,6 +141,11 @@ func ifShared[T interface{ Shared() bool }](store any) (none T) {
 		return t
 	}
 	return none
+}
+
+// withCheckpoints returns store if all methods of Checkpointed work on it, and nil if not.
+func withCheckpoints(store any) Checkpointed {
+	return cmp.Or[Checkpointed](optional[rewinder](store, nil, nil), ifShared[Checkpointed](store))
 }
 
 // missing collects the features that an outbox or an intake does without, and the types that are the reason.

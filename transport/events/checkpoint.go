@@ -26,9 +26,19 @@ type Checkpointed interface {
 	Unknown(ctx context.Context, events []string) ([]string, error)
 }
 
-// The names of a subscriber's two checkpoints. They are in one database when a module hears its own events.
-func logCheckpoint(subscriber string) string   { return "log " + subscriber }
-func inboxCheckpoint(subscriber string) string { return "inbox " + subscriber }
+// rewinder is a Checkpointed whose methods also work on a file, and that can prepare an inbox for a correction.
+type rewinder interface {
+	Checkpointed
+	// Rewind marks the receipts of some keys in the gaps with a replay id, so that their events count as missed. It moves the checkpoint
+	// back to the last receipt before them.
+	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
+}
+
+// The names of a subscriber's checkpoints. They are in one database when a module hears its own events. The third has the time of the
+// subscriber's last correction.
+func logCheckpoint(subscriber string) string        { return "log " + subscriber }
+func inboxCheckpoint(subscriber string) string      { return "inbox " + subscriber }
+func correctionCheckpoint(subscriber string) string { return "corrected " + subscriber }
 
 // epoch returns that of the log, "" for a file.
 func (o *Outbox) epoch(ctx context.Context) (string, error) {
@@ -70,7 +80,7 @@ func (l *line) strays(ctx context.Context, side Inquired, after string, found fu
 		case len(r.Handled) == 0:
 			return nil
 		}
-		unknown, err := l.outbox.store.checkpoints.Unknown(ctx, r.Handled)
+		unknown, err := l.outbox.store.finder.Unknown(ctx, r.Handled)
 		if err != nil {
 			return err
 		}

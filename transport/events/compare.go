@@ -19,6 +19,10 @@ import (
 // has handled what the log does not have any more, or a log that holds as delivered what its subscriber has forgotten. So both are
 // compared whenever either has started. Where they differ, what was missed is delivered again, and what never was is forgotten: the
 // subscriber forgets the keys, and hears of each as it is now.
+//
+// Each restore begins a branch of the log's history, and the next restore may bring another branch back. Two branches that have one event
+// in common have all earlier ones in common too. So the comparison begins at the subscriber's checkpoint, and each correction moves that
+// checkpoint back, until the log has the event at the checkpoint.
 
 // ComparedLog is a Log that can be compared with what subscribers have handled.
 type ComparedLog interface {
@@ -60,7 +64,7 @@ type Gap struct {
 type Question struct {
 	// Compared is the run that the log was compared with last: all that the side has handled until now is known to both.
 	Compared string `cbor:"5,keyasint,omitempty"`
-	// Forget are keys to be forgotten.
+	// Forget are keys to be forgotten, because of their receipts in the gaps.
 	Forget []string `cbor:"1,keyasint,omitempty"`
 	// Unhear are keys whose receipts in the gaps are to be removed.
 	Unhear []string `cbor:"2,keyasint,omitempty"`
@@ -76,7 +80,7 @@ type Question struct {
 type Reply struct {
 	// Run is the side's present run, "" for a subscriber that cannot be compared.
 	Run string `cbor:"1,keyasint,omitempty"`
-	// Known is the newest event that had been handled when the run began, or when a log was compared with the side last.
+	// Known is where a comparison begins: up to this id, the side has handled the events of the log that it was compared with last.
 	Known string `cbor:"2,keyasint,omitempty"`
 	// Keys were heard of in the gaps. There may be more.
 	Keys []string `cbor:"4,keyasint,omitempty"`
@@ -102,6 +106,7 @@ func (o *Outbox) Presents(p Present) { o.present = p }
 
 const (
 	// asIs begins the replay id of messages that tell how things are. Their receipts name no key, or they would be found in gaps.
+	// The inbox does not count a receipt with such a replay id as proof that its event was handled.
 	asIs = "as-is-"
 	// comparePage is how many keys or events are compared at once, compareRead how many deliveries are read for it: each read looks at
 	// all that are open.
@@ -110,6 +115,9 @@ const (
 	// askTimeout bounds a question and its answer. A subscriber's side may have to look through all it has.
 	askTimeout = time.Minute
 )
+
+// newID returns the id of a run or a replay. NewV7 fails only if crypto/rand does, and that never returns an error.
+func newID() string { return uuid.Must(uuid.NewV7()).String() }
 
 // compare compares the log with the subscriber's side, unless that is away or has been compared since either may have gone back. hands are
 // those at work on the line; none of them is while keys are corrected.
@@ -167,10 +175,19 @@ func (l *line) correct(ctx context.Context, log ComparedLog, side Inquired, is R
 		if err != nil {
 			return err
 		}
-		if err := l.strays(ctx, side, after, takeBack); err != nil {
+		from = min(from, after)
+	}
+	for l.outbox.store.finder != nil && is.Lists {
+		if err := l.strays(ctx, side, from, takeBack); err != nil {
 			return err
 		}
-		from = min(from, after)
+		if is, err = side.Ask(ctx, l.name, Question{}); err != nil {
+			return err
+		}
+		if is.Known >= from {
+			break
+		}
+		from = is.Known // a correction has moved the checkpoint back
 	}
 	if keys > 0 {
 		l.outbox.log.WarnContext(ctx, "corrected a subscriber that had handled events which this data does not have: one of them was restored from a backup",
@@ -200,7 +217,7 @@ func (l *line) takeBack(ctx context.Context, gaps []Gap, side Inquired, hands *s
 				l.name, l.outbox.module, heard.Keys[0])
 		}
 		hands.Wait()
-		if _, err := side.Ask(ctx, l.name, Question{Forget: heard.Keys}); err != nil {
+		if _, err := side.Ask(ctx, l.name, Question{Gaps: gaps, Forget: heard.Keys}); err != nil {
 			return n, err
 		}
 		if err := l.tell(ctx, gaps[0].After, heard.Keys); err != nil {
@@ -235,11 +252,7 @@ func (l *line) tell(ctx context.Context, event string, keys []string) error {
 			if e.ID == "" {
 				e.ID = uuid.Nil.String()
 			}
-			replay, err := uuid.NewV7()
-			if err != nil {
-				return fmt.Errorf("make a replay id: %w", err)
-			}
-			messages[i] = l.message(ctx, &e, asIs+replay.String())
+			messages[i] = l.message(ctx, &e, asIs+newID())
 		}
 		failures, err := l.publish(ctx, messages)
 		refused = append(append(refused, failures...), err)
@@ -257,18 +270,14 @@ func (l *line) makeUp(ctx context.Context, log ComparedLog, side Inquired, from 
 		return err
 	}
 	// Its data is an older one. Events are not handled in the order of their ids, so all that is kept is looked through.
-	replay, err := uuid.NewV7()
-	if err != nil {
-		return fmt.Errorf("make a replay id: %w", err)
-	}
-	n := 0
+	replay, n := newID(), 0
 	for after, more := "", true; more; {
 		page, last, err := l.missed(ctx, log, side, after)
 		if err != nil {
 			return err
 		}
 		if len(page) > 0 {
-			if err := log.Again(ctx, l.name, replay.String(), page, l.outbox.deliver); err != nil {
+			if err := log.Again(ctx, l.name, replay, page, l.outbox.deliver); err != nil {
 				return err
 			}
 		}

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"holon/transport/contract"
 )
 
@@ -44,15 +42,13 @@ func checkForget(s contract.Subscriber, has bool) error {
 // asked answers questions for a subscriber.
 type asked struct {
 	subscriber string
-	inbox      ComparedInbox
+	inbox      inboxStore
 	forget     func(context.Context, []string) error
-	// run is Reply's. On a server it names the store, and the epoch is added to it.
+	// run is Reply's. On a server it names the store. The epoch and the time of the last correction are added to it.
 	run string
-	// lister and checkpoints are those of inboxStore.
-	lister, checkpoints Checkpointed
 
 	mu sync.Mutex
-	// known is Reply's, for an inbox in a file.
+	// known is Reply's, for an inbox without checkpoints.
 	known string
 }
 
@@ -62,11 +58,7 @@ func (h *handling) newAsked(ctx context.Context) (*asked, error) {
 	if h.forget == nil || inbox.compared == nil {
 		return nil, nil
 	}
-	run, err := uuid.NewV7()
-	if err != nil {
-		return nil, fmt.Errorf("make the id of a run: %w", err)
-	}
-	a := &asked{subscriber: h.subscriber.Name, inbox: inbox.compared, forget: h.forget, run: run.String(), lister: inbox.lister, checkpoints: inbox.checkpoints}
+	a := &asked{subscriber: h.subscriber.Name, inbox: inbox, forget: h.forget, run: newID()}
 	if inbox.named != nil && inbox.named.Store() != "" {
 		a.run = inbox.named.Store()
 	}
@@ -75,12 +67,12 @@ func (h *handling) newAsked(ctx context.Context) (*asked, error) {
 
 // noteKnown notes the newest event that was handled, as Reply.Known. epoch is as for SetCheckpoint.
 func (a *asked) noteKnown(ctx context.Context, epoch string) error {
-	latest, err := a.inbox.Latest(ctx, a.subscriber)
+	latest, err := a.inbox.compared.Latest(ctx, a.subscriber)
 	switch {
 	case err != nil:
 		return err
-	case a.checkpoints != nil:
-		return a.checkpoints.SetCheckpoint(ctx, inboxCheckpoint(a.subscriber), latest, epoch)
+	case a.inbox.checkpoints != nil:
+		return a.inbox.checkpoints.SetCheckpoint(ctx, inboxCheckpoint(a.subscriber), latest, epoch)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -89,54 +81,76 @@ func (a *asked) noteKnown(ctx context.Context, epoch string) error {
 }
 
 // state answers what is told in reply to every question.
-func (a *asked) state(ctx context.Context, compared string) (r Reply, err error) {
-	r.Run, r.Shared, r.Lists = a.run, a.checkpoints != nil, a.lister != nil
-	epoch := ""
-	if r.Shared {
-		if epoch, err = a.checkpoints.Epoch(ctx); err != nil {
-			return r, err
+func (a *asked) state(ctx context.Context, compared string) (r Reply, epoch string, err error) {
+	checkpoints := a.inbox.checkpoints
+	r.Run, r.Shared, r.Lists = a.run, a.inbox.shared, a.inbox.lister != nil
+	if checkpoints != nil {
+		if epoch, err = checkpoints.Epoch(ctx); err != nil {
+			return r, "", err
 		}
-		r.Run += "/" + epoch
+		corrected, err := checkpoints.Checkpoint(ctx, correctionCheckpoint(a.subscriber))
+		if err != nil {
+			return r, "", err
+		}
+		r.Run += "/" + epoch + "/" + corrected
 	}
 	if compared == r.Run {
 		if err := a.noteKnown(ctx, epoch); err != nil {
-			return r, err
+			return r, "", err
 		}
 	}
-	if r.Shared {
-		r.Known, err = a.checkpoints.Checkpoint(ctx, inboxCheckpoint(a.subscriber))
-		return r, err
+	if checkpoints != nil {
+		r.Known, err = checkpoints.Checkpoint(ctx, inboxCheckpoint(a.subscriber))
+		return r, epoch, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r.Known = a.known
-	return r, nil
+	return r, "", nil
 }
 
-func (a *asked) answer(ctx context.Context, q Question) (r Reply, err error) {
-	if r, err = a.state(ctx, q.Compared); err != nil {
+// rewind records that the subscriber is about to forget keys, because the log that asks may stop at any step and another may take its place.
+// It also changes the run, so that a log which is running elsewhere compares again.
+func (a *asked) rewind(ctx context.Context, q Question, epoch string) error {
+	inbox := a.inbox.rewinder
+	if inbox == nil {
+		return nil
+	}
+	id := newID()
+	if err := inbox.SetCheckpoint(ctx, correctionCheckpoint(a.subscriber), id, epoch); err != nil {
+		return err
+	}
+	return inbox.Rewind(ctx, a.subscriber, inboxCheckpoint(a.subscriber), asIs+id, q.Gaps, q.Forget)
+}
+
+func (a *asked) answer(ctx context.Context, q Question) (Reply, error) {
+	r, epoch, err := a.state(ctx, q.Compared)
+	if err != nil {
 		return r, err
 	}
 	if r.Lists && q.HandledAfter != nil {
-		if r.Handled, err = a.lister.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
+		if r.Handled, err = a.inbox.lister.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
 			return r, err
 		}
 	}
 	if len(q.Forget) > 0 {
-		if err := a.forget(ctx, q.Forget); err != nil {
+		if err = a.rewind(ctx, q, epoch); err == nil {
+			err = a.forget(ctx, q.Forget)
+		}
+		if err != nil {
 			return r, fmt.Errorf("have %s forget: %w", a.subscriber, err)
 		}
 	}
 	if len(q.Unhear) > 0 {
-		return r, a.inbox.Unhear(ctx, a.subscriber, q.Gaps, q.Unhear)
+		return r, a.inbox.compared.Unhear(ctx, a.subscriber, q.Gaps, q.Unhear)
 	}
 	if len(q.Gaps) > 0 {
-		if r.Keys, err = a.inbox.Heard(ctx, a.subscriber, q.Gaps, comparePage); err != nil {
+		if r.Keys, err = a.inbox.compared.Heard(ctx, a.subscriber, q.Gaps, comparePage); err != nil {
 			return r, err
 		}
 	}
 	if len(q.Events) > 0 {
-		if r.Missed, err = a.inbox.Missed(ctx, a.subscriber, q.Events); err != nil {
+		if r.Missed, err = a.inbox.compared.Missed(ctx, a.subscriber, q.Events); err != nil {
 			return r, err
 		}
 	}

@@ -16,18 +16,32 @@ const (
 		(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 	selectEpoch = `SELECT ` + epochNow
 
-	selectCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`
-	upsertCheckpoint = `INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', ` + epochNow + `)
+	// A file keeps its checkpoints in caught_up, which every release has. Their names have a space, so no subscriber has such a name.
+	selectCheckpoint = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
+	upsertCheckpoint = upsertCaughtUp + ` WHERE $3 <> '' AND caught_up.event <> excluded.event`
+	// rewindCheckpoint moves checkpoint $4 to the last receipt before a gap, if the gap has receipts.
+	rewindCheckpoint = `UPDATE caught_up
+		SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+		WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`
+	voidReceipts = `UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
+
+	selectSharedCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`
+	upsertSharedCheckpoint = `INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', ` + epochNow + `)
 		ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`
 
 	selectHandled = `SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`
-	selectUnknown = `SELECT value FROM json_array_elements_text($1::json) AS value
-		WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT FROM events WHERE id = value)`
+	selectUnknown = `SELECT value FROM json_each($1)
+		WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`
 )
 
-// Epoch names the time during which the data on the server has not gone back. It is for a shared log only, as are Checkpoint,
-// SetCheckpoint and Unknown.
+// fileOverlap is how far before a checkpoint the comparison begins in a file. Its events are handled almost in the order of their ids.
+const fileOverlap = 10 * time.Second
+
+// Epoch names the time during which the data has not gone back. A file cannot go back while it is open.
 func (l *Log) Epoch(ctx context.Context) (epoch string, err error) {
+	if !l.shared {
+		return "file", nil
+	}
 	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
 		return q.selectEpoch.QueryRowContext(ctx).Scan(&epoch)
 	})
@@ -47,6 +61,9 @@ func (l *Log) Checkpoint(ctx context.Context, name string) (after string, err er
 	}
 	var at sequence
 	_ = at.after(after) // without an event it stays at the beginning of time
+	if !l.shared {
+		return bound(time.UnixMilli(at.ms).Add(-fileOverlap)), nil
+	}
 	return bound(time.UnixMilli(at.ms).Add(-lateEvents)), nil
 }
 
@@ -65,6 +82,27 @@ func (l *Log) SetCheckpoint(ctx context.Context, name, event, epoch string) erro
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
 	l.checkpoints.Store(name, mark)
+	return nil
+}
+
+// Rewind is called before a subscriber forgets keys. It marks their receipts in the gaps with a replay id that Missed does not count, and
+// moves the checkpoint back to the last receipt before them.
+func (l *Log) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
+	defer l.checkpoints.Delete(checkpoint)
+	err := l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+		for _, g := range gaps {
+			if _, err := q.rewindCheckpoint.ExecContext(ctx, g.After, g.Before, subscriber, checkpoint); err != nil {
+				return err
+			}
+			if _, err := q.voidReceipts.ExecContext(ctx, g.After, g.Before, subscriber, list(keys), replay); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("mark the receipts of keys that %s forgets: %w", subscriber, err)
+	}
 	return nil
 }
 

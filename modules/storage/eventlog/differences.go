@@ -23,10 +23,13 @@ const (
 		AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
 		AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`
 
-	selectLatest = `SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 ORDER BY event DESC LIMIT 1), '')`
+	// wasHandled leaves out the receipts of a correction. They have the id of an event whose effect the subscriber may lack.
+	wasHandled   = `replay NOT LIKE 'as-is-%'`
+	selectLatest = `SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + wasHandled + ` ORDER BY event DESC LIMIT 1), '')`
 	selectHeard  = `SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`
 	deleteHeard  = `DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
-	selectMissed = `SELECT value FROM json_each($1) WHERE value NOT IN (SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2)`
+	selectMissed = `SELECT value FROM json_each($1) WHERE value NOT IN (
+		SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND ` + wasHandled + `)`
 )
 
 // maxGaps is how many gaps are told: the newest ones.

@@ -29,10 +29,11 @@ type Log struct {
 	ids      sequence
 	last     int64 // id of a delivery
 
-	// Of a shared log: its horizon as of the last heartbeat, where a count begins, and the checkpoints that this node has set last, by
-	// name, each as its event and epoch.
-	horizon     horizon
-	counted     countFloor
+	// Of a shared log: its horizon as of the last heartbeat, and where a count begins.
+	horizon horizon
+	counted countFloor
+
+	// checkpoints are those that this node has set last, by name, each as its event and epoch.
 	checkpoints sync.Map
 
 	// opened is the last event that the file had when it was opened.

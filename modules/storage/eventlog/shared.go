@@ -56,8 +56,7 @@ func sharedStatements(q *statements) map[string]**sql.Stmt {
 	return map[string]**sql.Stmt{
 		appendShared: &q.appendShared, selectNextDelivery: &q.selectNextDelivery, selectMine: &q.selectMine, selectNext: &q.selectNext,
 		enlist: &q.enlist, selectLastID: &q.selectLastID, selectPoll: &q.selectPoll, updateChanges: &q.updateChanges,
-		selectEpoch: &q.selectEpoch, selectCheckpoint: &q.selectCheckpoint, upsertCheckpoint: &q.upsertCheckpoint, selectUnknown: &q.selectUnknown,
-		upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim, insertReceipts: &q.insertReceipts,
+		selectEpoch: &q.selectEpoch, upsertClaim: &q.upsertClaim, deleteClaim: &q.deleteClaim, insertReceipts: &q.insertReceipts,
 		selectFirstCounted: &q.selectFirstCounted, countShared: &q.countShared,
 		limitLockWait: &q.limitLockWait, lockDeliveries: &q.lockDeliveries, updateOrder: &q.updateOrder,
 	}
@@ -85,6 +84,10 @@ var serverTexts = map[string]string{
 		coalesce((SELECT max(id) FROM deliveries), 0)`,
 	insertEvent:    strings.Replace(insertEvent, "x''", "''::bytea", 1),
 	insertDelivery: insertSharedDelivery,
+
+	selectCheckpoint: selectSharedCheckpoint,
+	upsertCheckpoint: upsertSharedCheckpoint,
+	rewindCheckpoint: strings.NewReplacer("caught_up", "holon_checkpoints", "subscriber = $4", "name = $4").Replace(rewindCheckpoint),
 	// A join could read all events for a few.
 	selectEvents: `SELECT e.* FROM json_each($1), LATERAL (
 		SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events WHERE id = value LIMIT 1) AS e`,

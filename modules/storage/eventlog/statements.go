@@ -35,7 +35,7 @@ type statements struct {
 
 	selectFirstCounted, countShared, limitLockWait, lockDeliveries, updateOrder *sql.Stmt
 
-	selectEpoch, selectCheckpoint, upsertCheckpoint, selectHandled, selectUnknown *sql.Stmt
+	selectEpoch, selectCheckpoint, upsertCheckpoint, rewindCheckpoint, voidReceipts, selectHandled, selectUnknown *sql.Stmt
 
 	selectReceipt, insertReceipts, upsertClaim, deleteClaim *sql.Stmt
 
@@ -90,6 +90,11 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error)
 		selectHeard:         &q.selectHeard,
 		deleteHeard:         &q.deleteHeard,
 		selectMissed:        &q.selectMissed,
+		selectCheckpoint:    &q.selectCheckpoint,
+		upsertCheckpoint:    &q.upsertCheckpoint,
+		rewindCheckpoint:    &q.rewindCheckpoint,
+		voidReceipts:        &q.voidReceipts,
+		selectUnknown:       &q.selectUnknown,
 		selectHandled:       &q.selectHandled,
 		selectOldEvents:     &q.selectOldEvents,
 		deleteEvents:        &q.deleteEvents,
