@@ -76,10 +76,10 @@ var sample = map[string]request{
 // elsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
 // that are for something else are those of TestWhoMayDoWhat. Who is wrong too often is in the tests of the user module, a node that is not
 // ready in TestDrain. A deleted account gets 404 only until the gateway has heard of it: the modules test that. Only gateways of earlier
-// releases answer get-keys with 422.
+// releases answer get-keys with 422, and sign-out with 404.
 var elsewhere = map[string][]int{
 	"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
-	"sign-out": {403}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
+	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
 	"get-keys": {422},
 }
 

@@ -23,7 +23,7 @@ type Sessions interface {
 	ListSessions(ctx context.Context, r ListSessionsRequest) (SessionList, error)
 
 	// EndSessions ends one session of an account or all of them, for the same callers as ListSessions. NotFound "user_not_found"
-	// or "session_not_found".
+	// or "session_not_found", but not when an account ends its current session or all of its own.
 	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
 
 	// IssueSession opens a session without a password, for a module that has identified the user in its own way. The program must
@@ -76,6 +76,9 @@ type EndSessionsRequest struct {
 	ID string `json:"id"`
 	// Session is the ID of the session to end. If it is empty, all sessions end.
 	Session string `json:"session,omitempty"`
+	// Current says that Session comes from a token that the gateway has accepted: see SessionID. Its tokens then end even if the module
+	// does not know the session, as after a restore.
+	Current bool `json:"current,omitempty"`
 }
 
 // EndSessionsReply confirms that the sessions have ended.

@@ -33,10 +33,10 @@ func (r accessRoutes) add(a *web.API) {
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.list)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/current", ID: "sign-out", Summary: "Sign out",
 		About:  "Ends the session of this request's token. For a token without a session, it ends all sessions of the account.",
-		Status: http.StatusNoContent, NeedsToken: true, Yields: true,
-		Codes: []status.Code{status.PermissionDenied, status.StorageFull}}, r.signOut)
+		Status: http.StatusNoContent, NeedsToken: true, Yields: true, Codes: ending}, r.signOut)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/{id}", ID: "end-session", Summary: "End a session",
-		About: owners + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: ending}, r.end)
+		About: owners + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, NeedsToken: true, Yields: true,
+		Codes: ending}, r.end)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions", ID: "end-sessions", Summary: "Sign out everywhere",
 		About: owners + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: ending}, r.endAll)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
@@ -117,12 +117,12 @@ func (r accessRoutes) list(ctx context.Context, in *Whose) (*accountSessionsOut,
 }
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
-	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx))})
-	if err != nil && status.CodeOf(err) != status.NotFound { // else it has ended already
-		return nil, err
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
+	// A user node of an earlier release answers NotFound for a session that it does not know. Its token may still work, so that is no 204.
+	if err == nil || status.CodeOf(err) == status.NotFound {
+		web.ClearTokens(ctx)
 	}
-	web.ClearTokens(ctx)
-	return nil, nil
+	return nil, err
 }
 
 type endSessionIn struct {
@@ -131,7 +131,7 @@ type endSessionIn struct {
 }
 
 func (r accessRoutes) end(ctx context.Context, in *endSessionIn) (*struct{}, error) {
-	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx), Session: in.ID})
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx), Session: in.ID, Current: in.ID == user.SessionID(web.TokenOf(ctx))})
 	return nil, err
 }
 

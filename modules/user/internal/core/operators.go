@@ -44,7 +44,7 @@ func (c *Core) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.E
 		if err != nil {
 			return reply, err
 		}
-		return reply, c.signOut(ctx, u.ID, r.Session)
+		return reply, c.signOut(ctx, user.EndSessionsRequest{ID: u.ID, Session: r.Session})
 	}
 	if r.Email != "" || r.Session != "" {
 		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")

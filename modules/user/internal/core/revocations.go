@@ -21,8 +21,8 @@ const (
 type RevocationRows interface {
 	// LastRevocation returns the highest Seq, 0 for an empty list.
 	LastRevocation(ctx context.Context) (int64, error)
-	// LastRevocationOf returns the last revocation of all sessions of an account.
-	LastRevocationOf(ctx context.Context, userID string) (user.Revocation, error)
+	// LastRevocationOf returns the last revocation of a session, or of all sessions of the account if session is empty.
+	LastRevocationOf(ctx context.Context, userID, session string) (user.Revocation, error)
 	RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error)
 	InsertRevocation(ctx context.Context, r user.Revocation) error
 	// RemoveOldRevocations removes some of those whose Until is before a time.
@@ -53,7 +53,7 @@ func (c *Core) revoke(ctx context.Context, rows Rows, r user.Revocation) error {
 
 // justRevoked reports whether all tokens of an account were revoked within the last second.
 func (c *Core) justRevoked(ctx context.Context, rows Rows, userID string) (bool, error) {
-	last, err := rows.LastRevocationOf(ctx, userID)
+	last, err := rows.LastRevocationOf(ctx, userID, "")
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}

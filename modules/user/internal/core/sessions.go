@@ -157,16 +157,24 @@ func (c *Core) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.EndSessionsReply{}, err
 	}
-	return user.EndSessionsReply{}, c.signOut(ctx, r.ID, r.Session)
+	return user.EndSessionsReply{}, c.signOut(ctx, r)
 }
 
-func (c *Core) signOut(ctx context.Context, userID, session string) error {
+// signOut also ends the caller's tokens if a restore has lost their session or their account: gateways still accept them.
+func (c *Core) signOut(ctx context.Context, r user.EndSessionsRequest) error {
+	userID, hasToken := r.ID, r.Current || contract.PrincipalOf(ctx).Subject == r.ID
 	return failure(c.store.Shrink(ctx, func(ctx context.Context, rows Rows) error {
-		if _, err := rows.Account(ctx, userID); err != nil {
+		if _, err := rows.Account(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
 			return err
 		}
-		if session != "" {
-			s, err := sessionOf(ctx, rows, userID, session)
+		if r.Session != "" {
+			s, err := sessionOf(ctx, rows, userID, r.Session)
+			if errors.Is(err, ErrNotFound) && r.Current {
+				if _, err := rows.LastRevocationOf(ctx, userID, r.Session); !errors.Is(err, ErrNotFound) {
+					return err // a repeat adds nothing to the list
+				}
+				return c.revoke(ctx, rows, user.Revocation{User: userID, Session: r.Session})
+			}
 			if errors.Is(err, ErrNotFound) {
 				return status.New(status.NotFound, "session_not_found", "the account has no such session: it may have ended already")
 			}
@@ -203,9 +211,8 @@ func (c *Core) endSession(ctx context.Context, rows Rows, s Session) error {
 	if err := rows.RemoveSession(ctx, s.ID); err != nil {
 		return err
 	}
-	// The last access token may have expired long ago. The row must stay for a while all the same: a gateway that has read up to it,
-	// and does not find it again, loads the whole list.
-	return c.revoke(ctx, rows, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.stamp())})
+	// After a restore, the session may have a newer access token than TokenUntil says.
+	return c.revoke(ctx, rows, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.stamp().Add(c.settings.TokenTTL))})
 }
 
 // endSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.

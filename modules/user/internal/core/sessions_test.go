@@ -296,6 +296,35 @@ func TestListOfRevocations(t *testing.T) {
 	require.Len(t, append(page.Items, rest.Items...), 2001)
 }
 
+// TestSignOutAfterARestore ends tokens that another store has issued: this one lacks their session, their account or their last refresh.
+func TestSignOutAfterARestore(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	lost := signUp(t, openStore(t)).signIn("ada")
+	end := func(r user.EndSessionsRequest) {
+		t.Helper()
+		_, err := u.EndSessions(self(t, r.ID), r)
+		require.NoError(t, err)
+	}
+	for range 2 {
+		end(user.EndSessionsRequest{ID: "ada", Session: lost.SessionID, Current: true})
+	}
+	require.True(t, u.revoked(lost))
+	require.Len(t, u.revocations(0).Items, 1, "a repeat adds nothing")
+
+	for _, session := range []string{lost.SessionID, ""} {
+		lost.UserID = "unknown" + session
+		end(user.EndSessionsRequest{ID: lost.UserID, Session: session, Current: session != ""})
+		require.True(t, u.revoked(lost))
+	}
+
+	known := u.signIn("bob")
+	u.clock.pass(2 * time.Hour)
+	end(user.EndSessionsRequest{ID: "bob", Session: known.SessionID})
+	list := u.revocations(0).Items
+	require.WithinDuration(t, u.clock.now().Add(time.Hour), list[len(list)-1].Until, time.Second, "a token from a lost refresh lasts so long")
+}
+
 // interrupted is a store that lets something happen before its next write.
 type interrupted struct {
 	core.Store

@@ -18,8 +18,8 @@ func (r *rows) LastRevocation(ctx context.Context) (int64, error) {
 	return seq, err
 }
 
-func (r *rows) LastRevocationOf(ctx context.Context, userID string) (user.Revocation, error) {
-	row, err := r.q.LastRevocationOf(ctx, userID)
+func (r *rows) LastRevocationOf(ctx context.Context, userID, session string) (user.Revocation, error) {
+	row, err := r.q.LastRevocationOf(ctx, db.LastRevocationOfParams{UserID: userID, SessionID: session})
 	return revocation(row), found(err)
 }
 

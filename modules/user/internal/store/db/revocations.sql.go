@@ -46,11 +46,16 @@ func (q *Queries) LastRevocation(ctx context.Context) (int64, error) {
 }
 
 const lastRevocationOf = `-- name: LastRevocationOf :one
-SELECT seq, user_id, session_id, except_session, role, token_until FROM revocations WHERE user_id = $1 AND session_id = '' AND role = '' ORDER BY seq DESC LIMIT 1
+SELECT seq, user_id, session_id, except_session, role, token_until FROM revocations WHERE user_id = $1 AND session_id = $2 AND role = '' ORDER BY seq DESC LIMIT 1
 `
 
-func (q *Queries) LastRevocationOf(ctx context.Context, userID string) (Revocation, error) {
-	row := q.queryRow(ctx, q.lastRevocationOfStmt, lastRevocationOf, userID)
+type LastRevocationOfParams struct {
+	UserID    string
+	SessionID string
+}
+
+func (q *Queries) LastRevocationOf(ctx context.Context, arg LastRevocationOfParams) (Revocation, error) {
+	row := q.queryRow(ctx, q.lastRevocationOfStmt, lastRevocationOf, arg.UserID, arg.SessionID)
 	var i Revocation
 	err := row.Scan(
 		&i.Seq,

@@ -2,7 +2,7 @@
 SELECT seq FROM revocations ORDER BY seq DESC LIMIT 1;
 
 -- name: LastRevocationOf :one
-SELECT * FROM revocations WHERE user_id = $1 AND session_id = '' AND role = '' ORDER BY seq DESC LIMIT 1;
+SELECT * FROM revocations WHERE user_id = $1 AND session_id = $2 AND role = '' ORDER BY seq DESC LIMIT 1;
 
 -- name: RevocationsFrom :many
 SELECT * FROM revocations WHERE seq >= $1 ORDER BY seq LIMIT $2;
