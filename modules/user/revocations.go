@@ -20,7 +20,7 @@ type Revocation struct {
 	Seq int64 `json:"seq"`
 	// User is the account's ID, or "" for all accounts.
 	User string `json:"user,omitempty"`
-	// Session limits the revocation to one session, and Except spares one.
+	// Session limits the revocation to one session, and Except spares one. For a revoked API key, Session is APIKeyPrefix and the key's ID.
 	Session string `json:"session,omitempty"`
 	Except  string `json:"except,omitempty"`
 	// Role, if set, is what the tokens lose. They stay valid.

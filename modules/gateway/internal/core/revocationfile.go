@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 
-	"holon/modules/user"
 	"holon/transport/formats"
 )
 
@@ -17,13 +16,13 @@ import (
 type revocationFile string
 
 // read returns nothing for a file that does not exist. For a damaged one it returns an error and the lines before the damage.
-func (f revocationFile) read() (list []user.Revocation, err error) {
+func (f revocationFile) read() (list []revocation, err error) {
 	raw, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for d := json.NewDecoder(bytes.NewReader(raw)); err == nil; {
-		var v user.Revocation
+		var v revocation
 		if err = d.Decode(&v); err == nil {
 			list = append(list, v)
 		}
@@ -34,7 +33,7 @@ func (f revocationFile) read() (list []user.Revocation, err error) {
 	return list, fmt.Errorf("%s: %w", f, err)
 }
 
-func (f revocationFile) replace(list []user.Revocation) error {
+func (f revocationFile) replace(list []revocation) error {
 	raw, err := lines(list)
 	if err != nil {
 		return err
@@ -43,7 +42,7 @@ func (f revocationFile) replace(list []user.Revocation) error {
 }
 
 // append fails if the file is gone: a list with a gap must not pass for the whole.
-func (f revocationFile) append(list []user.Revocation) error {
+func (f revocationFile) append(list []revocation) error {
 	raw, err := lines(list)
 	if err != nil {
 		return err
@@ -56,7 +55,7 @@ func (f revocationFile) append(list []user.Revocation) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-func lines(list []user.Revocation) ([]byte, error) {
+func lines(list []revocation) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	for _, v := range list {

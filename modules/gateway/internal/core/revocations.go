@@ -106,6 +106,13 @@ func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *origin
 	return r.known.apply(p, o)
 }
 
+// keyRevoked reports whether the list has the API key of a principal. After a restore, the user module may accept such a key.
+func (r *Revocations) keyRevoked(p contract.Principal) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.known.all[target{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
+}
+
 // await waits for the first poll, because tokens may have ended while this gateway was down. It does not wait beyond startGrace for
 // a user module that is away.
 func (r *Revocations) await(ctx context.Context) error {
@@ -167,7 +174,7 @@ func (r *Revocations) run(ctx context.Context) {
 	}
 }
 
-// poll fetches what is new. After a reset the old list holds until the new one is complete.
+// poll fetches what is new. After a reset the old list holds until the new one is complete, and what a restore has lost holds on.
 func (r *Revocations) poll(ctx context.Context) error {
 	var fresh *revoked
 	for more := r.params.List != nil; more; {
@@ -176,18 +183,23 @@ func (r *Revocations) poll(ctx context.Context) error {
 			return err
 		}
 		more = page.More && len(page.Items) > 0
+		items := make([]revocation, len(page.Items))
+		for i, v := range page.Items {
+			items[i].Revocation = v
+		}
 		switch {
 		case page.Reset:
-			fresh = newRevoked(page.Items)
+			fresh = newRevoked(items)
 		case fresh != nil:
-			if fresh.add(page.Items); len(fresh.all) > r.params.Most {
+			if fresh.add(items); len(fresh.all) > r.params.Most {
 				fresh = newRevoked(r.needed(fresh))
 			}
-		case len(page.Items) > 0:
-			r.add(page.Items)
+		case len(items) > 0:
+			r.add(items)
 		}
 	}
 	if fresh != nil {
+		fresh.keepLost(r.known, r.params.Now())
 		r.compact(fresh)
 	}
 	return nil
@@ -206,7 +218,7 @@ func (r *Revocations) ask(ctx context.Context, after int64) (page user.Revocatio
 }
 
 // add puts revocations into effect, and then into the file.
-func (r *Revocations) add(list []user.Revocation) {
+func (r *Revocations) add(list []revocation) {
 	r.mu.Lock()
 	r.known.add(list)
 	r.mu.Unlock()
@@ -218,7 +230,9 @@ func (r *Revocations) add(list []user.Revocation) {
 // compact puts what is still needed of a list into effect, and rewrites the file.
 func (r *Revocations) compact(all *revoked) {
 	list := r.needed(all)
-	r.replace(newRevoked(list))
+	known := newRevoked(list)
+	known.last = all.last // its entry may have been merged into a lost one
+	r.replace(known)
 	r.room = min(max(compactAt, len(list)), r.params.Most-len(list))
 	err := r.file.replace(list)
 	if err != nil && !r.failing {
@@ -228,7 +242,7 @@ func (r *Revocations) compact(all *revoked) {
 }
 
 // needed leaves a tenth of the room free, so that a full list is not compacted at every poll.
-func (r *Revocations) needed(all *revoked) []user.Revocation {
+func (r *Revocations) needed(all *revoked) []revocation {
 	list, merged := all.needed(r.params.Now(), r.params.Most*9/10)
 	if merged > 0 {
 		r.params.Log.Warn("too many revocations: the oldest access tokens must be refreshed early", "limit", r.params.Most, "merged", merged)

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -94,8 +95,10 @@ func (g *revoking) restart() {
 	r := core.NewRevocations(core.RevocationsParams{List: g.list, Keys: keys, Path: g.file(), Most: g.most, Log: discard, Now: time.Now})
 	require.NoError(g.t, keys.Start(g.t.Context()))
 	require.NoError(g.t, r.Start(g.t.Context()))
-	g.gate = core.New(core.Params{Keys: keys, Revocations: r, Remembered: 100, Now: time.Now})
-	g.stop = sync.OnceFunc(func() { r.Stop(); keys.Stop() })
+	programs := core.NewPrograms(core.ProgramsParams{Users: newDesk(1, 2), Remembered: 100, Log: discard, Now: time.Now})
+	require.NoError(g.t, programs.Start(g.t.Context()))
+	g.gate = core.New(core.Params{Keys: keys, Revocations: r, Programs: programs, Remembered: 100, Now: time.Now})
+	g.stop = sync.OnceFunc(func() { programs.Stop(); r.Stop(); keys.Stop() })
 }
 
 func (g *revoking) userGoesAway() {
@@ -303,6 +306,119 @@ func TestRevocationsAfterARestore(t *testing.T) {
 		g.restart()
 		g.accepts(ada)
 		g.refuses(bob)
+	})
+}
+
+// newSessionID returns a UUIDv7 of the test's clock, and lets some time pass.
+func newSessionID() string {
+	ms := time.Now().UnixMilli()
+	pass(10 * time.Millisecond)
+	return fmt.Sprintf("%08x-%04x-7000-8000-000000000000", ms>>16, ms&0xffff)
+}
+
+// restore takes the user module's list back to its first entries, and lets the gateway notice.
+func (g *revoking) restore(entries int) {
+	g.change(func() { g.all = g.all[:entries] })
+	polls()
+}
+
+func TestLostRevocationsHold(t *testing.T) {
+	for name, backup := range map[string]int{"the backup has none": 0, "the backup has one": 1} {
+		t.Run(name, func(t *testing.T) {
+			withRevocations(t, func(t *testing.T, g *revoking) {
+				roles := func(token string) []string {
+					p, err := g.gate.Authenticate(t.Context(), token)
+					require.NoError(t, err)
+					return p.Roles
+				}
+				g.add(user.Revocation{User: "eve"})
+				phone, laptop, bob, bobKept, carl := newSessionID(), newSessionID(), newSessionID(), newSessionID(), newSessionID()
+				signedOut, demoted := g.token("ada", phone), g.token("carl", carl, "admin")
+				g.add(user.Revocation{User: "ada", Session: phone, Until: time.Now().Add(time.Hour)})
+				g.add(user.Revocation{User: "carl", Role: "admin"})
+				g.add(user.Revocation{User: "user1", Session: user.APIKeyPrefix + keyID(1)})
+				g.add(user.Revocation{User: "bob", Except: bobKept})
+				bobNext := newSessionID()
+				polls()
+				g.restore(backup)
+				g.refuses(signedOut)
+				require.Empty(t, roles(demoted))
+
+				// Each token here is a new one, from a refresh or a sign-in.
+				holds := func() {
+					t.Helper()
+					g.refuses(g.token("ada", phone), g.token("bob", bob))
+					g.accepts(g.token("ada", laptop), g.token("bob", bobKept), g.token("bob", bobNext), g.token("bob", newSessionID()), apiKey(2))
+					require.Empty(t, roles(g.token("carl", carl, "admin")))
+					require.NotEmpty(t, roles(g.token("carl", newSessionID(), "admin")))
+					_, err := g.gate.Authenticate(t.Context(), apiKey(1))
+					require.Equal(t, "invalid_api_key", status.From(err).Name())
+				}
+				holds()
+				g.add(user.Revocation{User: "eve"}) // new tokens now have a higher rev than the lost revocations
+				polls()
+				holds()
+				g.restore(backup)
+				holds()
+				g.stop()
+				pass(29 * 24 * time.Hour)
+				g.restart()
+				g.add(user.Revocation{User: "eve"}) // the first one after a start compacts the list
+				polls()
+				holds()
+			})
+		})
+	}
+}
+
+func TestLostRevocationOfAClockThatWasAhead(t *testing.T) {
+	withRevocations(t, func(_ *testing.T, g *revoking) {
+		old := newSessionID()
+		g.add(user.Revocation{Seq: time.Now().AddDate(1, 0, 0).UnixMicro()})
+		polls()
+		g.restore(0)
+		g.refuses(g.token("ada", old))
+		g.accepts(g.token("ada", newSessionID()))
+	})
+}
+
+// TestExpiredRevocationIsNotLost has the user module remove the gateway's last entry because of its age.
+func TestExpiredRevocationIsNotLost(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		session := newSessionID()
+		g.add(user.Revocation{User: "ada", Role: "admin", Until: time.Now()})
+		pass(time.Minute)
+		g.restore(0)
+		p, err := g.gate.Authenticate(t.Context(), g.token("ada", session, "admin"))
+		require.NoError(t, err)
+		require.True(t, p.Admin(), "the role was given again")
+	})
+}
+
+func TestLostRevocationsAreBounded(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		g.most = 20
+		g.restart()
+		for i := range 600 { // more than one page
+			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i)})
+		}
+		idle := newSessionID()
+		var ended []string
+		for range 3 {
+			for range 30 {
+				session := newSessionID()
+				ended = append(ended, g.token("ada", session))
+				g.add(user.Revocation{User: "ada", Session: session})
+			}
+			polls()
+			g.restore(600)
+			polls()
+			g.refuses(ended...)
+			g.accepts(g.token("bob", idle), g.token("ada", newSessionID()))
+			raw, err := os.ReadFile(g.file())
+			require.NoError(t, err)
+			require.LessOrEqual(t, strings.Count(string(raw), "\n"), g.most)
+		}
 	})
 }
 

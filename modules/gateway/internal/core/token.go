@@ -63,6 +63,9 @@ func (g *Gatekeeper) Authenticate(ctx context.Context, token string) (contract.P
 	}
 	if strings.HasPrefix(token, user.APIKeyPrefix) && g.programs != nil {
 		p, err := g.programs.Authenticate(ctx, token)
+		if err == nil && g.revocations != nil && g.revocations.keyRevoked(p) {
+			p, err = contract.Principal{}, errNoKey
+		}
 		return p, refusedKey(err, token)
 	}
 	digest := digestOf(token)

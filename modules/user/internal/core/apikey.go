@@ -9,6 +9,9 @@ import (
 	"holon/transport/status"
 )
 
+// keyRevocationTTL is how long gateways remember a revoked API key, in case a restore brings it back.
+const keyRevocationTTL = 30 * 24 * time.Hour
+
 // APIKey is what the module keeps of a program's key: of its text the SHA-256.
 type APIKey struct {
 	ID, Owner, Name string
@@ -50,7 +53,8 @@ func (c *Core) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (us
 		if k, err = rows.APIKey(ctx, r.ID); err != nil {
 			return err
 		}
-		return rows.RemoveAPIKey(ctx, k.ID)
+		return errors.Join(rows.RemoveAPIKey(ctx, k.ID),
+			c.revoke(ctx, rows, user.Revocation{User: k.Owner, Session: user.APIKeyPrefix + k.ID, Until: c.stamp().Add(keyRevocationTTL)}))
 	})
 	if errors.Is(err, ErrNotFound) {
 		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").
