@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -83,5 +84,76 @@ func TestOperatorEndsAccess(t *testing.T) {
 	require.Regexp(t, `user set-password.*ada@example.com`, log)
 	for _, secret := range []string{"battery", "correct horse", "list_revocations"} {
 		require.NotContains(t, log, secret)
+	}
+}
+
+// TestAccessAfterARestore restores user while the gateway runs on another node, and then types what the restore has printed.
+func TestAccessAfterARestore(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	edge := start(t, dir, "--name", "edge", "-m", "gateway")
+	flags := []string{"--name", "users", "-m", "user", "--join", edge.GossipAddr()}
+	users := start(t, dir, flags...)
+	const sessions = "/sessions"
+	with := func(token string) *person { return &person{t: t, url: edge.URL, token: token} }
+	await := func(code int, token, path string) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			a, err := with(token).try("GET", path, "")
+			return err == nil && a.code == code
+		}, 30*time.Second, 20*time.Millisecond, "GET %s never answers %d", path, code)
+	}
+	signIn := func() answer {
+		return with("").ask(201, "POST", sessions, `{"email":"ada@example.com","password":"correct horse"}`)
+	}
+	await(200, "", "/.well-known/jwks.json")
+	ada := with("")
+	profile := "/users/" + ada.register("ada@example.com")
+	with("").register("bob@example.com")
+	verbIn(t, dir, exit.OK, "user", "promote", "ada@example.com")
+	admin, phone := signIn().field(t, "access_token"), signIn()
+	newKey := func(name string) string {
+		return apiKeys.FindString(verbIn(t, dir, exit.OK, "apikey", "create", "--owner", "ada@example.com", "--name", name, "--scope", "*"))
+	}
+	revoked, other := newKey("revoked"), newKey("other")
+	verbIn(t, dir, exit.OK, "backup", "--node", "users", "--to", backup)
+
+	unknown := signIn().field(t, "access_token")
+	verbIn(t, dir, exit.OK, "apikey", "revoke", revoked)
+	verbIn(t, dir, exit.OK, "user", "demote", "ada@example.com")
+	with(phone.field(t, "access_token")).ask(204, "DELETE", "/sessions/current", "")
+	await(401, phone.field(t, "access_token"), sessions)
+
+	users.Stop()
+	printed := verbIn(t, dir, exit.OK, "restore", "--from", backup, "--replace")
+	start(t, dir, flags...)
+	await(200, unknown, sessions)
+	with(unknown).ask(204, "DELETE", "/sessions/current", "")
+	await(401, unknown, sessions) // so the gateway has the restored list too
+
+	refreshed := with("").ask(200, "POST", "/sessions/refresh", `{"refresh_token":"`+phone.field(t, "refresh_token")+`"}`)
+	for _, token := range []string{phone.field(t, "access_token"), refreshed.field(t, "access_token"), revoked} {
+		with(token).ask(401, "GET", profile, "")
+	}
+	with(admin).ask(403, "GET", "/users", "")
+	for _, token := range []string{ada.token, other} {
+		with(token).ask(200, "GET", profile, "")
+	}
+
+	var said []string
+	for _, line := range regexp.MustCompile(`(?m)^  holon ((?:user|apikey) .*)$`).FindAllStringSubmatch(printed, -1) {
+		said = append(said, holon(t, strings.Fields(line[1])...))
+	}
+	require.Len(t, said, 5, printed)
+	require.Regexp(t, `\(other\).*\n.*\(revoked\)`, said[1])
+	require.Contains(t, said[2], "no such keys")
+	require.Regexp(t, `ada@example.com +admin .*\n$`, said[3])
+	require.Contains(t, said[4], "bob@example.com")
+	await(401, ada.token, profile)
+	await(401, other, profile)
+	for _, token := range []string{signIn().field(t, "access_token"), newKey("revoked")} {
+		with(token).ask(200, "GET", profile, "")
 	}
 }

@@ -74,6 +74,10 @@ var AssignPassword = contract.Method[AssignPasswordRequest, User]{Name: "user.as
 var AssignRoles = contract.Method[AssignRolesRequest, User]{Name: "user.assign_roles", Idempotent: true,
 	Callers: []contract.Caller{contract.Node}}
 
+// ListAccounts describes the method user.list_accounts. See [Directory.ListAccounts] for what it does.
+var ListAccounts = contract.Method[ListRequest, Page]{Name: "user.list_accounts", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // ChangePassword describes the method user.change_password. See [Passwords.ChangePassword] for what it does.
 var ChangePassword = contract.Method[ChangePasswordRequest, Session]{Name: "user.change_password",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -169,6 +173,7 @@ var methods = []contract.Described{
 	SignOut,
 	AssignPassword,
 	AssignRoles,
+	ListAccounts,
 	ChangePassword,
 	SetPassword,
 	ListRevocations,

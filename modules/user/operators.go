@@ -26,6 +26,13 @@ type Operators interface {
 	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
 }
 
+// Directory has the method behind holon user ls.
+type Directory interface {
+	// ListAccounts is Service.List for the operator of a node.
+	//holon:idempotent callers=node
+	ListAccounts(ctx context.Context, r ListRequest) (Page, error)
+}
+
 // FindRequest names an account by its email address.
 type FindRequest struct {
 	Email string `json:"email"`

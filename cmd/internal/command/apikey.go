@@ -24,27 +24,44 @@ func newAPIKey(e program.Environment) *cobra.Command {
 func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	at := targeting{any: true}
 	var output text.Format
+	var all bool
 	c := &cobra.Command{
 		Use: "revoke ID", Short: "revoke a key for good",
 		Long: "revoke ends a key. `holon apikey ls` shows the ID: the 16 characters after holon_ in the key. Gateways refuse the key\n" +
 			"within 5 s. Service instances that were registered with it disappear within 10 s.",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := apiKeyID(c, args[0])
+		Args: func(c *cobra.Command, args []string) error {
+			if all {
+				return cobra.ExactArgs(0)(c, args)
+			}
+			return cobra.ExactArgs(1)(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			l := ApiKeyList{Items: make([]user.APIKey, 1)}
+			if all {
+				l, err = listAPIKeys(c, e, &at, "")
+			} else {
+				l.Items[0].ID, err = apiKeyID(c, args[0])
+			}
 			if err != nil {
 				return err
 			}
-			var k user.APIKey
-			if err := at.change(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: id}, &k); err != nil {
-				return err
+			if len(l.Items) == 0 && output != "json" {
+				_, err = fmt.Fprintln(c.OutOrStdout(), "there are no keys")
 			}
-			if output == "json" {
-				return text.PrintJSON(c, k)
+			for _, k := range l.Items {
+				if err := at.change(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: k.ID}, &k); err != nil {
+					return err
+				}
+				if output == "json" {
+					err = text.PrintJSON(c, k)
+				} else {
+					_, err = fmt.Fprintf(c.OutOrStdout(), "key %s (%s) of %s is revoked\n", k.ID, text.Printable(k.Name), k.OwnerEmail)
+				}
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "key %s (%s) of %s is revoked\n", k.ID, text.Printable(k.Name), k.OwnerEmail)
 			return err
 		},
 	}
+	c.Flags().BoolVar(&all, "all", false, "revoke the keys of all accounts, in place of one ID, and print each")
 	at.addTo(c)
 	output.AddTo(c)
 	return c

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/text"
 	"holon/modules/user"
@@ -20,7 +19,7 @@ type ApiKeyList struct {
 }
 
 func newAPIKeyList(e program.Environment) *cobra.Command {
-	var at targeting
+	at := targeting{any: true}
 	var output text.Format
 	var owner string
 	c := &cobra.Command{
@@ -29,20 +28,9 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 			"because it shows email addresses.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			n, err := at.find(c, e, true)
+			l, err := listAPIKeys(c, e, &at, owner)
 			if err != nil {
 				return err
-			}
-			l := ApiKeyList{Items: []user.APIKey{}}
-			for r := (user.ListAPIKeysRequest{Email: owner, Limit: contract.MaxPageLimit}); ; {
-				var page user.APIKeyPage
-				if err := n.ChangeWithin(c.Context(), admin.CallTimeout, "/user/list-api-keys", r, &page); err != nil {
-					return err
-				}
-				l.Items = append(l.Items, page.Items...)
-				if r.Cursor = page.NextCursor; r.Cursor == "" {
-					break
-				}
 			}
 			if output == "json" {
 				return text.PrintJSON(c, l)
@@ -54,6 +42,19 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 	at.addTo(c)
 	output.AddTo(c)
 	return c
+}
+
+// listAPIKeys returns the valid keys of an account, or of all accounts if owner is empty.
+func listAPIKeys(c *cobra.Command, e program.Environment, at *targeting, owner string) (ApiKeyList, error) {
+	l := ApiKeyList{Items: []user.APIKey{}}
+	for r, more := (user.ListAPIKeysRequest{Email: owner, Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
+		var page user.APIKeyPage
+		if err := at.change(c, e, "/user/list-api-keys", r, &page); err != nil {
+			return l, err
+		}
+		l.Items, r.Cursor = append(l.Items, page.Items...), page.NextCursor
+	}
+	return l, nil
 }
 
 func (l ApiKeyList) writeTo(w io.Writer, program string) error {

@@ -28,6 +28,8 @@ type moveReport struct {
 	Crossings []crossing `json:"crossings,omitempty"`
 	// Move is the last state that the command saw.
 	Move *admin.Move `json:"move,omitempty"`
+	// Access is there if --force takes the data of user back in time.
+	Access string `json:"access_advice,omitempty"`
 }
 
 func newMove(e program.Environment) *cobra.Command {
@@ -195,7 +197,7 @@ func runMove(nodes *router, order admin.MoveOrder, output text.Format) error {
 	for _, warning := range plan.Warnings {
 		w.stage.say("  !! " + text.Printable(warning))
 	}
-	report := moveReport{MovePlan: plan}
+	report := moveReport{MovePlan: plan, Access: when(plan.Kind == admin.MoveForce, accessAdvice(nodes.c, nodes.e.Program, plan.Module))}
 	if plan.ID != "" {
 		err = w.watch(interrupt.Done())
 		report.Move = &w.last
@@ -203,6 +205,7 @@ func runMove(nodes *router, order admin.MoveOrder, output text.Format) error {
 	if output == "json" {
 		return errors.Join(err, text.PrintJSON(nodes.c, report))
 	}
+	fmt.Fprint(nodes.c.OutOrStdout(), report.Access)
 	return err
 }
 

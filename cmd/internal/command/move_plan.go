@@ -24,6 +24,7 @@ func planMove(nodes *router, order admin.MoveOrder, output text.Format) error {
 		return err
 	}
 	report := moveReport{MovePlan: plan, DryRun: true, Crossings: crossingsOf(nodes.e.Program.Modules, placementOf(l), plan)}
+	report.Access = when(plan.Kind == admin.MoveForce, accessAdvice(nodes.c, nodes.e.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.Pulse
 		_ = nodes.found[0].Look(nodes.c.Context(), "/pulse", &p) // the plan is good without rates
@@ -78,7 +79,7 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 		}
 		fmt.Fprintf(w, "forecast each route's time with: holon meter --apart %s --rtt 1ms%s\n", r.Module, flags)
 	}
-	_, err := fmt.Fprintf(w, "\nnothing has changed\n  → %s\n", command)
+	_, err := fmt.Fprintf(w, "%s\nnothing has changed\n  → %s\n", r.Access, command)
 	return err
 }
 

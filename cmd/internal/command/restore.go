@@ -109,7 +109,8 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 			backup.Manifest
 			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
 			Continuous *chosen           `json:"continuous,omitempty"`
-		}{m, ahead, chosenOf(choice)})
+			Access     string            `json:"access_advice,omitempty"`
+		}{m, ahead, chosenOf(choice), accessAdvice(c, s.Program, r.modules(m)...)})
 	}
 	w := c.OutOrStdout()
 	if err := writeGood(w, r.from, choice, m, r.at.Time); err != nil {
@@ -118,7 +119,7 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 	writeLoss(w, m, choice != nil, ahead)
 	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
 	stayed.writeCatchUp(w, m, r.modules(m), now)
-	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
+	fmt.Fprintln(w, accessAdvice(c, s.Program, r.modules(m)...)+"\nThis was a dry run: nothing has changed.")
 	return nil
 }
 
@@ -182,7 +183,8 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 			backup.Restored
 			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
 			Continuous *chosen           `json:"continuous,omitempty"`
-		}{done, ahead, chosenOf(choice)})
+			Access     string            `json:"access_advice,omitempty"`
+		}{done, ahead, chosenOf(choice), accessAdvice(c, s.Program, r.modules(done.Manifest)...)})
 	}
 	w, restored := c.OutOrStdout(), r.modules(done.Manifest)
 	if err := writeRestored(w, done, p.From, choice, r.at.Time, dir); err != nil {
@@ -191,6 +193,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	writeLoss(w, done.Manifest, p.Fetch != nil, ahead)
 	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), restored), done.Manifest.TakenAt)
 	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
+	fmt.Fprint(w, accessAdvice(c, s.Program, restored...))
 	writeClusterAdvice(w, choice, dir)
 	return nil
 }

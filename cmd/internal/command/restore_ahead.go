@@ -114,7 +114,7 @@ func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscrib
 		}
 		switch {
 		case a.Corrected:
-			fmt.Fprintln(w, "  It will be corrected when the nodes run.")
+			fmt.Fprintln(w, "  It will be corrected when the nodes run. It forgets the events, but does not undo actions such as cancelling orders.")
 		case a.Restored:
 			fmt.Fprintln(w, "  Its own data goes back with the backup. What it did outside of holon CANNOT be corrected: check that yourself.")
 		default:

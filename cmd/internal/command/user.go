@@ -11,7 +11,7 @@ import (
 
 func newUser(e program.Environment) *cobra.Command {
 	return group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and signing keys"},
-		newPromote(e), newDemote(e), newRoles(e), newSetPassword(e), newSessions(e), newSignOut(e), newRotateKeys(e),
+		newUserList(e), newPromote(e), newDemote(e), newRoles(e), newSetPassword(e), newSessions(e), newSignOut(e), newRotateKeys(e),
 		newSendReset(e), newVerifyEmail(e), newMailList(e))
 }
 

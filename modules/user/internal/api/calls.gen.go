@@ -17,6 +17,7 @@ type everyMethodOfTheContract interface {
 	user.Links
 	user.MailAdmin
 	user.Operators
+	user.Directory
 	user.Passwords
 	user.Revocations
 	user.Roles
@@ -52,6 +53,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.SignOut, impl.SignOut),
 		rpc.Handle(user.AssignPassword, impl.AssignPassword),
 		rpc.Handle(user.AssignRoles, impl.AssignRoles),
+		rpc.Handle(user.ListAccounts, impl.ListAccounts),
 		rpc.Handle(user.ChangePassword, impl.ChangePassword),
 		rpc.Handle(user.SetPassword, impl.SetPassword),
 		rpc.Handle(user.ListRevocations, impl.ListRevocations).WithoutMiddleware(),
@@ -94,6 +96,7 @@ func NewClient(link rpc.Link) user.Service {
 		callSignOut:             rpc.Bind(link, user.SignOut),
 		callAssignPassword:      rpc.Bind(link, user.AssignPassword),
 		callAssignRoles:         rpc.Bind(link, user.AssignRoles),
+		callListAccounts:        rpc.Bind(link, user.ListAccounts),
 		callChangePassword:      rpc.Bind(link, user.ChangePassword),
 		callSetPassword:         rpc.Bind(link, user.SetPassword),
 		callListRevocations:     rpc.Bind(link, user.ListRevocations),
@@ -134,6 +137,7 @@ type generatedClient struct {
 	callSignOut             func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
 	callAssignPassword      func(context.Context, user.AssignPasswordRequest) (user.User, error)
 	callAssignRoles         func(context.Context, user.AssignRolesRequest) (user.User, error)
+	callListAccounts        func(context.Context, user.ListRequest) (user.Page, error)
 	callChangePassword      func(context.Context, user.ChangePasswordRequest) (user.Session, error)
 	callSetPassword         func(context.Context, user.SetPasswordRequest) (user.User, error)
 	callListRevocations     func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
@@ -221,6 +225,10 @@ func (c *generatedClient) AssignPassword(ctx context.Context, r user.AssignPassw
 
 func (c *generatedClient) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
 	return c.callAssignRoles(ctx, r)
+}
+
+func (c *generatedClient) ListAccounts(ctx context.Context, r user.ListRequest) (user.Page, error) {
+	return c.callListAccounts(ctx, r)
 }
 
 func (c *generatedClient) ChangePassword(ctx context.Context, r user.ChangePasswordRequest) (user.Session, error) {

@@ -15,6 +15,11 @@ func (c *Core) List(ctx context.Context, r user.ListRequest) (user.Page, error) 
 	if err := allowAdmin(ctx); err != nil {
 		return user.Page{}, err
 	}
+	return c.ListAccounts(ctx, r)
+}
+
+// ListAccounts checks no principal: the contract lets only operators call it.
+func (c *Core) ListAccounts(ctx context.Context, r user.ListRequest) (user.Page, error) {
 	limit, err := contract.PageLimit(r.Limit)
 	if err != nil {
 		return user.Page{}, status.New(status.Invalid, "", "%v", err)
