@@ -207,8 +207,7 @@ func (a *API) noRoute(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	allow := methodsFor(r, func(probe *http.Request) bool {
-		_, pattern := a.mux.Handler(probe)
-		return pattern != "/" && pattern != "" || a.outside != nil && a.outside.Find(probe) != nil
+		return a.has(probe) || a.outside != nil && a.outside.Find(probe) != nil
 	})
 	if len(allow) == 0 {
 		a.turnAway(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).

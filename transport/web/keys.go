@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -56,10 +57,8 @@ func keyOf(h http.Header) (string, error) {
 	if key == "" || len(key) > contract.MaxOnceKey {
 		return "", status.New(status.Invalid, "", "%s must have 1 to %d characters, not %d", keyHeader, contract.MaxOnceKey, len(key))
 	}
-	for _, b := range []byte(key) {
-		if b < 0x20 || b > 0x7e {
-			return "", status.New(status.Invalid, "", "%s must be printable ASCII", keyHeader)
-		}
+	if strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return "", status.New(status.Invalid, "", "%s must be printable ASCII", keyHeader)
 	}
 	return key, nil
 }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -75,10 +76,7 @@ func (s *Stream) Wait(news <-chan struct{}, d time.Duration) error {
 // writes the stream, or a status.Error. That function has no deadline, and does not count towards the limits on concurrent requests.
 func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Context, *In) (func(*Stream), error)) {
 	r.streams = mediaType
-	timeout := r.Timeout
-	if timeout == 0 {
-		timeout = a.limits.RequestTimeout
-	}
+	timeout := cmp.Or(r.Timeout, a.limits.RequestTimeout)
 	Add(a, r, func(ctx context.Context, in *In) (*huma.StreamResponse, error) {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -91,12 +92,7 @@ func (d *dialect) token(header []string) (string, error) {
 // names reports whether an Authorization header has one of the schemes.
 func (d *dialect) names(header string) bool {
 	scheme, _, _ := strings.Cut(header, " ")
-	for _, own := range d.schemes {
-		if strings.EqualFold(scheme, own) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
 }
 
 func (d *dialect) noun() string {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -93,27 +94,20 @@ func endSpan(v *visit, httpStatus int) {
 	v.span.End()
 }
 
-// known are the methods there are names for; a client may invent others.
-func known(method string) bool {
-	switch method {
-	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
-		http.MethodConnect, http.MethodOptions, http.MethodTrace:
-		return true
-	default:
-		return false
-	}
-}
+// knownMethods are the methods there are names for; a client may invent others.
+var knownMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
+	http.MethodConnect, http.MethodOptions, http.MethodTrace}
 
 // methodName and methodAttribute are as OpenTelemetry's conventions want them.
 func methodName(method string) string {
-	if known(method) {
+	if slices.Contains(knownMethods, method) {
 		return method
 	}
 	return "HTTP"
 }
 
 func methodAttribute(method string) string {
-	if known(method) {
+	if slices.Contains(knownMethods, method) {
 		return method
 	}
 	return "_OTHER"

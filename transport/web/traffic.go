@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -32,10 +33,7 @@ func (a *API) Traffic() []Traffic {
 	out := []Traffic{}
 	now := time.Now()
 	a.metrics.mu.Lock()
-	all := make([]*routeMetrics, 0, len(a.metrics.bound))
-	for _, m := range a.metrics.bound {
-		all = append(all, m)
-	}
+	all := slices.Collect(maps.Values(a.metrics.bound))
 	a.metrics.mu.Unlock()
 	for _, m := range all {
 		var h, g dto.Metric
