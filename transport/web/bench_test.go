@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,5 +91,39 @@ func BenchmarkConnection(b *testing.B) {
 				break
 			}
 		}
+	}
+}
+
+// BenchmarkTypedRoute prints what parameters, a JSON body and a JSON response cost.
+func BenchmarkTypedRoute(b *testing.B) {
+	type book struct {
+		Title string   `json:"title"`
+		Tags  []string `json:"tags"`
+	}
+	type listIn struct {
+		Shelf  int64  `path:"shelf"`
+		Limit  int    `query:"limit" default:"50"`
+		Cursor string `query:"cursor"`
+	}
+	page := &struct{ Body []book }{slices.Repeat([]book{{"Emma", []string{"novel", "classic"}}}, 20)}
+	e := newEdge(b, func(a *web.API) {
+		web.Add(a, public("GET", "/shelves/{shelf}"), func(context.Context, *listIn) (*struct{ Body []book }, error) { return page, nil })
+		web.Add(a, public("POST", "/books"), func(_ context.Context, in *struct{ Body book }) (*struct{ Body book }, error) { return in, nil })
+	})
+	for _, row := range []struct{ name, method, target, body string }{
+		{"list", "GET", "/shelves/1", ""},
+		{"query", "GET", "/shelves/1?limit=20&cursor=abc", ""},
+		{"body", "POST", "/books", `{"title":"Emma","tags":["novel"]}`},
+	} {
+		b.Run(row.name, func(b *testing.B) {
+			body := strings.NewReader(row.body)
+			r, w := httptest.NewRequestWithContext(b.Context(), row.method, row.target, body), nowhere{make(http.Header)}
+			b.ReportAllocs()
+			for b.Loop() {
+				clear(w.header)
+				body.Reset(row.body)
+				e.ServeHTTP(w, r)
+			}
+		})
 	}
 }

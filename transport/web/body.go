@@ -37,7 +37,7 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 			}
 			defer removeForm(form)
 			r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
-			if err = misplacedFile(form, c.Operation().RequestBody); err == nil && once.Key != "" {
+			if once.Key != "" {
 				body, err = digestOf(form)
 			}
 		default:
@@ -51,7 +51,7 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 			return
 		}
 		if err != nil {
-			a.refuse(c, err)
+			a.refuse(c, explainEncoding(r, err))
 			return
 		}
 		if once.Key != "" {
@@ -60,6 +60,18 @@ func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
 		}
 		next(c)
 	}
+}
+
+// explainEncoding turns the error of a malformed body into 415 if the body is compressed. The header alone is no reason to refuse a
+// request: some clients put a character set there, and a middleware may have decompressed the body.
+func explainEncoding(r *http.Request, err error) error {
+	if coding := r.Header.Get("Content-Encoding"); coding == "" || coding == "identity" || status.From(err).Code != status.Malformed {
+		return err
+	}
+	p := newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's Content-Encoding")
+	p.Hint = "send the body uncompressed, and without that header"
+	p.GetHeaders().Set("Accept-Encoding", "identity")
+	return p
 }
 
 // rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
@@ -88,19 +100,18 @@ func (a *API) readBody(r *http.Request, limit int64) ([]byte, error) {
 	if r.ContentLength > limit {
 		return nil, a.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
-	switch {
-	case err != nil:
-		return nil, unreadable(err)
-	case int64(len(body)) > limit:
-		return nil, a.tooLarge(limit)
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
+	if err != nil {
+		return nil, a.unreadable(err, limit)
 	}
 	return body, nil
 }
 
-// unreadable explains why reading a body failed. It keeps os.ErrDeadlineExceeded.
-func unreadable(err error) error {
-	if over, ok := errors.AsType[*http.MaxBytesError](err); ok { // the limit of a middleware
+// unreadable explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
+func (a *API) unreadable(err error, limit int64) error {
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok && over.Limit == limit {
+		return a.tooLarge(limit)
+	} else if ok { // the limit of a middleware
 		return status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -40,7 +40,7 @@ func TestTargetThatIsNoText(t *testing.T) {
 	})
 	for _, target := range []string{
 		"/books/%ff", "/books/a%00b", "/books/%0a", "/books/1?q=%ff", "/books/1?q=%00", "/books/1?%00=q", "/books/1?q=%zz",
-		"/books/1?a=1;b=2", "/nothing/%ff",
+		"/nothing/%ff",
 	} {
 		p := e.refused(t, 422, "GET", target, nil)
 		require.Equal(t, "the request's path or query is not valid text", p.Detail, target)

@@ -80,10 +80,3 @@ func (f ErrorFormat) encodeOwn(r *http.Request, p *Problem) (body []byte, err er
 }
 
 func isFailure(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }
-
-func deref(t reflect.Type) reflect.Type {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	return t
-}

@@ -72,7 +72,7 @@ var rules = []struct {
 		validation.MsgExpectedBase64String}},
 	{"pattern", []string{validation.MsgExpectedMatchPattern, validation.MsgExpectedBePattern}},
 	{"type", []string{validation.MsgExpectedBoolean, validation.MsgExpectedNumber, validation.MsgExpectedInteger, validation.MsgExpectedString,
-		validation.MsgExpectedArray, validation.MsgExpectedObject, "invalid integer", "invalid float", "invalid boolean"}},
+		validation.MsgExpectedArray, validation.MsgExpectedObject, "invalid integer", "invalid float", "invalid boolean", "expected number in the range of %s"}},
 }
 
 func fieldErrorOf(d huma.ErrorDetailer) FieldError {
@@ -82,9 +82,6 @@ func fieldErrorOf(d huma.ErrorDetailer) FieldError {
 // fieldErrors returns the faults that status.Error.WithField has added, sorted by field.
 func fieldErrors(e *status.Error) (out []FieldError) {
 	fields := e.Fields()
-	if len(fields) == 0 {
-		return nil
-	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		for _, message := range fields[name] {
 			out = append(out, FieldError{Location: name, Message: message})

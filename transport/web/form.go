@@ -49,30 +49,13 @@ func describeForm(body *huma.RequestBody, t reflect.Type) {
 		form.Schema = &huma.Schema{Type: huma.TypeObject} // huma invents two fields
 	}
 	body.Required = true
-	for _, field := range form.Schema.Properties {
-		if isFile(field) {
-			return
-		}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(form.Schema.Properties)), isFile) {
+		body.Content[urlencodedType] = &huma.MediaType{Schema: form.Schema}
 	}
-	body.Content[urlencodedType] = &huma.MediaType{Schema: form.Schema}
 }
 
 func isFile(field *huma.Schema) bool {
 	return field.Format == "binary" || field.Items != nil && field.Items.Format == "binary"
-}
-
-// misplacedFile refuses a file in a field that takes text. Huma would count the field as given, leave it empty and not validate it.
-func misplacedFile(form *multipart.Form, body *huma.RequestBody) error {
-	described := body.Content[multipartType]
-	if described == nil {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(form.File)) {
-		if field := described.Schema.Properties[name]; field != nil && !isFile(field) {
-			return status.New(status.Invalid, "", "validation failed").WithField("form."+name, "expected text, not a file")
-		}
-	}
-	return nil
 }
 
 // readForm reads a whole form, of either media type, within the limit. The caller passes it to removeForm.
@@ -85,7 +68,7 @@ func (a *API) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 			return nil, err
 		}
 		form := new(multipart.Form)
-		if form.Value, err = url.ParseQuery(string(body)); err != nil {
+		if form.Value, err = url.ParseQuery(escapeSemicolons(string(body))); err != nil {
 			return nil, status.New(status.Malformed, "", "the request body is not a URL-encoded form")
 		}
 		return form, checkForm(form)
@@ -99,14 +82,13 @@ func (a *API) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 	case r.ContentLength > limit:
 		return nil, a.tooLarge(limit)
 	}
-	body := &limited{from: r.Body, left: limit}
+	body := http.MaxBytesReader(nil, r.Body, limit)
 	form, err := multipart.NewReader(body, params["boundary"]).ReadForm(formMemory)
 	if err != nil {
 		return nil, a.formError(err, body, limit)
 	}
-	_, _ = io.Copy(io.Discard, body) // the epilogue; body keeps the error
-	if err = body.err; err != nil {
-		err = a.formError(err, body, limit)
+	if _, err = io.Copy(io.Discard, body); err != nil { // the epilogue
+		err = a.unreadable(err, limit)
 	} else {
 		err = checkForm(form)
 	}
@@ -117,13 +99,13 @@ func (a *API) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 	return form, nil
 }
 
-func (a *API) formError(err error, body *limited, limit int64) error {
+// formError explains why a form could not be read. The multipart reader does not pass on all errors of the body, but the body, which is an
+// http.MaxBytesReader, repeats the error that ended it.
+func (a *API) formError(err error, body io.Reader, limit int64) error {
 	_, onDisk := errors.AsType[*fs.PathError](err)
-	switch {
-	case errors.Is(body.err, errOverLimit):
-		return a.tooLarge(limit)
-	case body.err != nil:
-		return unreadable(body.err)
+	switch _, ended := body.Read(nil); {
+	case ended != nil && ended != io.EOF:
+		return a.unreadable(ended, limit)
 	case errors.Is(err, multipart.ErrMessageTooLarge):
 		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", size(maxFormText))
 	case errors.Is(err, syscall.ENOSPC):
@@ -146,7 +128,7 @@ func checkForm(form *multipart.Form) error {
 		return status.New(status.TooLarge, "", "the form has over %d files", maxFormFiles)
 	}
 	for name, values := range form.Value {
-		if slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }) {
+		if !utf8.ValidString(name) || slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }) {
 			return status.New(status.Malformed, "not_utf8", "the field %.100q is not UTF-8", name).
 				With(status.DetailHint, "send binary data as a file, with a filename")
 		}
@@ -196,27 +178,4 @@ func digestOf(form *multipart.Form) ([]byte, error) {
 		}
 	}
 	return sum.Sum(nil), nil
-}
-
-var errOverLimit = errors.New("the body is over its limit")
-
-// limited reads a body up to a limit, and keeps the error that ended it: the multipart reader does not pass all of them on.
-type limited struct {
-	from io.Reader
-	left int64
-	err  error
-}
-
-func (l *limited) Read(p []byte) (int, error) {
-	if l.err != nil {
-		return 0, l.err
-	}
-	n, err := l.from.Read(p)
-	if l.left -= int64(n); l.left < 0 {
-		n, err = 0, errOverLimit
-	}
-	if err != io.EOF {
-		l.err = err
-	}
-	return n, err
 }

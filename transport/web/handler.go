@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -79,12 +78,10 @@ func (a *API) route(w *answer, r *http.Request) {
 		a.pass(w, r, p) // what its query means, nobody here knows
 	case isGRPC(r):
 		a.turnAway(w, r, noGRPCRoute(r))
-	case !readable(r.URL.RawQuery):
-		a.notText(w, r)
 	case w.answersPage(r):
 		a.metrics.requests.WithLabelValues(noRoutePattern, noRoutePattern, statusLabel(w.status)).Inc()
 	default:
-		a.mux.ServeHTTP(w, r)
+		a.serveTyped(w, r)
 	}
 }
 
@@ -148,22 +145,23 @@ func (a *API) notText(w http.ResponseWriter, r *http.Request) {
 	a.turnAway(w, r, ProblemOf(r.Context(), status.New(status.Invalid, "", "the request's path or query is not valid text")))
 }
 
-// readable reports whether a query is text. Databases refuse what is not, as if it were a fault of ours.
-func readable(raw string) bool {
-	if raw == "" {
-		return true
+// serveTyped passes a request to the typed routes, if its query is text. Databases refuse what is not, as if it were a fault of ours.
+func (a *API) serveTyped(w http.ResponseWriter, r *http.Request) {
+	if query, err := url.QueryUnescape(r.URL.RawQuery); err != nil || !text(query) || strings.Count(r.URL.RawQuery, "&") >= maxQueryParams {
+		a.notText(w, r)
+		return
 	}
-	query, err := url.ParseQuery(raw)
-	if err != nil {
-		return false
+	if escaped := escapeSemicolons(r.URL.RawQuery); escaped != r.URL.RawQuery {
+		r.URL.RawQuery = escaped
 	}
-	for name, values := range query {
-		if !text(name) || slices.ContainsFunc(values, func(v string) bool { return !text(v) }) {
-			return false
-		}
-	}
-	return true
+	a.mux.ServeHTTP(w, r)
 }
+
+// maxQueryParams is how many parameters url.ParseQuery reads. Of a longer query it returns none.
+const maxQueryParams = 10_000
+
+// escapeSemicolons keeps a semicolon as a part of its value, as browsers mean it. url.ParseQuery would drop the value.
+func escapeSemicolons(query string) string { return strings.ReplaceAll(query, ";", "%3B") }
 
 func text(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl) }
 

@@ -59,7 +59,7 @@ func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
 		})
 	}
 	if takes(r) {
-		a.mux.ServeHTTP(w, r)
+		a.serveTyped(w, r)
 		return
 	}
 	if allow := methodsFor(r, takes); len(allow) > 0 {

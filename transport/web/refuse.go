@@ -1,14 +1,17 @@
 package web
 
 import (
-	"encoding/json"
+	"bytes"
+	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
 // WriteProblem answers a request with an error of any kind. It is for plain handlers and middleware; a typed route returns its error.
@@ -73,20 +76,33 @@ type failure struct{ problem *Problem }
 func (f failure) Error() string  { return f.problem.Detail }
 func (f failure) GetStatus() int { return f.problem.Status }
 
-// transform is huma's hook for response bodies. It prepares the errors of routes and those of huma's validation.
-func (a *API) transform(c huma.Context, _ string, body any) (any, error) {
+// buffers hold response bodies between transform and routeAPI.Marshal.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// transform is huma's hook for response bodies. It encodes them before huma sends the status, so that a body which cannot be encoded,
+// such as one with NaN, becomes 500. It also prepares the errors of routes and those of huma's validation.
+func (a *API) transform(c huma.Context, httpStatus string, body any) (any, error) {
+	r, w := humago.Unwrap(c)
 	p, _ := body.(*Problem)
 	if f, ok := body.(failure); ok {
 		p = f.problem
 	} else if p == nil || !p.fromHuma {
-		return body, nil
+		encoded := buffers.Get().(*bytes.Buffer)
+		encoded.Reset()
+		err := a.huma.Marshal(encoded, w.Header().Get("Content-Type"), body)
+		if err == nil || httpStatus == "204" || httpStatus == "304" { // huma sends no body with those
+			return encoded, nil
+		}
+		for _, name := range []string{"Cache-Control", "Content-Encoding", "Content-Length", "ETag", "Expires", "Last-Modified"} {
+			w.Header().Del(name) // they describe the lost body
+		}
+		p = a.problem(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
 	}
-	r, w := humago.Unwrap(c)
 	own := w.(*answer)
 	if p.denial != "" {
 		own.visit.denied, own.visit.why = p.Code, p.denial
 	}
 	encoded := a.dialect.prepare(w.Header(), r.WithContext(c.Context()), p)
 	own.instead = int16(p.Status) // huma has chosen the status already
-	return json.RawMessage(encoded), nil
+	return bytes.NewBuffer(encoded), nil
 }

@@ -124,6 +124,9 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 		// The body has been read by then, within limits that are not huma's.
 		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
+	if params := a.paramsOf(r, reflect.TypeFor[In](), false); len(params) > 0 {
+		op.Middlewares = append(op.Middlewares, func(c huma.Context, next func(huma.Context)) { a.checkParams(params, c, next) })
+	}
 	if r.takesForm {
 		op.RequestBody = new(huma.RequestBody) // huma fills it in
 	}
@@ -133,7 +136,8 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	if r.streams != "" && (r.Access == SignedIn || r.Knows) {
 		op.Parameters = append(op.Parameters, tokenParam())
 	}
-	huma.Register(a.huma, op, func(ctx context.Context, in *In) (*Out, error) {
+	api := &routeAPI{API: a.huma, Registry: a.huma.OpenAPI().Components.Schemas, input: reflect.TypeFor[In]()}
+	huma.Register(api, op, func(ctx context.Context, in *In) (*Out, error) {
 		if r.takesJSON && r.takesRaw && !r.takesForm {
 			sent, _ := ctx.Value(rawBodyKey{}).([]byte)
 			reflect.ValueOf(in).Elem().FieldByIndex(raw.Index).SetBytes(sent)
@@ -150,7 +154,7 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	if r.takesForm {
 		describeForm(op.RequestBody, raw.Type)
 	}
-	a.warnOfEmbedded(r, reflect.TypeFor[In](), reflect.TypeFor[Out]())
+	a.warnOfTypes(r, reflect.TypeFor[In](), reflect.TypeFor[Out]())
 	a.routes = append(a.routes, info)
 }
 
