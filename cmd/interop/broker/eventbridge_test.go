@@ -158,7 +158,7 @@ func TestEventBridgeFollowsItsKeyFiles(t *testing.T) {
 	eventbridgeWaits(t, sender, "UnrecognizedClientException (check the access key")
 	require.NoError(t, os.WriteFile(id, []byte(eventbridgeTemporaryID+"\n"), 0o600))
 	require.NotContains(t, eventbridgeWaits(t, sender, "InvalidSignatureException (check secret_access_key"), eventbridgeToken)
-	require.NoError(t, os.WriteFile(secret, []byte(eventbridgeSecret), 0o600))
+	require.NoError(t, os.WriteFile(secret, []byte(eventbridgeSecret+" \n "), 0o600))
 	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
 	require.NoError(t, os.Remove(token))
 	eventbridgeWaits(t, sender, "session_token_file: there is no file")

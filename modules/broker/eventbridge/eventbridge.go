@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -149,7 +150,7 @@ func (t *target) accessKey(context.Context) (aws.Credentials, error) {
 	if err := cmp.Or(badID, badSecret, badToken); err != nil {
 		return aws.Credentials{}, err
 	}
-	key := aws.Credentials{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}
+	key := aws.Credentials{AccessKeyID: strings.TrimSpace(id), SecretAccessKey: strings.TrimSpace(secret), SessionToken: strings.TrimSpace(token)}
 	if !key.HasKeys() && id+secret+token != "" {
 		return aws.Credentials{}, errors.New("the access key is incomplete: set both access_key_id and secret_access_key")
 	}

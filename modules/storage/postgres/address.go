@@ -43,8 +43,9 @@ var (
 // readAddress parses a connection string if it is clear which parts of it are passwords. A password with a character that should be
 // escaped can pass for a port, a database or a parameter, and errors print those.
 func readAddress(text string) (a address, err error) {
-	if scheme := urlScheme.FindString(text); scheme != "" {
-		a, err = readURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), text[len(scheme):])
+	trimmed := strings.TrimSpace(text) // a file often has blanks around it, and a URL writes its own as %20
+	if scheme := urlScheme.FindString(trimmed); scheme != "" {
+		a, err = readURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), trimmed[len(scheme):])
 	} else {
 		a, err = readPairs(text)
 	}

@@ -140,3 +140,13 @@ func FuzzAddress(f *testing.F) {
 		}
 	})
 }
+
+// TestBlanksAroundAnAddress are common in a file that an editor has saved.
+func TestBlanksAroundAnAddress(t *testing.T) {
+	t.Parallel()
+	for _, address := range []string{"postgres://ada@db/shop ", "postgres://ada@db/shop\n \t", "\n postgres://ada@db/shop", " host=db dbname=shop\n "} {
+		c, err := Parse(address)
+		require.NoError(t, err, address)
+		require.Equal(t, "shop", c.pgx.Database, address)
+	}
+}
