@@ -167,8 +167,8 @@ func writerDSN(path string) string {
 	return dsn(path, v)
 }
 
-// settled are the settings of the writer's connection once it has migrated. Foreign keys are off before, because
-// rebuilding a table with them on deletes the rows that refer to it. Migrations sort and undo more than fits into memory;
+// settled are the settings of the writer's connection once it has migrated. Before that, runMigration turns foreign keys on or
+// off for each migration. Migrations sort and undo more than fits into memory;
 // later the writer would make a file whenever many writes share a transaction, only to be able to undo each alone.
 var settled = [...]string{"PRAGMA foreign_keys = ON", "PRAGMA temp_store = MEMORY"}
 

@@ -3,9 +3,6 @@ package storage
 import (
 	"context"
 	"fmt"
-	"io/fs"
-
-	"github.com/pressly/goose/v3"
 )
 
 // LaterSchemaError says that a later release has migrated a database further than this one knows.
@@ -54,15 +51,4 @@ func (d *DB) behind(ctx context.Context, db querier) (behind bool, err error) {
 		behind = behind || has < knows
 	}
 	return behind, nil
-}
-
-// lastOf returns the number of the last migration, 0 where there is none.
-func lastOf(migrations fs.FS) (last int64, err error) {
-	names, err := fs.Glob(migrations, "*.sql")
-	for _, name := range names {
-		if version, err := goose.NumericComponent(name); err == nil { // what is none is refused when migrations are read
-			last = max(last, version)
-		}
-	}
-	return last, err
 }

@@ -74,9 +74,10 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.claim(); err != nil {
 		return err
 	}
-	if err := d.warnNotOnServer(); err != nil {
-		return err
+	for _, p := range d.partsAndModule() {
+		warnOfIgnored(d.log, p)
 	}
+	d.warnNotOnServer()
 	return d.explainTaken(d.engine.start(ctx))
 }
 

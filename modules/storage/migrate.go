@@ -1,18 +1,24 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
+	"holon/modules/storage/internal/foreignkeys"
 	"holon/modules/storage/internal/portable"
 )
 
@@ -46,11 +52,68 @@ func (d *DB) partsAndModule() []part {
 	return append(slices.Clone(d.parts), part{d.module, goose.DefaultTablename, d.migrations})
 }
 
-// history is the migrations of the module or of a part, and what the file has of them.
+// history is the migrations of the module or of a part, and what the database has of them.
 type history struct {
 	name       string
 	migrations fs.FS
 	provider   *goose.Provider
+	// versions is the table of the migrations that have run.
+	versions database.Store
+	// outOfOrder reports whether a migration may run after one with a higher number. A part with a folder for the server needs that,
+	// to add what warnNotOnServer asks for.
+	outOfOrder func(*goose.Source) bool
+}
+
+// newProvider returns goose's runner of migrations. Their order is left to history.pending, whose error names the file.
+func newProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
+	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
+	return p, withRemedy(err)
+}
+
+// pending returns the migrations that have not run, in order, and the highest number that has run.
+func (h history) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, has int64, err error) {
+	if _, err := h.provider.GetDBVersion(ctx); err != nil { // this makes the table
+		return nil, 0, err
+	}
+	applied, err := h.versions.ListMigrations(ctx, db)
+	if err != nil {
+		return nil, 0, err
+	}
+	pending = h.provider.ListSources()
+	for _, m := range applied {
+		pending, has = slices.DeleteFunc(pending, func(s *goose.Source) bool { return s.Version == m.Version }), max(has, m.Version)
+	}
+	for _, m := range pending {
+		if m.Version < has && !h.outOfOrder(m) {
+			return nil, 0, fmt.Errorf("%s has not run, but migration %d has, as after a merge of two branches: give the file a number above %[2]d; "+
+				"a database that has run it under its old number will run it again", m.Path, has)
+		}
+	}
+	return pending, has, nil
+}
+
+// runPending calls run with each migration that has not run, and with its text. An error names the file.
+func (h history) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
+	pending, has, err := h.pending(ctx, db)
+	for _, m := range pending {
+		if m.Version < has {
+			log.Warn("a migration runs after one with a higher number", "version", m.Version, "after", has, "of", h.name,
+				"hint", "check that their order does not matter")
+		}
+		began := time.Now()
+		text, err := fs.ReadFile(h.migrations, m.Path)
+		if err == nil {
+			err = run(m, string(text))
+		}
+		if partial, ok := errors.AsType[*goose.PartialError](err); ok {
+			err = partial.Err // it only adds the number
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", m.Path, withRemedy(err))
+		}
+		log.Debug("migration applied", "version", m.Version, "of", h.name, "took", time.Since(began).String())
+	}
+	return err
 }
 
 // migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
@@ -118,10 +181,12 @@ func (f *file) history(name string, migrations fs.FS, table string) (history, er
 	if err != nil {
 		return history{}, fmt.Errorf("note the migrations of %s: %w", name, err)
 	}
-	h := history{name: name, migrations: migrations}
-	told := telling{versions, func(version int64) { f.db.migrating(h, version) }}
-	h.provider, err = goose.NewProvider(goose.DialectCustom, f.write, portable.ForFile(migrations),
-		goose.WithStore(told), goose.WithDisableGlobalRegistry(true))
+	h := history{name: name, migrations: migrations, versions: versions, outOfOrder: func(m *goose.Source) bool {
+		// A rebuild that comes late would drop the columns that the migrations after it have added.
+		text, err := fs.ReadFile(migrations, m.Path)
+		return err == nil && hasServerFolder(migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
+	}}
+	h.provider, err = newProvider(f.write, portable.ForFile(migrations), versions)
 	if err != nil {
 		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
 	}
@@ -129,32 +194,87 @@ func (f *file) history(name string, migrations fs.FS, table string) (history, er
 }
 
 func (f *file) apply(ctx context.Context, h history) error {
-	pending, err := h.provider.HasPending(ctx)
-	if err != nil {
+	pending, _, err := h.pending(ctx, f.write)
+	if err == nil && len(pending) > 0 {
+		err = f.setUnchecked(ctx, true)
+	}
+	if err == nil { // before the migrations, so that no older binary finds a store that is migrated and does not say so
+		err = f.db.demandFor(ctx, f.write, f.db.module, h, len(pending) > 0)
+	}
+	if err != nil || len(pending) == 0 {
 		return err
 	}
-	if pending {
-		if err := f.setUnchecked(ctx, true); err != nil {
-			return err
-		}
-		has, _, err := h.provider.GetVersions(ctx)
-		if err != nil {
-			return err
-		}
-		f.db.migrating(h, has)
-	}
-	// Before, so that no older binary finds a store that is migrated and does not say so.
-	if err := f.db.demandFor(ctx, f.write, f.db.module, h, pending); err != nil {
-		return err
-	}
-	applied, err := h.provider.Up(ctx)
+	all := inOrder(h.migrations)
+	err = h.runPending(ctx, f.write, f.db.log, func(m *goose.Source, _ string) error {
+		f.db.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
+		return f.runMigration(ctx, h, m, true)
+	})
 	if err != nil { // also when ctx has ended: nothing breaking was done
 		err = errors.Join(err, f.db.demandFor(context.WithoutCancel(ctx), f.write, f.db.module, h, false))
 	}
-	for _, m := range applied {
-		f.db.log.Debug("migration applied", "version", m.Source.Version, "of", h.name, "took", m.Duration.String())
+	return err
+}
+
+var (
+	// changesConnection matches each migration that may leave something on its connection, and some that do not.
+	changesConnection = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
+	// ofForeignKeys matches the errors that SQLite gives only with foreign keys on.
+	ofForeignKeys = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
+)
+
+// runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
+// If they refuse it, it runs again without them. It may leave all references whole in the end, and otherwise the error names the tables.
+func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, enforce bool) error {
+	files := portable.ForFile(h.migrations)
+	text, err := fs.ReadFile(files, m.Path)
+	if err != nil {
+		return err
+	}
+	up, atomic, versions := portable.Up(string(text)), !portable.NoTransaction.Match(text), h.versions
+	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
+		guard, err := foreignkeys.NewGuard(ctx, f.write, up, atomic)
+		if err != nil {
+			return err
+		}
+		if atomic {
+			versions = guardedVersions{versions, guard}
+		}
+	}
+	provider, err := newProvider(f.write, files, versions)
+	if err == nil {
+		_, err = f.write.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
+	}
+	if err == nil {
+		_, err = provider.ApplyVersion(ctx, m.Version, true)
+	}
+	if err != nil || changesConnection.MatchString(up) { // a commit that has failed leaves its transaction open
+		err = cmp.Or(err, f.reconnect(ctx))
+	}
+	if err != nil && enforce && atomic && ofForeignKeys.MatchString(err.Error()) {
+		return f.runMigration(ctx, h, m, false)
 	}
 	return err
+}
+
+// reconnect closes the writer's connection, so that the next statement gets a new one with the settings of writerDSN.
+func (f *file) reconnect(ctx context.Context) error {
+	_, err := f.write.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
+	f.write.SetMaxIdleConns(0)
+	f.write.SetMaxIdleConns(1)
+	return err
+}
+
+// guardedVersions checks the references before it notes a migration, which is the last step in the migration's transaction.
+type guardedVersions struct {
+	database.Store
+	guard foreignkeys.Guard
+}
+
+func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
+	if err := v.guard.Check(ctx, db); err != nil {
+		return fmt.Errorf("rolled back, because it leaves %w; %s", err, foreignkeys.Remedy)
+	}
+	return v.Store.Insert(ctx, db, r)
 }
 
 // demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
@@ -176,8 +296,8 @@ func (d *DB) demandFor(ctx context.Context, db *sql.DB, owner string, h history,
 	return d.demand(ctx, db, owner, h.name, version)
 }
 
-// checkReferences looks for what migrations may have left behind, as they run with foreign keys off. It looks again at
-// every start until all is well, and then not before the next migration, because it reads every row that refers.
+// checkReferences looks for what migrations may have left behind, if they could not be rolled back or an earlier release ran them.
+// It looks again at every start until all is well, and then not before the next migration, because it reads every row that refers.
 func (f *file) checkReferences(ctx context.Context) error {
 	f.db.doing("checking references", 0)
 	var unchecked bool
@@ -187,16 +307,18 @@ func (f *file) checkReferences(ctx context.Context) error {
 	if !unchecked {
 		return nil
 	}
-	var table, parent string
-	err := f.write.QueryRowContext(ctx, `SELECT "table", "parent" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table, &parent)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return f.setUnchecked(ctx, false)
-	case err != nil:
-		return fmt.Errorf("check references: %w", err)
-	default:
-		return fmt.Errorf("migrations left rows in %s that refer to nothing in %s", table, parent)
+	err := foreignkeys.Guard{}.Check(ctx, f.write)
+	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
+		all := append([]string{"none"}, inOrder(f.db.migrations)...)
+		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
+			"Add a migration with the next number, or run its SQL with sqlite3 on %s while the node is stopped. "+
+			"To keep the rows, insert what they refer to or update their keys. If what they refer to was meant to be deleted, run: %s",
+			err, all[len(all)-1], f.path, orphans.Repair)
 	}
+	if err != nil {
+		return err
+	}
+	return f.setUnchecked(ctx, false)
 }
 
 func (f *file) setUnchecked(ctx context.Context, unchecked bool) error {

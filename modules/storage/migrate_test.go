@@ -71,13 +71,13 @@ func TestRebuiltTableKeepsItsReferences(t *testing.T) {
 	}))
 }
 
+// TestMigrationThatBreaksReferences cannot be rolled back, because VACUUM needs to be outside a transaction.
 func TestMigrationThatBreaksReferences(t *testing.T) {
 	t.Parallel()
-	p := tagged(t)
-	p.Migrations.(fstest.MapFS)["00002_break.sql"] = migration("DELETE FROM notes")
+	p := library(params(t.TempDir()), "", noTransaction+"DROP TABLE authors;\nCREATE TABLE authors (id bigint PRIMARY KEY);\nVACUUM;")
 	for range 2 {
-		err := newStore(t, p).Open(t.Context())
-		require.ErrorContains(t, err, "rows in tags that refer to nothing in notes", "a second start finds it too")
+		_, err := askWriter(t, p, selectBooks)
+		require.ErrorContains(t, err, "rows in books that refer to nothing in authors (the last migration is 00002_m.sql)", "a second start finds it too")
 	}
 }
 

@@ -119,14 +119,11 @@ func (d *DB) knows(part string) (last int64, err error) {
 	if migrations, err = d.engine.migrationsIn(migrations); err != nil {
 		return 0, err
 	}
-	return lastOf(migrations)
+	for _, name := range inOrder(migrations) {
+		last, _ = goose.NumericComponent(name)
+	}
+	return last, nil
 }
-
-const (
-	directive = "-- +holon "
-	// breaks is the line by which a migration says that binaries without it must not write any more.
-	breaks = directive + "breaks older releases"
-)
 
 // breakingUpTo returns the last breaking migration that is not above a version, 0 for none.
 func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (last int64, err error) {
@@ -135,13 +132,13 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 		if err != nil {
 			return 0, err
 		}
-		for line := range strings.Lines(string(text)) {
-			line = strings.TrimSpace(line)
-			switch {
-			case line == breaks && s.Version <= version:
-				last = max(last, s.Version)
-			case strings.HasPrefix(line, directive) && line != breaks && line != portable.Directive:
-				return 0, fmt.Errorf("%s: unknown line %q: use %q or %q", s.Path, line, breaks, portable.Directive)
+		breaks, unknown := portable.Directives(string(text))
+		if breaks && s.Version <= version {
+			last = max(last, s.Version)
+		}
+		for _, line := range unknown {
+			if strings.HasPrefix(line, "-- +holon ") { // other spellings only get a warning: programs with them have been released
+				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, knownDirectives)
 			}
 		}
 	}

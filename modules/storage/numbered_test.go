@@ -4,7 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
@@ -29,10 +28,10 @@ func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
 		{`SELECT ?2 || ?1 || ?`, "bac", []any{"a", "b", "c"}},
 	} {
 		var got string
-		assert.NoError(t, s.Read(t.Context(), func(ctx context.Context, q *notes) error {
+		require.NoError(t, s.Read(t.Context(), func(ctx context.Context, q *notes) error {
 			return q.db.QueryRowContext(ctx, c.query, c.args...).Scan(&got)
 		}), c.query)
-		assert.Equal(t, c.want, got, c.query)
+		require.Equal(t, c.want, got, c.query)
 		require.NoError(t, storage.SQL(s.DB).QueryRowContext(t.Context(), c.query, c.args...).Scan(&got), c.query)
 		require.Equal(t, c.want, got, c.query)
 	}

@@ -1,12 +1,10 @@
 package storage
 
 import (
-	"context"
 	"fmt"
 	"os"
 
 	"github.com/dustin/go-humanize"
-	"github.com/pressly/goose/v3/database"
 )
 
 // progress is a step of Open. What the database does in it is one statement that tells nothing until it has ended, so how far
@@ -43,33 +41,6 @@ func (d *DB) Progress() string {
 func (d *DB) doing(step string, checks int64) {
 	before, _ := moved() // without it Progress does without, too
 	d.progress.Store(&progress{step: step, checks: checks, before: before})
-}
-
-// migrating notes that the migration after one that is done begins, if there is another.
-func (d *DB) migrating(h history, done int64) {
-	all, next := h.provider.ListSources(), 1
-	for _, s := range all {
-		if s.Version <= done {
-			next++
-		}
-	}
-	if next <= len(all) {
-		d.doing(fmt.Sprintf("migration %d of %d of %s", next, len(all), h.name), 0)
-	}
-}
-
-// telling tells of each migration that was done.
-type telling struct {
-	database.Store
-	done func(version int64)
-}
-
-func (t telling) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
-	err := t.Store.Insert(ctx, db, r)
-	if err == nil {
-		t.done(r.Version)
-	}
-	return err
 }
 
 // traffic is how many bytes this process has read and written, from and to anything.

@@ -18,6 +18,10 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 	// This breaks a constraint that is checked at the commit, so a COMMIT in a migration keeps nothing.
 	_, err := tx.ExecContext(ctx, `CREATE TABLE holon_rehearsal (n int CONSTRAINT "a check must not commit" UNIQUE DEFERRABLE INITIALLY DEFERRED);
 		INSERT INTO holon_rehearsal VALUES (1), (1)`)
+	var path string
+	if err == nil {
+		err = tx.QueryRowContext(ctx, `SELECT quote_literal(current_setting('search_path'))`).Scan(&path)
+	}
 	if err != nil {
 		return err
 	}
@@ -32,7 +36,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 				return err
 			}
 			up := portable.Up(string(text))
-			if _, err := tx.ExecContext(ctx, concurrently.ReplaceAllString(up, "$1")+"\n;SELECT"); err != nil {
+			if _, err := tx.ExecContext(ctx, concurrently.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
 				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/postgres"
 )
 
@@ -24,46 +25,27 @@ const (
 	longestPause         = 8 * time.Second
 )
 
-var noTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
-
-// runPending runs the migrations of h that have not run, in order.
+// runPending runs the migrations of h that have not run, in order. Each begins with the settings of a new session.
 func (s *server) runPending(ctx context.Context, pool *sql.DB, h serverHistory) error {
-	if pending, err := h.provider.HasPending(ctx); err != nil || !pending { // it also refuses those that are out of order
-		return err
-	}
-	all, err := h.provider.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range all {
-		if m.State != goose.StatePending {
-			continue
-		}
-		text, err := fs.ReadFile(h.migrations, m.Source.Path)
-		if err != nil {
-			return err
-		}
+	return h.runPending(ctx, pool, s.db.log, func(m *goose.Source, text string) (err error) {
 		s.db.doing("migrating "+h.name, 0)
 		role := s.migrating()
-		if role.OnlySchema, err = s.meetsOthers(ctx, pool, m.Source.Path, string(text)); err != nil {
+		if role.OnlySchema, err = s.meetsOthers(ctx, pool, m.Path, text); err != nil {
 			return err
 		}
-		if noTransaction.Match(text) {
-			err = s.runOnce(ctx, pool, h, m.Source, string(text), role)
-		} else {
-			err = s.yielding(ctx, pool, m.Source.Path, func() error {
-				if role.OnlySchema {
-					return s.runAs(ctx, pool, h, m.Source, role)
-				}
-				_, err := h.provider.ApplyVersion(ctx, m.Source.Version, true)
+		if portable.NoTransaction.MatchString(text) {
+			return s.runOnce(ctx, pool, h, m, text, role)
+		}
+		return s.yielding(ctx, pool, m.Path, func() error {
+			if role.OnlySchema {
+				return s.runAs(ctx, pool, h, m, role)
+			}
+			if _, err := h.provider.ApplyVersion(ctx, m.Version, true); err != nil {
 				return err
-			})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+			}
+			return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
+		})
+	})
 }
 
 // yielding runs a migration that is one transaction, again and again until it gets its locks in time.
@@ -130,7 +112,7 @@ func (s *server) runAs(ctx context.Context, pool *sql.DB, h serverHistory, m *go
 	defer pool.SetMaxIdleConns(1)
 	own := s.where.Open(role, 1)
 	defer func() { _ = own.Close() }() // its work is done
-	provider, err := s.provider(own, h)
+	provider, err := newProvider(own, h.migrations, h.versions)
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
 	}

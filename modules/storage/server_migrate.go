@@ -30,35 +30,23 @@ func forServer(migrations fs.FS) (fs.FS, error) {
 
 // warnNotOnServer names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
 // author sees it first. It can neither refuse nor run them: the folder may have their changes under another number.
-func (d *DB) warnNotOnServer() error {
-	if !hasServerFolder(d.migrations) {
-		return nil
-	}
-	missing, err := fs.Glob(d.migrations, "*.sql")
-	if err != nil {
-		return err
-	}
-	ofServer, err := fs.Glob(d.migrations, serverFolder+"/*.sql")
-	if err != nil {
-		return err
-	}
-	for _, name := range ofServer {
-		version, _ := goose.NumericComponent(name) // a name without one is refused when migrations are read
+func (d *DB) warnNotOnServer() {
+	ofServer, _ := forServer(d.migrations) // the name of the folder is valid
+	missing := inOrder(d.migrations)
+	for _, name := range inOrder(ofServer) {
+		version, _ := goose.NumericComponent(name) // inOrder has read it
 		missing = slices.DeleteFunc(missing, func(other string) bool { v, _ := goose.NumericComponent(other); return v == version })
 	}
 	if len(missing) > 0 {
 		d.log.Warn("these migrations do not run on PostgreSQL, because the folder "+serverFolder+" has none with their numbers", "files", missing,
 			"hint", `add each to that folder; where PostgreSQL needs no change, as a file with only the line "-- +goose Up"`)
 	}
-	return nil
 }
 
 // serverHistory is a history with the table that says how far it has come.
 type serverHistory struct {
 	history
 	table string
-	// outOfOrder allows what warnNotOnServer asks to add.
-	outOfOrder bool
 }
 
 // migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
@@ -71,7 +59,7 @@ func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
-	return nil
+	return s.warnOutsideSchema(ctx, pool)
 }
 
 func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
@@ -79,8 +67,14 @@ func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
 	if err != nil {
 		return err
 	}
-	h := serverHistory{history{name: p.name, migrations: files}, s.table(p.table), hasServerFolder(p.migrations)}
-	h.provider, err = s.provider(pool, h)
+	h := serverHistory{history{name: p.name, migrations: files}, s.table(p.table)}
+	h.outOfOrder = func(*goose.Source) bool { return hasServerFolder(p.migrations) }
+	store, err := database.NewStore(goose.DialectPostgres, h.table)
+	if err != nil {
+		return err
+	}
+	h.versions = versions{store, s}
+	h.provider, err = newProvider(pool, files, h.versions)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil
 	}
@@ -106,21 +100,12 @@ func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
 	return s.db.warnEdited(ctx, pool, h.name, files, h.provider)
 }
 
-func (s *server) provider(pool *sql.DB, h serverHistory) (*goose.Provider, error) {
-	store, err := database.NewStore(goose.DialectPostgres, h.table)
-	if err != nil {
-		return nil, err
-	}
-	return goose.NewProvider(goose.DialectCustom, pool, h.migrations, goose.WithStore(versions{store, s}), goose.WithDisableGlobalRegistry(true),
-		goose.WithAllowOutofOrder(h.outOfOrder))
-}
-
 // behind reports whether upgrade has something to do. It writes nothing.
 func (s *server) behind(ctx context.Context, pool *sql.DB, h serverHistory) (bool, error) {
 	if there, err := hasTable(ctx, pool, h.table); err != nil || !there { // goose would make it, without the lock
 		return true, err
 	}
-	if pending, err := h.provider.HasPending(ctx); err != nil || pending {
+	if pending, _, err := h.pending(ctx, pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
 	demand, err := s.newDemand(ctx, pool, h.history)

@@ -3,16 +3,18 @@ package storage
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"regexp"
 	"strings"
+
+	"holon/modules/storage/internal/portable"
 )
 
 // Names are looked for in the module's schema, and then where psql would look, so that extensions are found. A migration names only tables
 // that its schema has, except after IF EXISTS: DROP TABLE IF EXISTS users would drop the table of another application in the schema public.
 
 var (
-	gooseDown = regexp.MustCompile(`(?im)^--\s*\+goose\s+Down`)
-	ifExists  = regexp.MustCompile(`(?is)\bIF\s+EXISTS\b([^;]*)`)
+	ifExists = regexp.MustCompile(`(?is)\bIF\s+EXISTS\b([^;]*)`)
 	// sqlName finds a name with its schema, if it has one.
 	sqlName = regexp.MustCompile(`(?:"[^"]+"|[\pL_][\pL\d_$]*)(?:\.(?:"[^"]+"|[\pL_][\pL\d_$]*))*`)
 )
@@ -28,7 +30,7 @@ const selectOthers = `SELECT coalesce(string_agg(DISTINCT format('%s.%I', space:
 // meetsOthers reports whether a migration could take something of another application for its own, so that it must see its schema alone.
 func (s *server) meetsOthers(ctx context.Context, db querier, file, text string) (bool, error) {
 	var names []string
-	for _, statement := range ifExists.FindAllStringSubmatch(gooseDown.Split(text, 2)[0], -1) {
+	for _, statement := range ifExists.FindAllStringSubmatch(portable.Up(text), -1) {
 		for _, name := range sqlName.FindAllString(statement[1], -1) {
 			names = append(names, strings.ToLower(name), strings.Trim(name, `"`))
 		}
@@ -45,4 +47,46 @@ func (s *server) meetsOthers(ctx context.Context, db querier, file, text string)
 			"hint", "if it needs an extension, write that with its schema, as in public.citext")
 	}
 	return others != "", nil
+}
+
+var (
+	// storesIn finds the tables that a migration creates, alters or fills, also in the body of a function.
+	storesIn = regexp.MustCompile(`(?i)\b(?:TABLE|INTO|SEQUENCE|MATERIALIZED\s+VIEW|RENAME\s+TO)\s+(?:IF\s+NOT\s+EXISTS\s+)?(` + sqlName.String() + `)`)
+	// leavesSchema matches a migration after which a name without a schema may be in another one than the module's.
+	leavesSchema = regexp.MustCompile(`(?i)search_path|\bSET\s+(LOCAL\s+|SESSION\s+)?SCHEMA\b|\bCREATE\s+SCHEMA\b`)
+)
+
+// selectOutside finds the tables and sequences with one of the names $1 that are in no module's schema and belong to no extension.
+// A name without a schema counts if $2 is true and the module's schema $3 does not have it.
+const selectOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspname, relname), ', '), '')
+	FROM unnest($1::text[]) AS name, parse_ident(name) AS parts, pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+	WHERE relname = parts[cardinality(parts)] AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'
+		AND coalesce(nspname = parts[cardinality(parts) - 1], $2 AND to_regclass(format('%I.%I', $3::text, relname)) IS NULL)
+		AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = 'holon_store')
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
+
+// warnOutsideSchema names the tables that migrations have put outside the module's schema. It looks at each start, as they stay there.
+func (s *server) warnOutsideSchema(ctx context.Context, db querier) error {
+	var names []string
+	var unqualified bool
+	for _, p := range s.db.partsAndModule() {
+		files, _ := forServer(p.migrations) // apply has read them all
+		for _, file := range inOrder(files) {
+			text, _ := fs.ReadFile(files, file)
+			up := portable.Up(string(text))
+			unqualified = unqualified || leavesSchema.MatchString(up)
+			for _, found := range storesIn.FindAllStringSubmatch(up, -1) {
+				names = append(names, strings.ToValidUTF8(found[1], "?"))
+			}
+		}
+	}
+	var outside string
+	if err := db.QueryRowContext(ctx, selectOutside, names, unqualified, s.schema()).Scan(&outside); err != nil {
+		return fmt.Errorf("look for tables outside the module's schema: %w", err)
+	}
+	if outside != "" {
+		s.db.log.Warn("migrations use tables outside the module's schema, which a backup of that schema and db copy leave out", "tables", outside,
+			"hint", "if they are the module's, move each in a new migration: ALTER TABLE IF EXISTS NAME SET SCHEMA "+quoted(s.schema()))
+	}
+	return nil
 }

@@ -32,6 +32,8 @@ type conn struct {
 	allowed int
 	// path is the search path that psql would have, and synchronous the value of synchronous_commit that holon needs.
 	path, synchronous string
+	// initial has the settings, as JSON, that the session has from its start and that DISCARD ALL would take away.
+	initial []byte
 
 	// Those up to the next comment belong to whoever has taken the connection.
 	prepared map[*statement]bool
@@ -79,6 +81,13 @@ func (c *conn) inTransaction() bool { return c.pg.TxStatus() != noTransaction }
 func (c *conn) waits(longer time.Duration) bool {
 	since := c.asked.Load()
 	return since > 0 && c.pool.clock.Load()-since > ticks(longer)
+}
+
+// resets returns the steps that make the server's session like a new one. They cannot run in a transaction.
+func (c *conn) resets() []*step {
+	restore := unprepared(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
+	restore.values = [][]byte{c.initial}
+	return []*step{unprepared("DISCARD ALL"), restore}
 }
 
 // abort makes whatever uses the connection fail. Any goroutine may call it.

@@ -157,6 +157,11 @@ func (c *conn) inquire(ctx context.Context, pg *pgconn.PgConn, mustWrite bool) e
 		c.synchronous = "on"
 	}
 	c.limited = string(row[7]) == strconv.Itoa(len(limits))
+	if c.initial = text; c.pooled { // PgBouncer keeps these for each client
+		c.initial, _ = json.Marshal(map[string]string{ // texts cannot fail
+			"client_encoding": pg.ParameterStatus("client_encoding"), "TimeZone": pg.ParameterStatus("TimeZone"), "DateStyle": pg.ParameterStatus("DateStyle"),
+		})
+	}
 	c.allowed, err = strconv.Atoi(string(row[6]))
 	return err
 }

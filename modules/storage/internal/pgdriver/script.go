@@ -3,6 +3,7 @@ package pgdriver
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +20,9 @@ func isScript(text string) bool {
 }
 
 var errGoesOn = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them by themselves")
+
+// lastCommit finds a COMMIT at the end of a script, which must be sent with the steps of afterCommit.
+var lastCommit = regexp.MustCompile(`(?i)(^|;)\s*COMMIT(\s+(WORK|TRANSACTION))?[\s;]*$`)
 
 // goesOn reports whether a script has a statement after the end of a transaction.
 func goesOn(text string) bool {
@@ -41,6 +45,12 @@ func (s *Session) script(ctx context.Context, text string) (tag pgconn.CommandTa
 	s.StopGuessing() // it may be a SAVEPOINT: what follows needs its errors at once
 	if s.conn.pooled && goesOn(text) {
 		return tag, s.finish(ctx, nil, false, errGoesOn)
+	}
+	if s.afterCommit() != nil && lastCommit.MatchString(text) {
+		if tag, err = s.script(ctx, lastCommit.ReplaceAllString(text, "")); err == nil {
+			err = s.do(ctx, &step{statement: commit})
+		}
+		return tag, err
 	}
 	framed := s.tx.begin == nil && !s.conn.inTransaction() && !s.owns()
 	if framed && kindOf(text) == begins { // the role's BEGIN comes first, so that this one only adds to it
@@ -80,7 +90,7 @@ func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error 
 		err = c.use(ctx, func() error { return work(c.pgx) })
 	}
 	if own && err == nil && c.inTransaction() {
-		err = c.run(ctx, &step{statement: commit})
+		err = c.run(ctx, append([]*step{{statement: commit}}, s.afterCommit()...)...)
 	}
 	if !s.owns() { // work may have ended the transaction that they were set in
 		c.settings, c.trying = nil, nil

@@ -79,6 +79,24 @@ func (s *Session) connect(ctx context.Context) (err error) {
 // owns reports whether the server's session is this one's alone. Then it has the role's settings as its defaults, and statements go out as they are.
 func (s *Session) owns() bool { return s.pool.config.Private && !s.conn.pooled }
 
+// afterCommit returns the steps to send in one message with a COMMIT. A private session, such as that of a migration, may have changed
+// any setting, and a pooler gives the server's session to another client when that message ends.
+func (s *Session) afterCommit() []*step {
+	if s.pool.config.Private && s.conn.pooled {
+		return s.conn.resets()
+	}
+	return nil
+}
+
+// Reset takes back all that statements have left on a private session, such as settings, the role and temporary tables.
+func (s *Session) Reset(ctx context.Context) error {
+	if err := s.connect(ctx); err != nil {
+		return s.failed(ctx, err)
+	}
+	steps := s.conn.resets()
+	return s.finish(ctx, steps, false, s.conn.run(ctx, steps...))
+}
+
 // release gives the connection back, unless the session still needs it.
 func (s *Session) release() {
 	c := s.conn
@@ -141,6 +159,9 @@ func (s *Session) do(ctx context.Context, steps ...*step) error {
 	}
 	if len(all) == 0 {
 		return nil
+	}
+	if all[len(all)-1].statement == commit {
+		all = append(all, s.afterCommit()...)
 	}
 	x := s.conn.send(ctx, all)
 	read := func(pause bool) (more bool, err error) {

@@ -11,7 +11,7 @@ import (
 
 // InUTF8 returns migrations without the byte order mark that editors on Windows write, and in UTF-8 where that mark says UTF-16.
 func InUTF8(migrations fs.FS) fs.FS {
-	return rewritten{migrations, func(_, text string) (string, error) {
+	return rewritten{migrations, func(text string) (string, error) {
 		var order binary.ByteOrder
 		switch {
 		case strings.HasPrefix(text, "\xff\xfe"):
@@ -30,7 +30,7 @@ func InUTF8(migrations fs.FS) fs.FS {
 // rewritten changes the text of each file when it is opened.
 type rewritten struct {
 	fs.FS
-	rewrite func(name, text string) (string, error)
+	rewrite func(text string) (string, error)
 }
 
 func (r rewritten) Open(name string) (fs.File, error) {
@@ -44,7 +44,7 @@ func (r rewritten) Open(name string) (fs.File, error) {
 	var text string
 	was, err := io.ReadAll(f)
 	if err == nil {
-		text, err = r.rewrite(name, string(was))
+		text, err = r.rewrite(string(was))
 	}
 	if err != nil {
 		_ = f.Close() // err says more

@@ -8,8 +8,28 @@ import (
 	"strings"
 )
 
-// Directive is the line by which a migration has its columns adapted.
-const Directive = "-- +holon portable"
+const (
+	// Directive is the line by which a migration has its columns adapted.
+	Directive = "-- +holon portable"
+	// Breaks is the line by which a migration says that binaries without it must not write any more.
+	Breaks = "-- +holon breaks older releases"
+)
+
+var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
+
+// Directives reports whether a migration has the line Breaks, with any blanks and in any case. It also returns the lines for holon that
+// mean nothing.
+func Directives(migration string) (breaks bool, unknown []string) {
+	squeezed := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
+	for _, line := range directiveLine.FindAllString(migration, -1) {
+		if squeezed(line) == squeezed(Breaks) {
+			breaks = true
+		} else if !asks(line) {
+			unknown = append(unknown, strings.TrimSpace(line))
+		}
+	}
+	return breaks, unknown
+}
 
 // asks allows the blanks that goose allows in its lines.
 var asks = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
@@ -27,14 +47,39 @@ func Asked(migrations fs.FS) bool {
 
 // ForFile returns the migrations as SQLite gets them. Opening one fails if Adapt refuses it.
 func ForFile(migrations fs.FS) fs.FS {
-	return rewritten{migrations, func(name, text string) (string, error) {
-		if !strings.HasSuffix(name, ".sql") || !asks(text) {
-			return text, nil
-		}
+	return rewritten{migrations, func(text string) (string, error) {
+		var err error
 		up := Up(text)
-		adapted, err := Adapt(up)
-		return adapted + text[len(up):], err
+		rest := text[len(up):]
+		if asks(text) {
+			up, err = Adapt(up)
+		}
+		return inOneTransaction(up, rest), err
 	}}
+}
+
+// NoTransaction matches the line by which a migration has goose run it without a transaction.
+var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
+
+// inOneTransaction returns a migration that goose runs in one transaction, so that it can be rolled back when it breaks a reference.
+// The migration's own BEGIN and COMMIT do nothing then, nor do the settings that would give up durability. A migration that has a
+// statement which needs to be outside a transaction is returned as it is.
+func inOneTransaction(up, rest string) string {
+	var edits []edit
+	inTrigger := false
+	for _, s := range scan(up).split(";") {
+		switch pragma, _ := s.cut("PRAGMA"); {
+		case len(pragma) == 0:
+		case inTrigger || s[0].is("CREATE") && s.find("TRIGGER") > 0:
+			inTrigger = !s[0].is("END")
+		case s[0].is("BEGIN", "COMMIT", "END"), pragma[0].is("synchronous", "journal_mode"):
+			edits = append(edits, edit{s[0].start, s[len(s)-1].end, "SELECT 1"})
+		case pragma[0].is("foreign_keys", "foreign_key_check", "defer_foreign_keys", "legacy_alter_table", "cache_size"):
+		case s[0].is("PRAGMA", "VACUUM", "ATTACH", "DETACH", "ROLLBACK"):
+			return up + rest
+		}
+	}
+	return NoTransaction.ReplaceAllString(apply(up, edits)+rest, "--")
 }
 
 // down matches the line as goose reads it.

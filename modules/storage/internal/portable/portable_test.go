@@ -71,6 +71,7 @@ func TestTables(t *testing.T) {
 func FuzzAdapt(f *testing.F) {
 	f.Add("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz DEFAULT (now()) CHECK (1), n numeric(3,1) DEFAULT '1'::numeric); ALTER TABLE t ADD j json")
 	f.Add("CREATE TABLE t (a date DEFAULT ', b numeric(, c")
+	f.Add("PRAGMA; BEGIN; CREATE TRIGGER t AFTER INSERT ON t BEGIN SELECT 1; END; END")
 	f.Add("SELECT CAST(cast(a AS uuid) AS date), CAST(AS json), CAST(b")
 	f.Fuzz(func(t *testing.T, sql string) {
 		if got := adaptCasts(sql); !strings.Contains(strings.ToUpper(sql), "CAST") {
@@ -80,6 +81,7 @@ func FuzzAdapt(f *testing.F) {
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)
 		}
+		require.Len(t, scan(inOneTransaction(sql, "")).split(";"), len(scan(sql).split(";")), "no statement is lost")
 		Tables(fstest.MapFS{"1.sql": {Data: []byte(sql)}}, ".")
 	})
 }
@@ -127,4 +129,13 @@ func FuzzTime(f *testing.F) {
 			require.True(t, ok && is.Equal(was.Truncate(time.Microsecond)), stored)
 		}
 	})
+}
+
+func TestInOneTransaction(t *testing.T) {
+	t.Parallel()
+	const line, trigger = "-- +goose NO TRANSACTION\n", "CREATE TRIGGER t AFTER INSERT ON t BEGIN SELECT 'COMMIT;'; END;"
+	require.Equal(t, "--\nSELECT 1;"+trigger+"SELECT 1;", inOneTransaction(line+"BEGIN IMMEDIATE;"+trigger+"END TRANSACTION;", ""))
+	for _, outside := range []string{"BEGIN; COMMIT; VACUUM;", "PRAGMA wal_checkpoint;", "ATTACH 'a' AS a;"} {
+		require.Equal(t, line+outside, inOneTransaction(line+outside, ""))
+	}
 }

@@ -1,0 +1,88 @@
+package storage_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+func TestPragmaEndsWithItsMigration(t *testing.T) {
+	t.Parallel()
+	requireBooks(t, library(params(t.TempDir()), "ON DELETE CASCADE", noTransaction+"PRAGMA foreign_keys = ON;", rebuildAuthors), allBooks)
+}
+
+func TestModuleBeginsWithHolonsPragmas(t *testing.T) {
+	t.Parallel()
+	const settings = `SELECT concat_ws(' ', synchronous, journal_mode, ignore_check_constraints, (SELECT count(*) FROM temp.sqlite_schema))
+		FROM pragma_synchronous, pragma_journal_mode, pragma_ignore_check_constraints`
+	for _, migration := range []string{
+		"PRAGMA synchronous = OFF;\nPRAGMA journal_mode = OFF;",
+		"PRAGMA synchronous = OFF;\nPRAGMA journal_mode = DELETE;\nPRAGMA ignore_check_constraints = ON;\nVACUUM;",
+		"CREATE TEMP TABLE books (id bigint);",
+	} {
+		got, err := askWriter(t, library(params(t.TempDir()), "", noTransaction+migration), settings)
+		require.NoError(t, err)
+		require.Equal(t, "2 wal 0 0", got, migration)
+	}
+}
+
+// TestSessionSettingEndsWithItsMigration also behind a pooler, whose one session all migrations and the module get.
+func TestSessionSettingEndsWithItsMigration(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	const sets = "SET work_mem = '77MB';\nSET TIME ZONE 'Asia/Tokyo';\nCREATE TEMP TABLE scratch ();\nSET search_path TO public;\n"
+	const settings = `concat_ws(' ', current_schema, current_setting('work_mem'), current_setting('TimeZone'), to_regclass('pg_temp.scratch'))`
+	const note = "INSERT INTO seen SELECT " + settings + ";"
+	for _, way := range []string{"direct", "pooler"} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			address := postgrestest.Database(t)
+			if way == "pooler" {
+				address = postgrestest.Pooler(t, address, "transaction", "default_pool_size=1")
+			}
+			separator := map[bool]string{true: "&", false: "?"}[strings.Contains(address, "?")]
+			p := library(onServer(t, address+separator+"timezone=Europe/Paris"), "", "CREATE TABLE seen (settings text);",
+				sets, note, "SELECT pg_catalog.set_config('search_path', '', false);", note,
+				noTransaction+sets, note, noTransaction+"BEGIN;\n"+sets+"COMMIT;", note, sets)
+			got, err := askWriter(t, p, "SELECT settings FROM seen UNION SELECT "+settings)
+			require.NoError(t, err)
+			require.Equal(t, "order 4MB Europe/Paris", got)
+		})
+	}
+}
+
+func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	p := library(onServer(t, postgrestest.Database(t)), "", "SELECT set_config('search_path', '', false);", "DELETE FROM books;")
+	db, err := storage.New(p)
+	require.NoError(t, err)
+	defer db.Close(t.Context())
+	pool := p.Server.Database.Open(postgres.Role{Schema: "order"}, 1)
+	defer pool.Close()
+	tx, err := pool.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer tx.Rollback()
+	require.NoError(t, db.Rehearse(t.Context(), tx))
+}
+
+func TestTablesOutsideTheSchemaAreNamed(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	asAdmin(t, address, `CREATE TABLE books ()`, `CREATE TABLE of_others ()`, `SELECT 1`)
+	p := library(onServer(t, address), "", `CREATE UNLOGGED TABLE IF NOT EXISTS public."U" (); CREATE TABLE w (); ALTER TABLE w SET SCHEMA public;`,
+		"SET search_path TO public;\nCREATE TABLE v ();")
+	for range 2 {
+		log, text := logged()
+		p.Log = log
+		requireBooks(t, p, allBooks)
+		require.Contains(t, text.String(), `tables="public.\"U\", public.v, public.w"`)
+	}
+}
