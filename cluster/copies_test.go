@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -202,6 +203,81 @@ func TestReplacedStoreWinsAgainstMemory(t *testing.T) {
 		<-time.After(20 * time.Second)
 		requireNoFault(t, again, back)
 	})
+}
+
+// restoredFrom is the claim of a store that comes from the backup of a node.
+func restoredFrom(node string) cluster.Claim {
+	c := order("restored")
+	c.NewStore, c.Replaces = true, func(h cluster.Home) bool { return h.Node == node }
+	return c
+}
+
+// TestRestoredStoreReplacesOnlyItsOwnHome holds that the backup of one node does not replace the data of another, running or not.
+func TestRestoredStoreReplacesOnlyItsOwnHome(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		f.Start(3)
+		home, restored := f.Nodes[1], f.Nodes[2]
+		require.NoError(t, (<-settle(t.Context(), home, order("s1"))).err)
+		<-time.After(5 * time.Second)
+		var taken *cluster.TakenError
+		require.ErrorAs(t, (<-settle(t.Context(), restored, restoredFrom("lost"))).err, &taken)
+		home.Bye()
+		<-time.After(5 * time.Second)
+		var other *cluster.OtherStoreError
+		require.ErrorAs(t, (<-settle(t.Context(), restored, restoredFrom("lost"))).err, &other)
+		require.NoError(t, (<-settle(t.Context(), restored, restoredFrom(home.Name))).err)
+	})
+}
+
+// TestRestoredStoreYieldsToAHomeThatHasServed restores a backup on a node that finds no peer, and lets it meet the other home later.
+func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
+	for _, name := range []string{"at its first start", "after a restart", "not if it was asked for by name", "not to a home that started later"} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+				folder, claim := t.TempDir(), restoredFrom("lost")
+				alone := func(p *cluster.Params) {
+					p.Node, p.Folder, p.ID, p.Seeds = "restored", folder, clustertest.NewID("c"), nil
+				}
+				startHome := func() *clustertest.Node {
+					home := f.Add(func(p *cluster.Params) { p.ID, p.Seeds = clustertest.NewID("c"), nil })
+					require.NoError(t, (<-settle(t.Context(), home, order("s1"))).err)
+					<-time.After(5 * time.Second)
+					return home
+				}
+				var home *clustertest.Node
+				if name != "not to a home that started later" {
+					home = startHome()
+				}
+				if name == "not if it was asked for by name" {
+					claim.Replaces = nil
+				}
+				restored := f.Add(alone)
+				require.NoError(t, (<-settle(t.Context(), restored, claim)).err)
+				<-time.After(5 * time.Second)
+				if name == "after a restart" {
+					restored.Bye()
+					restored = f.Add(alone)
+					require.NoError(t, (<-settle(t.Context(), restored, order("restored"))).err)
+				}
+				if home == nil {
+					home = startHome()
+				}
+
+				link := f.Add(func(p *cluster.Params) {
+					p.ID, p.Seeds = clustertest.NewID("c"), []string{home.Gossip, restored.Gossip}
+				})
+				winner, loser := home, restored
+				if strings.HasPrefix(name, "not ") {
+					winner, loser = restored, home
+				}
+				var taken *cluster.TakenError
+				require.ErrorAs(t, fault(f, loser, 15*time.Second), &taken)
+				<-time.After(20 * time.Second)
+				requireNoFault(t, winner)
+				require.Equal(t, winner.Name, link.Homes()[0].Node)
+			})
+		})
+	}
 }
 
 // TestRestoredStoreWithDeadSeeds starts as soon as one that was a home before.

@@ -48,6 +48,8 @@ func (c *Cluster) guard(mine Home, said map[string]time.Time) {
 			if known.Settled.Before(mine.Settled) {
 				mine.Settled = known.Settled
 			}
+		} else if c.overrules(mine, known) {
+			mine.Epoch = max(mine.Epoch, known.Epoch+1)
 		}
 		c.reassert(mine)
 	}
@@ -74,11 +76,18 @@ func (c *Cluster) outranked(mine Home) (winner Home, lost bool) {
 		return known, c.roster.has(known.Node, known.Boot) || c.probe(context.Background(), known.run()) == alive
 	case known.StoreID != mine.StoreID:
 		// Whether its node is alive is not known yet when a partition has just healed. If it is not, the next claim will tell.
-		return known, known.older(mine) < 0
+		return known, known.older(mine) < 0 && !c.overrules(mine, known)
 	default:
 		// Two copies of one store, so both are of one age: the older run stays, unless it has given the store away.
 		return known, !known.isGiven() && known.Boot < mine.Boot && c.roster.alive(known.Node, known.Boot)
 	}
+}
+
+// overrules reports whether a home of this node stays although another store has replaced it. That is so when another node has restored a
+// backup without knowing of this one, and this one has served since before: it has the newer data.
+func (c *Cluster) overrules(mine, other Home) bool {
+	startedBefore := c.search.began.Unix() <= int64(other.Epoch)
+	return other.isProvisional() && other.Node != mine.Node && startedBefore && !c.tenure.stoodStill(time.Now())
 }
 
 // own returns the homes that this node has.

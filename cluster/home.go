@@ -85,7 +85,11 @@ const (
 	closed = ".closed"
 	// given ends the mark of a store that its node has closed and given away. Releases that know no moves take it for closed.
 	given = ".given" + closed
+	// provisional is part of the marks of a restored store that became a home while no other node could object. Release 0.3 ignores it.
+	provisional = ".provisional"
 )
+
+func (h Home) isProvisional() bool { return strings.Contains(h.Mark, provisional) }
 
 // isGiven reports whether the run that had the home has released it. That run may still be alive.
 func (h Home) isGiven() bool { return strings.HasSuffix(h.Mark, given) }

@@ -24,6 +24,9 @@ type Claim struct {
 	Marks []string
 	// NewStore replaces the store that the cluster remembers, whose data nobody sees any more.
 	NewStore bool
+	// Replaces limits NewStore to the homes for which it returns true; against any other the claim is an ordinary one. If no peer has
+	// answered, the new home also yields later to a node that has been serving another store since before. Nil means no limit.
+	Replaces func(Home) bool
 	// Keep has the store keep the home's Settled and Mark. It is called before anybody is told that the home counts, so
 	// that no copy of the store that was made before passes for this one. An error is Settle's. It may be nil.
 	Keep func(context.Context, Home) error
@@ -58,6 +61,10 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 	}
 	if err := c.awaitPeers(ctx, claim); err != nil {
 		return Home{}, err
+	}
+	known, _, _, _ := c.homes.look(claim.Module)
+	if claim.NewStore && claim.Replaces != nil && !c.answered() || known.StoreID == claim.StoreID && known.isProvisional() {
+		mine.Mark += provisional
 	}
 	s := settling{c: c, claim: claim, mine: mine}
 	home, err := s.run(ctx)
@@ -157,7 +164,7 @@ func (s *settling) rival(h Home) bool {
 // refused compares the store with the one that is remembered.
 func (s *settling) refused(known Home, has bool) error {
 	switch {
-	case !has || s.claim.NewStore:
+	case !has || s.claim.NewStore && (s.claim.Replaces == nil || s.claim.Replaces(known)):
 		return nil
 	case known.StoreID == s.claim.StoreID:
 		if s.forked(known) && !s.rival(known) {

@@ -51,11 +51,17 @@ func RememberServer(dataDir, module, storeID, server string) error {
 
 // Remembered returns the id of the store that a data dir holds of a module, or has held last, "" for none.
 func Remembered(dataDir, module string) (storeID string, err error) {
+	storeID, _, err = RememberedAt(dataDir, module)
+	return storeID, err
+}
+
+// RememberedAt is Remembered, and also returns the database server that has the store, "" for a file.
+func RememberedAt(dataDir, module string) (storeID, server string, err error) {
 	known, err := readNote(dataDir, module)
 	if known == nil || err != nil {
-		return "", err
+		return "", "", err
 	}
-	return known.StoreID, nil
+	return known.StoreID, known.Server, nil
 }
 
 func remember(dataDir string, n note) error {

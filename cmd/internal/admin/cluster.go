@@ -6,6 +6,8 @@ type StatusList struct {
 	Nodes []NodeOutlook `json:"nodes"`
 	// Nowhere are the modules that the cluster had or needs, and that no node runs.
 	Nowhere []PulseTrouble `json:"nowhere,omitempty"`
+	// Warnings name the nodes that lack a backup or an outlet which the asked node has, as the target of a move may.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // NodeOutlook is a node as it tells itself, or as others see it and why it could not be asked.

@@ -47,6 +47,9 @@ type MoveOffer struct {
 	Migrations map[string]int64 `json:"migrations,omitempty"`
 	// Settings are those of the module, its outlets and its inlets, with secrets hidden.
 	Settings map[string]string `json:"settings,omitempty"`
+	// NodeSettings are those of the continuous backup and of the delivery of events. BackedUp says that holon backup has been used on the node.
+	NodeSettings map[string]string `json:"node_settings,omitempty"`
+	BackedUp     bool              `json:"backed_up,omitempty"`
 	// SyncMS is how long the source's disk takes to sync, and CallMS how long a call to the target takes.
 	SyncMS float64 `json:"sync_ms"`
 	CallMS float64 `json:"call_ms"`

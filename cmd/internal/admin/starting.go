@@ -1,6 +1,11 @@
 package admin
 
-import "holon/cmd/internal/text"
+import (
+	"os"
+	"path/filepath"
+
+	"holon/cmd/internal/text"
+)
 
 // Start is how to start a module that no node runs.
 type Start struct {
@@ -11,22 +16,29 @@ type Start struct {
 	Home string
 }
 
-// StartOf returns it for a module, with the addresses of the cluster that l shows. More are flags that every command of the program needs
-// here, each after a blank.
-func StartOf(l MemberList, program, module, more string) Start {
-	join, at := more, gossipOf(l)
+// StartOf returns it for a module, with the addresses of the cluster that l shows. DataDir is that of the node that was asked, and
+// isDefault says that commands find it without a flag.
+func StartOf(l MemberList, program, module, dataDir string, isDefault bool) Start {
+	join, more, at := "", "", gossipOf(l)
 	if at != "" {
-		join = " --join " + at + more
+		join = " --join " + at
+	}
+	if !isDefault {
+		more = " --data-dir " + text.Quoted(dataDir)
 	}
 	for _, h := range l.Homes {
-		if h.Module == module && !h.Here {
-			return Start{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join}
+		if h.Module != module || h.Here {
+			continue
 		}
+		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node has another data dir
+			more = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
+		}
+		return Start{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
 	}
 	if at != "" && !text.Loopback(at) {
 		return Start{Elsewhere: true, Command: program + " token create -m " + module + more}
 	}
-	return Start{Command: program + " run -m " + module + join}
+	return Start{Command: program + " run -m " + module + join + more}
 }
 
 // gossipOf is where the node that was asked can be joined.

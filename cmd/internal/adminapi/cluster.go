@@ -48,7 +48,27 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 	all.Wait()
 	pulse.AdviseMoving(out.Nowhere, out.OpenMoves(), h.Advice())
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeOutlook) int { return strings.Compare(a.Node, b.Node) })
+	for _, n := range out.Nodes {
+		if n.Status != nil {
+			out.Warnings = append(out.Warnings, h.lackingSettings(n.Status)...)
+		}
+	}
 	return out, nil
+}
+
+// lackingSettings compares the backup and the outlets of a node with those that this node would give the same modules.
+func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string) {
+	for _, m := range s.Modules {
+		if h.Settings.Config.Backup.To != "" && s.Continuous == nil && m.Store != nil && m.Store.Server == nil {
+			warnings = append(warnings, fmt.Sprintf("%s has no continuous backup: node %s has no backup.to, unlike node %s", m.Name, s.Node, h.Node))
+		}
+		for _, own := range admin.BrokersOf(h.Settings.Placement(), []string{m.Name}).Outlets {
+			if !slices.ContainsFunc(s.Brokers.Outlets, func(o admin.OutletStatus) bool { return o.Name == own.Name }) {
+				warnings = append(warnings, fmt.Sprintf("%s sends nothing to outlet %s: node %s lacks it, unlike node %s", m.Name, own.Name, s.Node, h.Node))
+			}
+		}
+	}
+	return warnings
 }
 
 // outlookTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.

@@ -8,7 +8,6 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/pulse"
-	"holon/cmd/internal/text"
 	"holon/configs"
 )
 
@@ -53,11 +52,8 @@ func memberOf(n cluster.Node, state string) admin.ClusterNode {
 
 // Advice is that of this node, with the addresses that it has.
 func (h *ClusterHandler) Advice() pulse.Advice {
-	program, more := h.Settings.Program.Name, ""
-	if h.Settings.Origin("data.dir").Layer != configs.FromDefault {
-		more = " --data-dir " + text.Quoted(h.Settings.Config.Data.Dir)
-	}
+	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return pulse.Advice{Program: program, Start: func(module string) string {
-		return admin.StartOf(h.members(), program, module, more).Command
+		return admin.StartOf(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
 	}}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -168,6 +169,29 @@ func (c *Choice) Follows() (ids []ID) {
 
 // Moves returns the node's newest move records. They say where modules are now, whatever the instant.
 func (c *Choice) Moves() json.RawMessage { return c.history.family()[0].Moves }
+
+// Topology returns the node's newest topology.Record.
+func (c *Choice) Topology() json.RawMessage { return c.history.family()[0].Topology }
+
+// Stores returns the newest store id of each module that the node has ever backed up here. A generation of release 0.3 has no topology
+// that would name the modules which it lacks.
+func (c *Choice) Stores() map[string]string {
+	stores := map[string]string{}
+	for _, g := range slices.Backward(c.history.family()) {
+		maps.Copy(stores, g.Stores)
+	}
+	return stores
+}
+
+// BackupOf returns the address of another node's backup of a module, "" if there is none beside this one.
+func (c *Choice) BackupOf(node, module string) string {
+	for _, g := range c.history.around {
+		if g.ID.Node() == node && g.Stores[module] != "" {
+			return strings.TrimSuffix(g.Address(), "/"+g.ID.Name())
+		}
+	}
+	return ""
+}
 
 // Unfinished is the address of a later copy of the node that has no generation.json, or empty.
 func (c *Choice) Unfinished() string { return c.history.unfinished }

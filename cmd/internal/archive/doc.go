@@ -3,7 +3,7 @@
 //	ADDRESS/NODE/GENERATION/generation.json   what the generation holds, and which ones it follows
 //	ADDRESS/NODE/GENERATION/MODULE/           a replica of Litestream
 //	ADDRESS/NODE/GENERATION/left.MODULE.json  the module has moved to another node
-//	ADDRESS/NODE/GENERATION/moves.TIME.json   the node's move records, when they have changed since generation.json
+//	ADDRESS/NODE/GENERATION/moves.TIME.json   the node's move records and topology, when the records have changed since generation.json
 //	ADDRESS/NODE/GENERATION/ahead.json        the clock was set back after the generation's last round
 //
 // No file is ever overwritten. generation.json is written when the generation can be restored, and has caught up with the one before.

@@ -59,6 +59,8 @@ type Generation struct {
 	Follows []ID `json:"follows,omitempty"`
 	// Moves are the node's move records, as package moves writes them. Read returns the newest that the generation has.
 	Moves json.RawMessage `json:"moves,omitempty"`
+	// Topology is the node's topology.Record. It is renewed together with Moves.
+	Topology json.RawMessage `json:"topology,omitempty"`
 
 	// Left has the modules that have moved away.
 	Left map[string]Left `json:"-"`
@@ -79,7 +81,8 @@ type Left struct {
 // movesFile holds move records that are newer than those in generation.json.
 type movesFile struct {
 	formats.Mark
-	Moves json.RawMessage `json:"moves"`
+	Moves    json.RawMessage `json:"moves"`
+	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
 // New places g, which needs an ID, Began and Stores, below the address. It writes nothing.
@@ -120,9 +123,9 @@ func (g *Generation) MarkLeft(ctx context.Context, module, to string, at time.Ti
 	return g.create(ctx, "left."+module+".json", Left{Mark: g.Mark, To: to, At: at})
 }
 
-// RecordMoves stores the node's move records after they have changed. It does not change g.
-func (g *Generation) RecordMoves(ctx context.Context, moves json.RawMessage, at time.Time) error {
-	return g.create(ctx, "moves."+at.UTC().Format(nameTime)+".json", movesFile{Mark: g.Mark, Moves: moves})
+// RecordMoves stores the node's move records after they have changed, with its topology. It does not change g.
+func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
+	return g.create(ctx, "moves."+at.UTC().Format(nameTime)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }
 
 // create writes a JSON file. If the file exists, an earlier attempt has written it: the generation's name is random.

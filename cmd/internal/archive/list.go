@@ -139,7 +139,7 @@ func read(ctx context.Context, dir *target.Target, files []string) (*Generation,
 		if err := decode(newestMoves, func(text []byte) error { return formats.Decode("it", text, Format, &m) }); err != nil {
 			return nil, err
 		}
-		g.Moves = m.Moves
+		g.Moves, g.Topology = m.Moves, m.Topology
 	}
 	return g, nil
 }

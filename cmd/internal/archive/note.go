@@ -8,12 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/superfly/ltx"
 
-	"holon/modules/storage"
+	"holon/cmd/internal/folder"
 	"holon/transport/formats"
 )
 
@@ -59,28 +58,12 @@ func WriteNote(dataDir, module string, n Note) error {
 	path := notePath(dataDir, module)
 	text, err := json.Marshal(n)
 	if err == nil {
-		err = formats.Replace(path, text)
-	}
-	if err == nil {
-		err = errors.Join(giveToOwner(dataDir, path), storage.SyncDir(dataDir))
+		err = folder.ReplaceForOwner(path, text)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
-}
-
-// giveToOwner gives a file that root has written to the owner of the data dir.
-func giveToOwner(dataDir, path string) error {
-	heir, err := storage.HeirOf(dataDir)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(heir.Give(f), f.Close())
 }
 
 // maxFollows bounds Follows. A generation also follows all that those follow, so a list needs only to bridge generations that are

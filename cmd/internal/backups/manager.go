@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -28,6 +29,8 @@ type Params struct {
 	Folder *folder.Folder
 	// Stores returns the node's present stores.
 	Stores func() []*storage.DB
+	// Topology returns the node's topology.Record.
+	Topology func() json.RawMessage
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 	// MinFree is how many bytes a backup leaves free on its disk.
@@ -98,7 +101,7 @@ func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
 	defer done()
 	m, err := backup.Take(ctx, backup.Params{
 		Stores: stores, To: o.To, Node: d.Node.Name, Version: d.Node.Version, Reserve: d.MinFree,
-		Summary: eventlog.Summary, Log: d.Log,
+		Topology: d.Topology(), Summary: eventlog.Summary, Log: d.Log,
 	})
 	if err != nil {
 		return nil, d.note(ctx, o.To, err)

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"encoding/json"
 	"log/slog"
 	"path/filepath"
 	"testing"
@@ -22,6 +23,7 @@ func TestBackupOfAStoppedModuleNamesTheRemedy(t *testing.T) {
 	require.NoError(t, err)
 	m, err := NewManager(Params{
 		Folder: &folder.Folder{Path: dir}, Stores: func() []*storage.DB { return []*storage.DB{closed} }, Ready: func() bool { return true }, Log: log,
+		Topology: func() json.RawMessage { return nil },
 	}, metrics)
 	require.NoError(t, err)
 	defer m.Stop()

@@ -5,17 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
-	"syscall"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/exit"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/topology"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
-	"holon/transport/formats"
 	"holon/transport/status"
 )
 
@@ -26,6 +25,7 @@ const MoveAdvice = "To move a module without loss, use holon move, or stop its n
 func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.Stopped, to string, log *slog.Logger) (admin.BackupTaken, error) {
 	m, aside, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
+		Topology: topology.Capture(of.DataDir, log),
 	}, of)
 	if err != nil {
 		return admin.BackupTaken{}, stoppedRefused(err, of)
@@ -52,21 +52,9 @@ func stoppedRefused(err error, of backup.Stopped) error {
 
 // noteStoppedBackup records the backup in the data dir, for its owner to read.
 func noteStoppedBackup(dataDir string, l admin.LastBackup) error {
-	path := filepath.Join(dataDir, lastBackupFile)
 	raw, err := json.Marshal(l)
-	if err == nil {
-		err = formats.Replace(path, raw)
-	}
 	if err != nil {
 		return err
 	}
-	heir, err := storage.HeirOf(dataDir)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(heir.Give(f), f.Close())
+	return folder.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), raw)
 }

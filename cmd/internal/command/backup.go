@@ -22,7 +22,6 @@ import (
 	"holon/cmd/internal/telemetry"
 	"holon/cmd/internal/text"
 	"holon/configs"
-	"holon/modules/storage"
 	"holon/modules/storage/backup"
 )
 
@@ -106,7 +105,7 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 		return err
 	}
 	if dump != "" {
-		fmt.Fprintf(w, "\nnot in it: %s, whose data is on a database server. To save that: %s\n", onServer, dump)
+		fmt.Fprintf(w, "\nto save the data of %s on the database server: %s\n", onServer, dump)
 	}
 	return nil
 }
@@ -134,15 +133,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 	}
 	w := c.OutOrStdout()
 	fmt.Fprintf(w, "%s is backed up to %s\nverified\n\n", dir, whereAndWhen(taken))
-	if err := writeBackup(w, taken, dir); err != nil {
-		return err
-	}
-	for _, name := range s.Program.Names() {
-		if id, _ := storage.Remembered(dir, name); id != "" && len(b.only) == 0 && !slices.Contains(modules, name) {
-			fmt.Fprintf(w, "\nnot in it: %s, which has no file here. Its data is on a database server, was moved, or is missing\n", name)
-		}
-	}
-	return nil
+	return writeBackup(w, taken, dir)
 }
 
 func whereAndWhen(b admin.BackupTaken) string {
@@ -154,6 +145,7 @@ func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
 		return err
 	}
+	writeLeftOut(w, nil, b.Manifest)
 	if b.Aside != "" {
 		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.Aside)
 		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", text.Quoted(b.Dir))

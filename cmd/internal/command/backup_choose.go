@@ -102,7 +102,17 @@ func (b *backupReader) chooseForRestore(only []string, replace bool) (*archive.C
 	case b.from == "" && replace && !s.owns(found[0]):
 		return nil, b.askWhich(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.s.Config.Data.Dir), found)
 	}
-	return b.choose(found[0])
+	choice, err := b.choose(found[0])
+	if err != nil {
+		return nil, err
+	}
+	for _, module := range choice.Later {
+		node := choice.Generation.Left[module].To
+		if address := choice.BackupOf(node, module); address != "" && slices.Contains(only, module) {
+			return nil, exit.Errorf(b.retyped(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
+		}
+	}
+	return choice, nil
 }
 
 func (b *backupReader) refuseAt() error {

@@ -95,11 +95,12 @@ func writeGood(w io.Writer, from string, c *archive.Choice, m backup.Manifest, a
 	}
 	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), text.Ago(m.TakenAt, time.Now()))
 	writeChoice(w, c, asked)
+	writeLeftOut(w, c, m)
 	fmt.Fprintln(w)
 	return writeStores(w, m)
 }
 
-// writeChoice says which instant of a continuous backup was taken, and which modules it lacks. c may be nil.
+// writeChoice says which instant of a continuous backup was taken, and which modules were on other nodes then. c may be nil.
 func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	if c == nil {
 		return
@@ -107,6 +108,8 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	switch at := text.Stamp(c.Instant.At); {
 	case c.Continued != "":
 		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.Continued)
+	case slices.ContainsFunc(c.Later, func(module string) bool { return slices.Contains(c.Modules, module) }):
+		fmt.Fprintf(w, "the instant is %s, which is EARLIER than the time that you asked for\n", at)
 	case asked.IsZero():
 		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
 	case c.Newest:
@@ -118,10 +121,9 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.Unfinished())
 	}
 	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
-		if to := c.Left[module].To; slices.Contains(c.Modules, module) {
-			fmt.Fprintf(w, "%s has moved to node %s. This data lacks what it wrote there, and replaces that when a node starts with it\n", module, to)
-		} else {
-			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. If that node is lost too, restore its backup; --only %s takes this older data\n", module, to, module)
+		if slices.Contains(c.Modules, module) {
+			fmt.Fprintf(w, "%s has moved to node %s, and this data lacks what it wrote there. To replace that, stop node %[2]s before you start this one\n",
+				module, c.Left[module].To)
 		}
 	}
 	for _, module := range c.Later {

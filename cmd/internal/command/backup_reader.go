@@ -98,8 +98,8 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 	})
 }
 
-// feed sets where a restore gets its files, and has review see them before they are used.
-func (b *backupReader) feed(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
+// feed sets where a restore gets its files, and has review see them before they are used. Named says that --only was given.
+func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
 	if left, ok := b.interrupted(p.Only); ok {
 		p.From, p.Only = left.From, left.Modules
 		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
@@ -116,6 +116,9 @@ func (b *backupReader) feed(p *backup.RestoreParams, review func(folder string, 
 		if err != nil {
 			return nil, b.refused(err, nil, p.Only)
 		}
+		if p.Memo, err = encodeMemo(nil, m, named); err != nil {
+			return nil, b.refused(&backup.BadError{Dir: b.from, Err: err}, nil, p.Only)
+		}
 		return nil, review(b.from, m)
 	}
 	p.From, p.Only = choice.Generation.Address(), choice.Modules
@@ -126,8 +129,10 @@ func (b *backupReader) feed(p *backup.RestoreParams, review func(folder string, 
 		}
 		return m, review(dir, m)
 	}
-	p.Memo, err = memoOf(choice)
-	return choice, b.refused(err, choice, nil)
+	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, named); err != nil {
+		return nil, b.refused(&backup.BadError{Dir: p.From, Err: err}, choice, nil)
+	}
+	return choice, nil
 }
 
 // interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which

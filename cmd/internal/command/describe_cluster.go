@@ -49,6 +49,9 @@ func writeStatuses(l admin.StatusList, w io.Writer, p program.Program) error {
 	for _, t := range l.Nowhere {
 		fmt.Fprintf(w, "  !! %s (%s)\n", t.Text, t.Command)
 	}
+	for _, warning := range l.Warnings {
+		fmt.Fprintf(w, "  !! %s\n", text.Printable(warning))
+	}
 	for _, n := range l.Nodes {
 		fmt.Fprintln(w)
 		if n.Status == nil {

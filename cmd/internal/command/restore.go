@@ -28,9 +28,11 @@ import (
 
 // restoring is a restore as it was typed.
 type restoring struct {
-	from            string
-	at              instantFlag
+	from string
+	at   instantFlag
+	// only are the modules to restore, none for all. named says that they come from --only.
 	only            []string
+	named           bool
 	replace, dryRun bool
 	redeliver       bool
 	output          text.Format
@@ -49,6 +51,7 @@ func newRestore(e program.Environment) *cobra.Command {
 			"remembers which events it has handled, for a day longer than delivery.keep, so none takes effect twice. If the backup is older\n" +
 			"than that, and has such events for a module that is not restored with it, restore refuses. --redeliver restores nevertheless:\n" +
 			"these events may then take effect a second time in that module.\n\n" +
+			"A module that has moved to another node since the backup stays there. --only with its name takes the older data instead.\n\n" +
 			"What the modules wrote after the backup is lost. restore names each subscriber that has handled later events, and says whether\n" +
 			"holon corrects it. --dry-run names them too.",
 		Example: "  holon restore --from /backups/2026-11-23-0300\n" +
@@ -66,6 +69,9 @@ func newRestore(e program.Environment) *cobra.Command {
 			}
 			reader := &backupReader{c: c, s: s, from: r.from, at: r.at}
 			defer reader.close()
+			if r.named = len(r.only) > 0; !r.named && reader.isFolderBackup() {
+				r.only = withoutMovedSince(c, s.Config.Data.Dir, r.from)
+			}
 			if r.dryRun {
 				return r.verify(c, s, reader)
 			}
@@ -163,7 +169,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 			return eventlog.Rearm(ctx, db, now)
 		},
 	}
-	choice, err := reader.feed(&p, review)
+	choice, err := reader.feed(&p, r.named, review)
 	if err != nil {
 		return err
 	}
@@ -211,6 +217,7 @@ func writeRestored(w io.Writer, done backup.Restored, from string, choice *archi
 		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
 	}
 	writeChoice(w, choice, asked)
+	writeLeftOut(w, choice, done.Manifest)
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

@@ -160,7 +160,7 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 		}
 		saved, err := json.Marshal(records)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(w.MarkLeft(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, w.At(1))))
+		require.NoError(t, errors.Join(w.MarkLeft(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, nil, w.At(1))))
 		r := newRestorer(t)
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
@@ -168,7 +168,7 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 			return records.Place(self, tested.Names()).Placed
 		}
 
-		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
+		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
 		require.Equal(t, []string{"registry", "user"}, placed(), kind)
 
 		from := root.String() + " --only order"

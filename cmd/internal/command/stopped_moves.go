@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/folder"
 	"holon/cmd/internal/moves"
 	"holon/cmd/internal/settings"
+	"holon/modules/storage/backup"
 )
 
 // afterMoves returns the settings with the modules that a node would run in their data dir, and says what moves have changed. Records
@@ -51,13 +52,34 @@ func refuseMoved(dir string, modules []string) error {
 	return err
 }
 
+// withoutMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It
+// returns nil if none has left, or all.
+func withoutMovedSince(c *cobra.Command, dir, from string) []string {
+	// The restore reports both errors.
+	m, _ := backup.Read(from)
+	records, _ := moves.Read(dir)
+	var lines string
+	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
+		r, away := records.Away(module)
+		if away = away && r.At.After(m.TakenAt); away {
+			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s takes the older data\n", c.Root().Name(), r.Departure(), module)
+		}
+		return away
+	})
+	if lines == "" || len(staying) == 0 {
+		return nil
+	}
+	fmt.Fprint(c.ErrOrStderr(), lines)
+	return staying
+}
+
 // warnOfMoved warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
 func warnOfMoved(c *cobra.Command, dir string, restored []string) {
 	records, _ := moves.Read(dir) // the restore reports that
 	for _, module := range restored {
 		if r, away := records.Away(module); away {
-			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. A node that starts with the restored %s replaces the data there.\n"+
-				"  If %s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.Departure(), module, module)
+			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. To replace the data there with the restored %s, stop node %s before you start this one.\n"+
+				"  If %[3]s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.Departure(), module, r.To)
 		}
 	}
 }

@@ -2,6 +2,8 @@ package command
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,14 +58,17 @@ func TestWhyNotReady(t *testing.T) {
 func TestRunIt(t *testing.T) {
 	t.Parallel()
 	c := newWhyNotReady(program.Environment{Program: tested})
-	require.Equal(t, "run it: why-not-ready run -m order", runIt(c, admin.MemberList{}, "order"))
+	require.Equal(t, "run it: why-not-ready run -m order", runIt(c, admin.MemberList{}, "order", ""))
 	near := admin.MemberList{Asked: "n1", Nodes: []admin.ClusterNode{seenNode("n1", "ready", "user")}}
-	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", runIt(c, near, "order"))
+	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", runIt(c, near, "order", ""))
 	near.Homes = []admin.MemberHome{{Module: "order", Node: "n2"}}
-	require.NoError(t, c.Flags().Set("data-dir", "/srv/shop"))
-	require.Equal(t, "start node n2 again, which has its data: why-not-ready run -m order --name n2 --join 127.0.0.1:7946 --data-dir /srv/shop",
-		runIt(c, near, "order"))
+	dir := t.TempDir()
+	require.NoError(t, c.Flags().Set("data-dir", dir))
+	const again = "start node n2 again, which has its data: why-not-ready run -m order --name n2 --join 127.0.0.1:7946 --data-dir "
+	require.Equal(t, again+"DIR   # that of node n2; if it is lost, restore that node's backup into DIR first", runIt(c, near, "order", dir))
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "n2"), 0o700))
+	require.Equal(t, again+dir, runIt(c, near, "order", dir))
 	near.Homes, near.Nodes[0].Gossip = nil, "10.0.0.1:7946"
-	require.Equal(t, "why-not-ready token create -m order --data-dir /srv/shop   (prints what to type on the machine that is to run it)",
-		runIt(c, near, "order"))
+	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints what to type on the machine that is to run it)",
+		runIt(c, near, "order", dir))
 }

@@ -50,7 +50,9 @@ func (c *compactor) run(ctx context.Context) {
 			return
 		}
 		err := c.compact(ctx, members, last.TXID)
-		if age := time.Since(checkedAt); err == nil && (age > limits.checkIdle || age > limits.check && last.TXID != checked) {
+		failedAt, failure := c.w.faults.present()
+		recovered := failure == nil && failedAt.After(checkedAt) // the target may have come back empty
+		if age := time.Since(checkedAt); err == nil && (recovered || age > limits.checkIdle || age > limits.check && last.TXID != checked) {
 			if err = c.check(ctx, members); err == nil {
 				checked, checkedAt = last.TXID, time.Now()
 			}

@@ -2,6 +2,7 @@ package continuous
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -197,6 +198,15 @@ func TestNewGeneration(t *testing.T) {
 			n.stop()
 			n.tune = func(w *Writer) { w.ClockJumped = func() bool { return true } }
 		}),
+		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
+			n.stop()
+			n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
+			n.start("order")
+			n.caughtUp()
+			require.NoError(n.t, errors.Join(os.Rename(n.to, n.to+".old"), os.Mkdir(n.to, 0o700), n.change("order", 1, nil)))
+			n.eventually("it fails", func() bool { return n.w.Status().Fault != "" })
+			require.NoError(n.t, os.WriteFile(filepath.Join(n.to, ".holon-backup"), nil, 0o600))
+		},
 		"full copy deleted": func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 9)[0])) },
 		"round deleted":     func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 0)[0])) },
 		"round damaged": func(n *testNode, id archive.ID) {

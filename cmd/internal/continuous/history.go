@@ -3,6 +3,7 @@ package continuous
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -71,12 +72,12 @@ func (h *history) find(ctx context.Context, id archive.ID) (*archive.Generation,
 }
 
 // recordMoves gives a generation the node's move records, unless it has them.
-func (h *history) recordMoves(ctx context.Context, id archive.ID, records []byte) error {
+func (h *history) recordMoves(ctx context.Context, id archive.ID, records []byte, topology func() json.RawMessage) error {
 	g, err := h.find(ctx, id)
 	if g == nil || bytes.Equal(bytes.Join(bytes.Fields(g.Moves), nil), bytes.Join(bytes.Fields(records), nil)) {
 		return err
 	}
-	return g.RecordMoves(ctx, records, time.Now())
+	return g.RecordMoves(ctx, records, topology(), time.Now())
 }
 
 // saved returns the newest instant that the target has of each module, by the generations in the notes.

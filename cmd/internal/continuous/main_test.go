@@ -3,6 +3,7 @@ package continuous
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -89,6 +90,7 @@ func (n *testNode) start(modules ...string) {
 	n.w, err = New(Params{
 		Node: "a", DataDir: n.dir, Target: n.target(), Every: 5 * time.Millisecond, Keep: time.Hour, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
 		Cluster: func() string { return "c" }, Replaced: n.replaced.Load, ClockJumped: func() bool { return false }, Moves: func() Moves { return Moves{} },
+		Topology: func() json.RawMessage { return nil },
 	}, n.metrics)
 	require.NoError(n.t, err)
 	n.w.limits = testLimits

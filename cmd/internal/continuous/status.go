@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/archive"
 )
 
 // Status returns nil for a Writer that is off. It asks neither the target nor the disk.
@@ -46,6 +48,24 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 		out.LagSeconds = float64(time.Since(lacking).Milliseconds()+1) / 1000
 	}
 	return out
+}
+
+// NewestBackup returns the address and the last instant of another node's backup of a module, "" if this node's target has none or cannot
+// be read.
+func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address string, at time.Time) {
+	if w == nil {
+		return "", at
+	}
+	generations, _ := archive.List(ctx, w.Target.Sub(node))
+	for _, g := range slices.Backward(generations) {
+		if !slices.Contains(g.Staying(), module) {
+			continue
+		}
+		if span, err := g.Span(ctx); err == nil && !span.Empty() {
+			return w.Target.Sub(node).String(), span.Last.At
+		}
+	}
+	return "", at
 }
 
 func (w *Writer) register(r prometheus.Registerer) error {

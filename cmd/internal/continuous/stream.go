@@ -122,7 +122,7 @@ func (s *stream) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.g.Began, s.g.Cluster, s.g.Moves = time.Now().UTC(), s.w.Cluster(), s.w.Moves().Records
+	s.g.Began, s.g.Cluster, s.g.Moves, s.g.Topology = time.Now().UTC(), s.w.Cluster(), s.w.Moves().Records, s.w.Topology()
 	s.began.Store(s.g.Began.UnixMilli())
 	s.g.Follows, err = s.w.notes.begin(s.g.Modules(), s.g.ID, deleted)
 	return err

@@ -41,7 +41,7 @@ func (u upkeep) announce(ctx context.Context) {
 				if id.Node() != u.Node || len(records) == 0 || bytes.Equal(told[id], records) {
 					continue
 				}
-				if err := u.history.recordMoves(ctx, id, records); err != nil {
+				if err := u.history.recordMoves(ctx, id, records, u.Topology); err != nil {
 					return err
 				}
 				told[id] = records

@@ -35,7 +35,9 @@ type Params struct {
 	// ClockJumped reports whether the clock is not to be trusted. Then nothing expires.
 	ClockJumped func() bool
 	Moves       func() Moves
-	Log         *slog.Logger
+	// Topology returns the node's topology.Record.
+	Topology func() json.RawMessage
+	Log      *slog.Logger
 }
 
 // Moves is what the node has recorded of moves.

@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"holon/modules/storage"
+	"holon/transport/formats"
 )
 
 // KeepFirst writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
@@ -59,4 +61,20 @@ func WriteSynced(path string, content []byte) error {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+// ReplaceForOwner replaces a file in one step, durably. A file that root writes belongs to the owner of its folder.
+func ReplaceForOwner(path string, content []byte) error {
+	heir, err := storage.HeirOf(filepath.Dir(path))
+	if err == nil {
+		err = formats.Replace(path, content)
+	}
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(heir.Give(f), f.Close(), storage.SyncDir(filepath.Dir(path)))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"time"
 
 	"holon/cmd/internal/admin"
@@ -136,7 +137,7 @@ func (a *adoption) plan(ctx context.Context, plan *admin.MovePlan, waiting moves
 		}
 		return "", refuse("start node "+home+", or copy the data first: holon db copy", "the data of %s is in a file of node %s, and not in the database at %s", module, home, plan.Engine)
 	case !a.order.Force:
-		return "", a.needsForce(home)
+		return "", a.needsForce(ctx, home)
 	}
 	plan.Kind = admin.MoveForce
 	if p.Book.HasFile(module) {
@@ -147,6 +148,9 @@ func (a *adoption) plan(ctx context.Context, plan *admin.MovePlan, waiting moves
 	plan.Bytes = spare.Bytes
 	plan.Warnings = []string{fmt.Sprintf("%s starts from %s (%s, written at %s) as a new store. What another node has written to %s since then is lost, "+
 		"and that node cannot serve its data again.", module, spare.Path, text.Size(spare.Bytes), spare.At.Format(time.RFC3339), module)}
+	if home != "" && home != p.Node.Name {
+		plan.Warnings = slices.Insert(plan.Warnings, 0, "To lose less, start node "+home+" instead; "+a.restoreAdvice(ctx, home)+".")
+	}
 	if next := a.wentOnFrom(spare, home); next != "" {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s has moved on since, so node %s may have a newer copy.", module, next))
 	}
@@ -161,15 +165,28 @@ func (a *adoption) wentOnFrom(spare moves.Spare, home string) string {
 	return spare.Move.To
 }
 
-func (a *adoption) needsForce(home string) error {
+// restoreAdvice says how to get the module back from the backup of its last home, which is newer than any copy that a move has left.
+func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
+	ctx, cancel := context.WithTimeout(ctx, a.p.Limits.Call/2) // the command waits for the answer
+	defer cancel()
+	address, at := a.p.NewestBackup(ctx, home, a.order.Module)
+	if address == "" {
+		return "if its disk is lost, restore a backup of that node, if there is one from after the move"
+	}
+	return fmt.Sprintf("if its disk is lost, restore its backup, whose last change is from %s (%s ago): holon restore --from %s --data-dir NEW",
+		at.Format(time.RFC3339), text.Ago(at, time.Now()), text.Quoted(address))
+}
+
+// needsForce lists the ways to get the module back, the one that loses least first.
+func (a *adoption) needsForce(ctx context.Context, home string) error {
 	module, self := a.order.Module, a.p.Node.Name
 	next := "start the node that has its data"
 	if home != "" && home != self {
-		next = "start node " + home + ", which has had it last"
+		next = "start node " + home + ", which has had it last; " + a.restoreAdvice(ctx, home)
 	}
 	spare, err := a.p.Book.Spare(module)
 	if err == nil || a.p.Book.HasFile(module) {
-		next += "; only if that is gone for good: holon move " + module + " --to " + self + " --force"
+		next += "; as a last resort, start from the older copy here: holon move " + module + " --to " + self + " --force"
 	}
 	if other := a.wentOnFrom(spare, home); other != "" {
 		next += " (but node " + other + " may have a newer copy)"

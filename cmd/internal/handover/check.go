@@ -24,7 +24,10 @@ const (
 
 // describeStore returns what this node has of a placed or a prepared module.
 func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
-	o = admin.MoveOffer{Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.Settings(module)}
+	o = admin.MoveOffer{
+		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.Settings(module), NodeSettings: p.NodeSettings,
+		BackedUp: p.BackedUp(),
+	}
 	db := p.Modules.Store(module)
 	if db == nil {
 		return o, nil
@@ -102,9 +105,7 @@ func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, er
 		out.Warnings = append(out.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
 			out.To, migrations, when, o.From))
 	}
-	if names := differing(o.Settings, own.Settings); len(names) > 0 {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("These settings differ, and those of node %s will count: %s.", out.To, strings.Join(names, ", ")))
-	}
+	out.Warnings = append(out.Warnings, compareSettings(o, own, out.To)...)
 	if o.Stopped {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
 	}
@@ -172,19 +173,6 @@ func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err err
 		}
 	}
 	return strings.Join(parts, ", "), nil
-}
-
-// differing returns the keys that only one of two maps has, or both with different values.
-func differing(a, b map[string]string) (keys []string) {
-	for _, m := range []map[string]string{a, b} {
-		for key := range m {
-			if a[key] != b[key] {
-				keys = append(keys, key)
-			}
-		}
-	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
 }
 
 // What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs

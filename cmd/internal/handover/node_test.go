@@ -53,7 +53,7 @@ func (w *world) boot(name, dir string) *node {
 	n.p = &Params{
 		Node: modules.Node{Name: name, DataDir: dir}, Modules: n, Book: moves.Open(dir, self, ""), Peers: w.peers(n), Limits: DefaultLimits,
 		Journal: NewJournal(slog.New(stepLog{slog.DiscardHandler, n})), Reserve: runs.NewControl(name, nil, nil).Reserve,
-		HoldBackups: func() (func(), bool) { return n.backups.Unlock, n.backups.TryLock() },
+		HoldBackups: func() (func(), bool) { return n.backups.Unlock, n.backups.TryLock() }, BackedUp: func() bool { return false },
 	}
 	n.source, n.target = NewSource(n.p), NewTarget(n.p)
 	placement, err := n.p.Book.Start(t.Context(), moves.StartParams{Known: []string{module}, Log: slog.New(slog.DiscardHandler)})

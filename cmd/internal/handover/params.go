@@ -25,7 +25,13 @@ type Params struct {
 	Reserve func(module, doing string) (release func(), err error)
 	// HoldBackups has new backups wait until release is called. It fails while one runs.
 	HoldBackups func() (release func(), ok bool)
-	Limits      Limits
+	// NewestBackup returns the address and the last instant of another node's continuous backup of a module, "" if this node finds none.
+	NewestBackup func(ctx context.Context, node, module string) (address string, at time.Time)
+	// BackedUp reports whether holon backup has been used on this node.
+	BackedUp func() bool
+	// NodeSettings are the node's settings that affect every module's backup and events.
+	NodeSettings map[string]string
+	Limits       Limits
 }
 
 // Modules are those of the node, and what the cluster is told of them. Local is the implementation.

@@ -68,8 +68,8 @@ func (s *Source) Offer(ctx context.Context, o admin.MoveOrder) (admin.MoveOffer,
 			return offer, err
 		}
 	}
-	offer.SyncMS, err = timeSync(s.p.Node.DataDir)
-	return offer, explain(s.p.Node.Name, err)
+	offer.SyncMS, _ = timeSync(s.p.Node.DataDir) // it only estimates the pause, and a full disk is a reason to move
+	return offer, nil
 }
 
 // describe returns the part of an offer that needs no measuring, or why the module cannot leave.

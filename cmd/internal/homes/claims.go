@@ -27,6 +27,8 @@ type Claims struct {
 	Host    Stores
 	Fellows admin.Fellows
 	Log     *slog.Logger
+	// Restored are the stores that come from a backup and have not been used since.
+	Restored *Restored
 	// Settled gets each store in a file that this node has become the home of, before its module starts. It may be nil.
 	Settled func(context.Context, *storage.DB)
 
@@ -38,6 +40,9 @@ func (c *Claims) Refused() []string { return c.refused.modules() }
 
 // Settle makes this node the home of its modules.
 func (c *Claims) Settle(ctx context.Context) error {
+	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
+		return err
+	}
 	return c.refused.advise(c.Host.SettleStores(ctx, func(ctx context.Context, d *storage.DB) error {
 		if err := c.agreeOnServer(ctx, d); err != nil || d.Shared() {
 			return err
@@ -45,9 +50,10 @@ func (c *Claims) Settle(ctx context.Context) error {
 		was := d.Tenure()
 		_, err := c.Cluster.Settle(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
-			Keep: func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
+			Replaces: c.Restored.replaces(d),
+			Keep:     func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
 		})
-		if err == nil {
+		if c.Restored.claimed(d, err); err == nil {
 			d.Confirm(func(context.Context) error { return c.Cluster.Holds(d.Module()) })
 			if c.Settled != nil {
 				c.Settled(ctx, d)

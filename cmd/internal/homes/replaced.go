@@ -46,7 +46,7 @@ func replaced(ctx context.Context, taken *cluster.TakenError, dataDir string) st
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
 	var since time.Time // nobody knows how old the backup was that the other store came from
-	if winner.Epoch > lost.Epoch {
+	if winner.Epoch > lost.Epoch && (lost.Epoch == 0 || winner.Settled.After(lost.Settled)) {
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s, which replaced the one here at %s (by a restore or with --new-store).\n",
 			winner.StoreID, time.Unix(int64(winner.Epoch), 0).UTC().Format(time.RFC3339))
 	} else {

@@ -3,6 +3,8 @@ package moves
 import (
 	"errors"
 	"fmt"
+	"os"
+	"time"
 
 	"holon/modules/storage"
 )
@@ -44,6 +46,14 @@ func (b *Book) Give(move Record) error {
 		}
 		return nil
 	})
+}
+
+// GiveRestored is Give for a store that was restored and never used. Its copy gets the time of the backup, which Spare reports.
+func (b *Book) GiveRestored(move Record, takenAt time.Time) error {
+	if err := b.Give(move); err != nil {
+		return err
+	}
+	return os.Chtimes(b.dir.moved(move.Module), takenAt, takenAt)
 }
 
 // prepareGiving makes room for the module's file, and makes sure that the data dir will miss it.

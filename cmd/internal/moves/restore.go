@@ -25,7 +25,7 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			case r.Kind == NoFiles:
 			case r.State == Taken && !here: // the node would make an empty store
 				continue
-			case r.State == Given && (slices.Contains(restored, r.Module) || r.Kind == Copy && here):
+			case r.State == Given && r.Kind == Copy && here:
 				continue
 			case r.State == Given && !here && r.StoreID != "":
 				if err := b.dir.note(r.Module, r.StoreID); err != nil { // for releases that know no moves

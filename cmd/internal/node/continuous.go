@@ -8,6 +8,7 @@ import (
 	"holon/cmd/internal/continuous"
 	"holon/cmd/internal/moves"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/topology"
 )
 
 // newContinuous returns the writer of the continuous backup, nil if that is off.
@@ -27,12 +28,24 @@ func (n *node) newContinuous() (*continuous.Writer, error) {
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
 		Moves:       func() continuous.Moves { return movesOf(n.book) },
+		Topology:    n.topology,
 		Log:         n.log,
 	}, n.graph.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the continuous backup: %w", err)
 	}
 	return w, nil
+}
+
+// topology returns what a backup of this node records beside the databases.
+func (n *node) topology() json.RawMessage {
+	var peers []string
+	for _, peer := range n.graph.Network.cluster.View().Nodes {
+		if peer.Name != n.identity.Name {
+			peers = append(peers, peer.Gossip)
+		}
+	}
+	return topology.Capture(n.identity.DataDir, n.log, peers...)
 }
 
 // movesOf returns nothing while the records cannot be read. The writer asks again, and a move reports the error.

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
@@ -18,6 +19,8 @@ func (n *node) newMoves() (*adminapi.MoveHandler, error) {
 	p := &handover.Params{
 		Node: n.identity, MinFree: int64(s.Config.Data.MinFree), Book: n.book, Journal: handover.NewJournal(n.log),
 		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: n.runs.Reserve, HoldBackups: n.backups.Hold, Limits: handover.DefaultLimits,
+		NewestBackup: n.continuous.NewestBackup, NodeSettings: map[string]string{},
+		BackedUp: func() bool { last, _ := n.backups.Last(); return last != nil },
 		Modules: &handover.Local{
 			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: n.state, Runs: n.runs,
 			Allows: n.credentials.Allows, Left: n.continuous.Left, Log: n.log,
@@ -27,6 +30,12 @@ func (n *node) newMoves() (*adminapi.MoveHandler, error) {
 			},
 		},
 	}
+	for _, e := range s.Entries() {
+		if strings.HasPrefix(e.Key, "delivery.") || e.Key == "backup.every" || e.Key == "backup.keep" {
+			p.NodeSettings[e.Key] = e.Value
+		}
+	}
+	p.NodeSettings["backup.to"] = s.Config.Backup.To
 	if err := g.Metrics.Register(p.Journal); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/homes"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
@@ -57,7 +58,8 @@ func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) 
 
 // newNetwork makes it without opening anything.
 func newNetwork(
-	s *settings.Settings, n modules.Node, own credentials.Credentials, guards *balance.Guards, log *slog.Logger, r prometheus.Registerer,
+	s *settings.Settings, n modules.Node, own credentials.Credentials, restored *homes.Restored, guards *balance.Guards,
+	log *slog.Logger, r prometheus.Registerer,
 ) (*network, error) {
 	w := &network{node: n}
 	metrics, err := cluster.NewMetrics(r)
@@ -82,6 +84,9 @@ func newNetwork(
 		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
+	}
+	if len(p.Seeds) == 0 { // seeds may lead to another cluster than the backup's
+		p.Nearby = append(p.Nearby, restored.Peers()...)
 	}
 	for _, m := range s.Placement().All {
 		if s.Runs(m.Name) {

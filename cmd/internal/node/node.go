@@ -31,6 +31,9 @@ const (
 	StopTimeout  = 60 * time.Second
 )
 
+// errStartAgain ends a start that has learnt that the node has other modules than it began with.
+var errStartAgain = errors.New("the node starts again")
+
 // stopTimeout counts the modules that the node has now.
 func (n *node) stopTimeout() time.Duration {
 	sum, placed := StopTimeout+n.settings.Config.LBGrace, n.graph.Host.Placed()
@@ -82,6 +85,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "folder", start: n.claimFolder, stop: n.releaseFolder},
 		{name: "audit log", start: n.openAudit, stop: n.closeAudit},
 		{name: "moves", start: n.followMoves},
+		{name: "restored stores", start: n.findRestored},
 		{name: "settings", start: n.noteSettings},
 		{name: "sockets", start: n.copySockets, stop: n.closeSockets},
 		{name: "identity", start: n.identify},
@@ -123,6 +127,11 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "moves to this node", start: n.moves.Target.Start, stop: stopping(n.moves.Target.Stop), budgetNow: n.stopTimeout},
 		{name: "moves from this node", start: n.moves.Source.Start, stop: stopping(n.moves.Source.Stop), budgetNow: n.stopTimeout},
 	})
+	if moved, recordErr := n.restored.RecordMoves(n.book, n.identity.Name); moved && !stopped {
+		return false, errStartAgain
+	} else if recordErr != nil {
+		return false, errors.Join(err, recordErr)
+	}
 	n.refused = n.claims.Refused()
 	return stopped, adviseStart(n.explainReplaced(ctx, err), n.settings, host.Stores())
 }

@@ -111,6 +111,9 @@ func (l *life) live(ctx context.Context) error {
 	say := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {
 		done, err := newNode(l).run(ctx)
+		if errors.Is(err, errStartAgain) {
+			continue
+		}
 		if done || !folder.NoRoom(err) {
 			return err
 		}

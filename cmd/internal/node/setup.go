@@ -12,9 +12,11 @@ import (
 	"holon/cmd/internal/credentials"
 	"holon/cmd/internal/exit"
 	"holon/cmd/internal/folder"
+	"holon/cmd/internal/homes"
 	"holon/cmd/internal/moves"
 	"holon/cmd/internal/ports"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/topology"
 	"holon/modules"
 )
 
@@ -28,6 +30,7 @@ type basis struct {
 	// book has the node's moves, and placement is what they made of -m at the start.
 	book      *moves.Book
 	placement moves.Placement
+	restored  *homes.Restored
 	// given are this node's copies of the inherited sockets.
 	given    ports.Sockets
 	identity modules.Node
@@ -63,6 +66,16 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 	b.placement.Log(b.log)
 	b.settings = s.With(b.placement.Placed)
 	return nil
+}
+
+// findRestored looks for stores that come from a backup. It runs before the certificates are loaded, which may begin a new cluster.
+func (b *basis) findRestored(context.Context) error {
+	s, c := b.settings, b.settings.Config
+	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(s.Placed), func(m string) bool { return slices.Contains(s.NewStores, m) }))
+	id, _ := folder.ClusterID{DataDir: c.Data.Dir}.Get() // a later step reports the error
+	inCluster := id != "" || c.Bundle != "" || c.ClusterSecret != ""
+	b.restored = &homes.Restored{DataDir: c.Data.Dir, Origins: origins, MayBeFound: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: b.log}
+	return err
 }
 
 // leaveOut has the next start go without those of the modules that only a move had placed here: no flag could take them away.

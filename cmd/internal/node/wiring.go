@@ -34,7 +34,7 @@ func (n *node) wire(ctx context.Context) error {
 	if n.outside.OwnsProcess {
 		n.traces.SetGlobals()
 	}
-	if err := assemble(s, n.identity, n.log, fx.Supply(n.credentials), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
+	if err := assemble(s, n.identity, n.log, fx.Supply(n.credentials, n.restored), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
 		return err
 	}
 	w, fellows := g.Network, admin.NewFellows(g.Calls.For(contract.Node))
@@ -67,11 +67,15 @@ func (n *node) wire(ctx context.Context) error {
 	if n.continuous, err = n.newContinuous(); err != nil {
 		return err
 	}
-	n.claims = &homes.Claims{Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Settled: n.continuous.Follow, Log: n.log}
+	n.claims = &homes.Claims{
+		Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log,
+		Restored: n.restored, Settled: n.continuous.Follow,
+	}
 	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Placement: s.Placement(), Host: g.Host}
 	n.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: n.log}
 	n.backups, err = backups.NewManager(backups.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
+		Topology: n.topology,
 	}, g.Metrics)
 	if err != nil {
 		return fmt.Errorf("register backup metrics: %w", err)

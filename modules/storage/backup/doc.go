@@ -5,8 +5,8 @@
 //
 // It is a folder with one file for each module, <module>.db, and manifest.json. Each file is a whole database by itself,
 // without a journal. The manifest, a JSON object of format 1, says of the backup: format, holon (the version that took
-// it), node, taken_at, held_us (how long writers stood still, in microseconds) and stopped (true, and node empty, when no
-// node ran the modules); and in stores of each file: module,
+// it), node, taken_at, held_us (how long writers stood still, in microseconds), stopped (true, and node empty, when no
+// node ran the modules) and topology (see cmd/internal/topology); and in stores of each file: module,
 // file, store_id, bytes, sha256, schema (versions by module and part), rows (by table) and summary (what the module's
 // parts count of themselves: of the event log events, open, parked, receipts, and, where a delivery is open or parked,
 // oldest_open_us, the time of the oldest such event in microseconds since 1970; it is missing in a file without an event

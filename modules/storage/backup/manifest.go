@@ -37,6 +37,8 @@ type Manifest struct {
 	// Stopped says that no node ran the modules when the backup was taken. Node is empty then.
 	Stopped bool    `json:"stopped,omitempty"`
 	Stores  []Store `json:"stores"`
+	// Topology is Params.Topology. Backups of release 0.3 and earlier have none.
+	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
 // Store is one module's file in a backup.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,8 @@ type Params struct {
 	To string
 	// Node and Version are written into the manifest.
 	Node, Version string
+	// Topology goes into the manifest too. It says where the modules are that the backup does not have; this package does not read it.
+	Topology json.RawMessage
 	// Reserve is how many bytes must stay free on the disk that holds To, and on those of the stores.
 	Reserve int64
 	// Summary returns what is counted of a store beside its rows, from its copy; it may be nil.
@@ -129,6 +132,7 @@ func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
 	p.Log.Info("taking a backup", "dir", t.dir, "bytes", total, "held", cut.Held.String())
 	m := Manifest{
 		Format: Format, Holon: p.Version, Node: p.Node, TakenAt: cut.At, HeldMicros: cut.Held.Microseconds(), Stopped: p.stopped != nil,
+		Topology: p.Topology,
 	}
 	for _, s := range cut.Snapshots {
 		one := Store{Module: s.Module(), File: storage.FileOf(s.Module())}
