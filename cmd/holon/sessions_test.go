@@ -147,10 +147,10 @@ func TestAccessAfterARestore(t *testing.T) {
 		said = append(said, holon(t, strings.Fields(line[1])...))
 	}
 	require.Len(t, said, 5, printed)
-	require.Regexp(t, `\(other\).*\n.*\(revoked\)`, said[1])
-	require.Contains(t, said[2], "no such keys")
-	require.Regexp(t, `ada@example.com +admin .*\n$`, said[3])
-	require.Contains(t, said[4], "bob@example.com")
+	require.Regexp(t, `ada@example.com +admin .*\n$`, said[1])
+	require.Contains(t, said[2], "bob@example.com")
+	require.Contains(t, said[3], "revoked")
+	require.Regexp(t, `\(other\).*\n.*\(revoked\)`, said[4])
 	await(401, ada.token, profile)
 	await(401, other, profile)
 	for _, token := range []string{signIn().field(t, "access_token"), newKey("revoked")} {
