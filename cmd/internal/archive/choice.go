@@ -42,11 +42,8 @@ func (e *RangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", stamp(e.Asked), stamp(e.First), stamp(e.Last))
 }
 
-// LeftError says that all modules of a generation are on other nodes now.
-type LeftError struct {
-	Generation *Generation
-	Left       map[string]Left
-}
+// LeftError says that all modules of a generation are on other nodes now. Its Choice has no modules and no instant.
+type LeftError struct{ *Choice }
 
 func (e *LeftError) Error() string {
 	var moves []string
@@ -119,7 +116,7 @@ func (h *History) open(ctx context.Context, g *Generation, limit time.Time) (c *
 		c.Later = slices.DeleteFunc(h.family()[0].Staying(), func(m string) bool { return g.Stores[m] != "" })
 	}
 	if len(c.Modules) == 0 {
-		return nil, &LeftError{Generation: g, Left: c.Left}
+		return nil, &LeftError{c}
 	}
 	// A module that was away has no files of that time. It would take the others back to when it left.
 	away := func(m string) bool {

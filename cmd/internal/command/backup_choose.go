@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -126,6 +127,9 @@ func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
 	choice, err := h.Choose(b.c.Context(), b.at.Time)
 	if err == nil && (choice.Newest || choice.Continued != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
 		err = h.OutOfRange(b.c.Context(), b.at.Time)
+	}
+	if left, ok := errors.AsType[*archive.LeftError](err); ok && b.at.IsZero() {
+		return left.Choice, nil // the node's move records can still be restored
 	}
 	return choice, b.refused(err, nil, nil)
 }

@@ -82,6 +82,9 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		}
 		return use(b.from, m)
 	}
+	if len(choice.Modules) == 0 {
+		return b.refused(&archive.LeftError{Choice: choice}, choice, nil)
+	}
 	return tidily(b.c.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
 		if err != nil {
@@ -184,7 +187,7 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 	case isA[*backup.RoomError](e), errors.Is(e, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
 	case isA[*archive.RangeError](e):
-		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant", "%v", err)
+		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)
 	case isA[*archive.LeftError](e):
 		return exit.Errorf("restore the backups of those nodes; or take the older data of a module from this one with holon restore --only MODULE", "%v", err)
 	}

@@ -173,6 +173,9 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	if err != nil {
 		return err
 	}
+	if choice != nil && len(choice.Modules) == 0 {
+		return r.recordsOnly(c, p, choice)
+	}
 	var done backup.Restored
 	err = tidily(c.Context(), func(ctx context.Context) (err error) {
 		done, err = backup.Restore(ctx, p)
@@ -201,6 +204,23 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
 	fmt.Fprint(w, accessAdvice(c, s.Program, restored...))
 	writeClusterAdvice(w, choice, dir)
+	return nil
+}
+
+// recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
+func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice *archive.Choice) error {
+	if err := storage.MkdirAllSynced(p.DataDir); err != nil {
+		return fmt.Errorf("make the data dir: %w", err)
+	}
+	if err := p.Placed(backup.Restored{}, p.Memo); err != nil {
+		return err
+	}
+	if r.output == "json" {
+		return text.PrintJSON(c, map[string]*chosen{"continuous": chosenOf(choice)})
+	}
+	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s has only got the records of its moves\n", choice.Node(), p.DataDir)
+	writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
+	writeClusterAdvice(c.OutOrStdout(), choice, p.DataDir)
 	return nil
 }
 

@@ -183,6 +183,19 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 	}
 }
 
+func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(1)))
+	r := newRestorer(t)
+	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
+	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
+	records, err := moves.Read(r.dir)
+	require.NoError(t, err)
+	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.Names()).Placed)
+}
+
 // TestRestoreIsFinishedWithoutTheBackup interrupts a restore at its last step.
 func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	testenv.SkipIfShort(t)
