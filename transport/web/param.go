@@ -101,9 +101,9 @@ func (p param) check(r *http.Request, source url.Values) string {
 	for name, values := range source {
 		switch {
 		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
-		case differ(values) && (!p.isList || !p.exploded):
+		case differ(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser sends one for each path and domain
 			return "expected at most one value, but received multiple values"
-		case differ(values) && values[0] == "":
+		case differ(values) && values[0] == "" && p.exploded:
 			return "expected the first value not to be empty" // huma would drop all values
 		case p.unsupported && source.Get(name) != "":
 			return "the route cannot read this parameter"

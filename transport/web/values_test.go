@@ -179,7 +179,7 @@ func TestRepeatedScalarIsRefused(t *testing.T) {
 		require.Contains(t, e.invalid(t, "POST", "/rows/1?"+query, "", "Content-Type", formType).Message, "at most one value")
 	}
 	e.invalid(t, "POST", "/rows/1", "", "Content-Type", formType, "X-N", "1", "X-N", "2")
-	e.invalid(t, "POST", "/rows/1", "", "Content-Type", formType, "Cookie", "n=1; n=2")
+	require.Contains(t, []int{1, 2}, e.input(t, "POST", "/rows/1", "", "Content-Type", formType, "Cookie", "n=1; n=2").Cookie, "its user cannot mend that")
 	e.invalid(t, "POST", "/rows/1", "n=&n=2", "Content-Type", formType)
 	require.Equal(t, 5, e.input(t, "POST", "/rows/1?n=5&n=5", "", "Content-Type", formType).Query, "equal values leave no doubt")
 
