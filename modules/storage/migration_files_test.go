@@ -84,6 +84,14 @@ func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
 	})
 }
 
+func TestTriggersNeedNoSemicolonBeforeStatementEnd(t *testing.T) {
+	t.Parallel()
+	trigger := func(name string) string {
+		return "-- +goose StatementBegin\nCREATE TRIGGER " + name + " AFTER INSERT ON books BEGIN\nSELECT 1;\nEND\n-- +goose StatementEnd\n"
+	}
+	requireBooks(t, library(params(t.TempDir()), "", trigger("a")+trigger("b")), allBooks)
+}
+
 func TestMigrationOfAMergedBranch(t *testing.T) {
 	onBoth(t, func(t *testing.T, p storage.Params) {
 		files := map[string]string{"00009_ours.sql": "-- +goose Up"}

@@ -66,12 +66,14 @@ var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 // statement which needs to be outside a transaction is returned as it is.
 func inOneTransaction(up, rest string) string {
 	var edits []edit
-	inTrigger := false
+	inTrigger := false // there, END closes the body and does not commit
 	for _, s := range scan(up).split(";") {
 		switch pragma, _ := s.cut("PRAGMA"); {
 		case len(pragma) == 0:
-		case inTrigger || s[0].is("CREATE") && s.find("TRIGGER") > 0:
-			inTrigger = !s[0].is("END")
+		case s.find("TRIGGER") > 0 && s.find("BEGIN") > 0: // at any place, as goose needs no semicolon before StatementEnd
+			inTrigger = true
+		case inTrigger && s[0].is("END"):
+			inTrigger = false
 		case s[0].is("BEGIN", "COMMIT", "END"), pragma[0].is("synchronous", "journal_mode"):
 			edits = append(edits, edit{s[0].start, s[len(s)-1].end, "SELECT 1"})
 		case pragma[0].is("foreign_keys", "foreign_key_check", "defer_foreign_keys", "legacy_alter_table", "cache_size"):
