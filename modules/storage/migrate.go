@@ -207,7 +207,10 @@ func (f *file) apply(ctx context.Context, h history) error {
 	all := inOrder(h.migrations)
 	err = h.runPending(ctx, f.write, f.db.log, func(m *goose.Source, _ string) error {
 		f.db.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
-		return f.runMigration(ctx, h, m, true)
+		if _, err := h.versions.GetMigration(ctx, f.write, m.Version); !errors.Is(err, database.ErrVersionNotFound) {
+			return err // nil if runUntilWhole has run it
+		}
+		return f.runMigration(ctx, h, m, pending, true)
 	})
 	if err != nil { // also when ctx has ended: nothing breaking was done
 		err = errors.Join(err, f.db.demandFor(context.WithoutCancel(ctx), f.write, f.db.module, h, false))
@@ -223,8 +226,8 @@ var (
 )
 
 // runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
-// If they refuse it, it runs again without them. It may leave all references whole in the end, and otherwise the error names the tables.
-func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, enforce bool) error {
+// A migration that violates a foreign key is tried again with foreign keys off, because only the state at its end has to be consistent.
+func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pending []*goose.Source, enforce bool) error {
 	files := portable.ForFile(h.migrations)
 	text, err := fs.ReadFile(files, m.Path)
 	if err != nil {
@@ -237,7 +240,7 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, enf
 			return err
 		}
 		if atomic {
-			versions = guardedVersions{versions, guard}
+			versions = guardedVersions{versions, guard, files, pending, &up}
 		}
 	}
 	provider, err := newProvider(f.write, files, versions)
@@ -251,7 +254,7 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, enf
 		err = cmp.Or(err, f.reconnect(ctx))
 	}
 	if err != nil && enforce && atomic && ofForeignKeys.MatchString(err.Error()) {
-		return f.runMigration(ctx, h, m, false)
+		return f.runMigration(ctx, h, m, pending, false)
 	}
 	return err
 }
@@ -264,17 +267,47 @@ func (f *file) reconnect(ctx context.Context) error {
 	return err
 }
 
-// guardedVersions checks the references before it notes a migration, which is the last step in the migration's transaction.
+// guardedVersions checks the references when it records a migration, which is the last step in the migration's transaction.
 type guardedVersions struct {
 	database.Store
-	guard foreignkeys.Guard
+	guard   foreignkeys.Guard
+	files   fs.FS
+	pending []*goose.Source
+	// ran is the SQL that has run in the transaction.
+	ran *string
 }
 
 func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
-	if err := v.guard.Check(ctx, db); err != nil {
+	if err := v.Store.Insert(ctx, db, r); err != nil {
+		return err
+	}
+	if err := v.guard.Check(ctx, db); err != nil && !v.runUntilWhole(ctx, db, r.Version) {
 		return fmt.Errorf("rolled back, because it leaves %w; %s", err, foreignkeys.Remedy)
 	}
-	return v.Store.Insert(ctx, db, r)
+	return nil
+}
+
+// runUntilWhole runs the migrations after one that has broken references, in the same transaction, and reports whether one of them has
+// repaired the references. Release 0.3 checked only after the last migration, so existing folders may rely on that.
+func (v guardedVersions) runUntilWhole(ctx context.Context, db database.DBTxConn, after int64) bool {
+	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == after })+1:] {
+		text, err := fs.ReadFile(v.files, m.Path)
+		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these
+			return false
+		}
+		up := portable.Up(string(text))
+		*v.ran += "\n;" + up
+		if _, err = foreignkeys.NewGuard(ctx, db, *v.ran, true); err == nil {
+			_, err = db.ExecContext(ctx, up)
+		}
+		if err != nil || v.Store.Insert(ctx, db, database.InsertRequest{Version: m.Version}) != nil {
+			return false
+		}
+		if v.guard.Check(ctx, db) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
@@ -316,7 +349,7 @@ func (f *file) checkReferences(ctx context.Context) error {
 			err, all[len(all)-1], f.path, orphans.Repair)
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
 	}
 	return f.setUnchecked(ctx, false)
 }

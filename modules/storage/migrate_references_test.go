@@ -119,6 +119,9 @@ func TestMigrationOfParentRowsInAFile(t *testing.T) {
 		"two rebuilds":            {cascade, recipe(rebuildAuthors) + recipe(rebuildAuthors), allBooks},
 		"replace":                 {cascade, "INSERT OR REPLACE INTO authors VALUES (1, 'x');", allBooks},
 		"child before parent":     {"", "INSERT INTO books VALUES (4, 3);\nINSERT INTO authors VALUES (3, 'c');", allBooks + " 4:3"},
+		"new keys by hand":        {"", "UPDATE authors SET id = id + 10;\nUPDATE books SET author = author + 10;", "1:11 2:11 3:12"},
+		"new keys, books not":     {"", "UPDATE authors SET id = id + 10;", ""},
+		"same keys on purpose":    {cascade, "PRAGMA foreign_keys = OFF;\n" + replaceAuthors, allBooks},
 		"merge and rebuild":       {cascade, "UPDATE books SET author = 2;\n" + deleteAuthor + rebuildAuthors, "1:2 2:2 3:2"},
 		"vacuum":                  {cascade, noTransaction + deleteAuthor + "VACUUM;", "3:2"},
 		"rebuild and vacuum":      {cascade, recipe(rebuildAuthors) + "VACUUM;", allBooks},
@@ -131,6 +134,37 @@ func TestMigrationOfParentRowsInAFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c.run(t, params(t.TempDir()))
+		})
+	}
+}
+
+// TestLaterMigrationRepairsReferences has folders that start on release 0.3, which checks the references after the last migration.
+func TestLaterMigrationRepairsReferences(t *testing.T) {
+	t.Parallel()
+	const addBook = "INSERT INTO books SELECT max(id) + 1, 2 FROM books;" // shows a migration that runs twice
+	drop, rename, _ := strings.Cut(rebuildAuthors, "ALTER")
+	for name, c := range map[string]struct {
+		migrations []string
+		want       string
+	}{
+		"delete, then clean up": {[]string{deleteAuthor, addBook, "DELETE FROM books WHERE author = 1;\n-- +goose Down\nDROP TABLE books;", addBook}, "3:2 4:2 5:2"},
+		"rebuild in two files":  {[]string{drop, "ALTER" + rename}, allBooks},
+		"unique index later": {[]string{"CREATE TABLE quotes (name text REFERENCES authors (name));", rebuildAuthors,
+			"CREATE UNIQUE INDEX names ON authors (name);"}, allBooks},
+		"temporary table ends": {[]string{deleteAuthor, "DELETE FROM books WHERE author = 1;\nCREATE TEMP TABLE books (id, author);"}, "3:2"},
+		"no repair":            {[]string{deleteAuthor, addBook}, ""},
+		"same keys again":      {[]string{"DELETE FROM authors;", "INSERT INTO authors VALUES (1, 'x'), (2, 'y');"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := params(t.TempDir())
+			if c.want != "" {
+				requireBooks(t, library(p, "", c.migrations...), c.want)
+				return
+			}
+			_, err := askWriter(t, library(p, "", c.migrations...), selectBooks)
+			require.ErrorContains(t, err, "00002_m.sql: rolled back")
+			requireBooks(t, library(p, ""), allBooks)
 		})
 	}
 }

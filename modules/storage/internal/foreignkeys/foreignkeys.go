@@ -39,14 +39,16 @@ func words(sql string) string {
 func NeedsOff(migration string) bool { return needsOff.MatchString(words(migration)) }
 
 // Remedy says what to do with a migration that a Guard has refused.
-const Remedy = "first change the rows that refer, or declare ON DELETE or ON UPDATE for their key; " +
-	"these act only in a file without DROP TABLE, REPLACE and PRAGMA foreign_keys = OFF, so put such statements into another"
+const Remedy = "delete or update the referring rows first, or give their foreign key an ON DELETE or ON UPDATE action. " +
+	"SQLite takes no such action in a file with DROP TABLE, REPLACE or PRAGMA foreign_keys = OFF, so move those statements to another file"
 
 // key is a foreign key, with the SQL that finds and repairs its rows.
 type key struct {
 	child, parent string
 	// columns are those of the parent, with | between them. selectUsed asks whether any row of the child refers to a row.
 	columns, selectUsed string
+	// hasUpdateAction is true if the child's rows are to change when the parent's key does.
+	hasUpdateAction bool
 	// repair does to the orphans what the key's ON DELETE would have done, or else deletes them.
 	repair string
 	// orphans is how many rows of the child refer to a row that does not exist.
@@ -54,10 +56,10 @@ type key struct {
 }
 
 const selectKeys = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, count(*) AS n FROM pragma_foreign_key_check GROUP BY 1, 2),
-	pairs AS (SELECT t.name AS child, k."table" AS parent, k.id, k.on_delete, k."from" AS source,
+	pairs AS (SELECT t.name AS child, k."table" AS parent, k.id, k.on_delete, k.on_update, k."from" AS source,
 			coalesce(k."to", (SELECT name FROM pragma_table_info(k."table") WHERE pk = k.seq + 1), 'rowid') AS target
 		FROM sqlite_schema t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table')
-	SELECT child, parent, group_concat(target, '|'),
+	SELECT child, parent, group_concat(target, '|'), on_update NOT IN ('NO ACTION', 'RESTRICT'),
 		format('SELECT EXISTS (SELECT 1 FROM "%w" WHERE %s)', child, group_concat(format('"%w" IS NOT NULL', source), ' AND ')),
 		format(iif(on_delete = 'SET NULL', 'UPDATE "%w" SET %s', 'DELETE FROM "%w"'), child, group_concat(format('"%w" = NULL', source), ', ')) ||
 			format(' WHERE %s AND NOT EXISTS (SELECT 1 FROM "%w" parent_row WHERE %s);', group_concat(format('"%w" IS NOT NULL', source), ' AND '),
@@ -69,12 +71,12 @@ const selectKeys = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, 
 func readKeys(ctx context.Context, db database.DBTxConn) (keys []key, err error) {
 	rows, err := db.QueryContext(ctx, selectKeys)
 	if err != nil {
-		return nil, fmt.Errorf("check references: %w", err)
+		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
 		var k key
-		if err := rows.Scan(&k.child, &k.parent, &k.columns, &k.selectUsed, &k.repair, &k.orphans); err != nil {
+		if err := rows.Scan(&k.child, &k.parent, &k.columns, &k.hasUpdateAction, &k.selectUsed, &k.repair, &k.orphans); err != nil {
 			return nil, err
 		}
 		keys = append(keys, k)
@@ -91,22 +93,25 @@ type OrphansError struct {
 // Error names the tables.
 func (e *OrphansError) Error() string { return e.Rows }
 
-// Guard checks a migration that runs with foreign keys off. Its zero value takes all references for whole before.
+// Guard checks a migration that runs with foreign keys off. Its zero value assumes that no reference was broken before.
 type Guard struct{ before []key }
 
-// NewGuard is called before the migration runs. It refuses one whose damage Check cannot see or would see too late: one that may give
-// the key of a row to another row, or one that deletes rows and is not atomic.
+// NewGuard is called before the migration runs. It refuses a migration that may give the key of a row to another row, which Check cannot
+// see. Without a transaction (atomic is false), Check would come too late, so it also refuses any delete of parent rows or change of their keys.
 func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomic bool) (Guard, error) {
-	keys, err := readKeys(ctx, db)
+	keys, _ := readKeys(ctx, db) // the migration may repair a key that SQLite cannot check; if it does not, Check fails
 	text := words(migration)
-	if err != nil || atomic && turnsOff.MatchString(text) { // the author has asked for no ON DELETE and ON UPDATE
-		return Guard{keys}, err
+	if atomic && turnsOff.MatchString(text) { // the author has asked for no ON DELETE and ON UPDATE
+		return Guard{keys}, nil
 	}
 	for _, k := range keys {
 		columns := strings.ReplaceAll(regexp.QuoteMeta(k.columns), `\|`, "|")
-		pattern := `(?is) update (or \w+ )?%[1]s (as \w+ )?set (([^;]*, )?(%[2]s) =|\( ([^)]*, )?(%[2]s) )| delete from %[1]s `
+		pattern := `(?is) delete from %[1]s `
 		if atomic {
 			pattern += `.* into %[1]s `
+		}
+		if !atomic || k.hasUpdateAction { // otherwise it is the migration's job to update the child, and Check sees if it has not
+			pattern += `| update (or \w+ )?%[1]s (as \w+ )?set (([^;]*, )?(%[2]s) =|\( ([^)]*, )?(%[2]s) )`
 		}
 		refused, _ := regexp.MatchString(fmt.Sprintf(pattern, regexp.QuoteMeta(k.parent), columns), text) // fails only for names that are not UTF-8
 		if refused {
@@ -115,17 +120,21 @@ func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomi
 			}
 		}
 		if refused {
-			return Guard{}, fmt.Errorf("not applied, because it deletes rows of %s or changes their keys, and rows in %s refer to that table; %s",
+			return Guard{}, fmt.Errorf("not applied, because it deletes rows of %s or changes their keys, and rows in %s refer to that table; %s. "+
+				"If the referring rows are to stay as they are, begin the migration with PRAGMA foreign_keys = OFF, and let it run in a transaction",
 				k.parent, k.child, Remedy)
 		}
 	}
 	return Guard{keys}, nil
 }
 
-// Check returns an *OrphansError if more rows refer to nothing than before. So a file that has such rows can be repaired by a migration,
-// also when others run first.
+// Check returns an *OrphansError if more rows refer to nothing than before. Rows that did so before do not count: a later migration
+// may be there to repair them.
 func (g Guard) Check(ctx context.Context, db database.DBTxConn) error {
 	keys, err := readKeys(ctx, db)
+	if err != nil {
+		return fmt.Errorf("references that cannot be checked: %w", err)
+	}
 	var rows, repairs []string
 	for _, k := range keys {
 		if k.orphans > 0 && !slices.ContainsFunc(g.before, func(was key) bool { return was.repair == k.repair && was.orphans >= k.orphans }) {
@@ -133,7 +142,7 @@ func (g Guard) Check(ctx context.Context, db database.DBTxConn) error {
 		}
 	}
 	if len(rows) == 0 {
-		return err
+		return nil
 	}
 	return &OrphansError{strings.Join(rows, ", and "), strings.Join(repairs, " ")}
 }
