@@ -57,6 +57,26 @@ func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 	}
 }
 
+// TestTemporaryTableLastsItsMigrationBehindAPooler has a file without a transaction, whose statements commit one by one.
+func TestTemporaryTableLastsItsMigrationBehindAPooler(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	p := onServer(t, postgrestest.Pooler(t, postgrestest.Database(t), "session"))
+	requireBooks(t, library(p, "", noTransaction+"CREATE TEMP TABLE old AS SELECT 1 AS id;\nDELETE FROM books WHERE id IN (TABLE old);"), "2:1 3:2")
+}
+
+func TestFailedLookOutsideTheSchemaOnlyWarns(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	address := postgrestest.Database(t)
+	asAdmin(t, address, `ALTER FUNCTION parse_ident RENAME TO hidden`, `SELECT 1`)
+	p := library(onServer(t, address), "")
+	log, text := logged()
+	p.Log = log
+	requireBooks(t, p, allBooks)
+	require.Contains(t, text.String(), "cannot check for tables outside")
+}
+
 func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

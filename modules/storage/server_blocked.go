@@ -40,10 +40,7 @@ func (s *server) runPending(ctx context.Context, pool *sql.DB, h serverHistory) 
 			if role.OnlySchema {
 				return s.runAs(ctx, pool, h, m, role)
 			}
-			if _, err := h.provider.ApplyVersion(ctx, m.Version, true); err != nil {
-				return err
-			}
-			return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
+			return h.runAndReset(ctx, pool, m)
 		})
 	})
 }
@@ -112,11 +109,19 @@ func (s *server) runAs(ctx context.Context, pool *sql.DB, h serverHistory, m *go
 	defer pool.SetMaxIdleConns(1)
 	own := s.where.Open(role, 1)
 	defer func() { _ = own.Close() }() // its work is done
-	provider, err := newProvider(own, h.migrations, h.versions)
+	return h.runAndReset(ctx, own, m)
+}
+
+// runAndReset runs a migration on the one connection of pool, and then removes what the migration has left on the session.
+func (h serverHistory) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source) error {
+	provider, err := newProvider(pool, h.migrations, h.versions)
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
 }
 
 // dropInvalid drops the indexes that an interrupted run of a migration has left invalid. With them, the next run would fail, or with

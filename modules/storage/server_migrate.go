@@ -59,7 +59,8 @@ func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
-	return s.warnOutsideSchema(ctx, pool)
+	s.warnOutsideSchema(ctx, pool)
+	return nil
 }
 
 func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {

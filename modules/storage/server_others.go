@@ -66,7 +66,7 @@ const selectOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspna
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
 
 // warnOutsideSchema names the tables that migrations have put outside the module's schema. It looks at each start, as they stay there.
-func (s *server) warnOutsideSchema(ctx context.Context, db querier) error {
+func (s *server) warnOutsideSchema(ctx context.Context, db querier) {
 	var names []string
 	var unqualified bool
 	for _, p := range s.db.partsAndModule() {
@@ -82,11 +82,9 @@ func (s *server) warnOutsideSchema(ctx context.Context, db querier) error {
 	}
 	var outside string
 	if err := db.QueryRowContext(ctx, selectOutside, names, unqualified, s.schema()).Scan(&outside); err != nil {
-		return fmt.Errorf("look for tables outside the module's schema: %w", err)
-	}
-	if outside != "" {
+		s.db.log.Warn("cannot check for tables outside the module's schema, which a backup of that schema would leave out", "err", err)
+	} else if outside != "" {
 		s.db.log.Warn("migrations use tables outside the module's schema, which a backup of that schema and db copy leave out", "tables", outside,
 			"hint", "if they are the module's, move each in a new migration: ALTER TABLE IF EXISTS NAME SET SCHEMA "+quoted(s.schema()))
 	}
-	return nil
 }

@@ -83,10 +83,14 @@ func (c *conn) waits(longer time.Duration) bool {
 	return since > 0 && c.pool.clock.Load()-since > ticks(longer)
 }
 
-// resets returns the steps that make the server's session like a new one. They cannot run in a transaction.
-func (c *conn) resets() []*step {
+// resets returns the steps that make the server's session like a new one, except for its temporary tables if keepTables is set.
+// They cannot run in a transaction.
+func (c *conn) resets(keepTables bool) []*step {
 	restore := unprepared(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
 	restore.values = [][]byte{c.initial}
+	if keepTables {
+		return []*step{unprepared("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
+	}
 	return []*step{unprepared("DISCARD ALL"), restore}
 }
 

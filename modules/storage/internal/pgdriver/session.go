@@ -80,20 +80,21 @@ func (s *Session) connect(ctx context.Context) (err error) {
 func (s *Session) owns() bool { return s.pool.config.Private && !s.conn.pooled }
 
 // afterCommit returns the steps to send in one message with a COMMIT. A private session, such as that of a migration, may have changed
-// any setting, and a pooler gives the server's session to another client when that message ends.
+// any setting, and a pooler gives the server's session to another client when that message ends. A statement that commits by itself
+// keeps its temporary tables, because the next statement of its migration may need them.
 func (s *Session) afterCommit() []*step {
 	if s.pool.config.Private && s.conn.pooled {
-		return s.conn.resets()
+		return s.conn.resets(s.tx.begin == nil)
 	}
 	return nil
 }
 
-// Reset takes back all that statements have left on a private session, such as settings, the role and temporary tables.
+// Reset removes all that statements have left on a private session, such as settings, the role and temporary tables.
 func (s *Session) Reset(ctx context.Context) error {
 	if err := s.connect(ctx); err != nil {
 		return s.failed(ctx, err)
 	}
-	steps := s.conn.resets()
+	steps := s.conn.resets(false)
 	return s.finish(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
