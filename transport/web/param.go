@@ -72,9 +72,12 @@ func (p param) source(r *http.Request, query url.Values) url.Values {
 	return values
 }
 
-// normalize returns the values in the form in which huma reads all of them.
+// normalize rewrites the values of a parameter so that huma reads all of them. bare says that the query has the name without "=".
 func (p param) normalize(values []string, bare bool) []string {
-	isString := p.item.Kind() == reflect.String && !p.isList
+	isString, isJoined := p.item.Kind() == reflect.String && !p.isList, p.in == "query" && p.isList && !p.exploded
+	if isJoined { // an HTML form also sends the fields that were left blank
+		values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
+	}
 	if len(values) == 0 || p.defaults != nil && !isString && slices.Equal(values, []string{""}) {
 		values = slices.Clone(p.defaults) // the handler may change its list
 	}
@@ -83,7 +86,7 @@ func (p param) normalize(values []string, bare bool) []string {
 		return []string{"true"}
 	case p.in == "header" && p.isList && len(values) > 0:
 		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}
-	case p.in == "header" && isString && differ(values), p.in == "query" && p.isList && !p.exploded && len(values) > 1:
+	case p.in == "header" && isString && differ(values), isJoined && len(values) > 1:
 		return []string{strings.Join(values, ",")} // for a header, this means the same as several lines (RFC 9110, 5.3)
 	}
 	return values

@@ -43,6 +43,19 @@ func isMember(f reflect.StructField) bool { return f.Tag.Get("json") != "" && f.
 
 func isNumber(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Float64 }
 
+// setCopy sets a field to a value, without sharing the value's pointer or slice: a handler may change its input.
+func setCopy(field, value reflect.Value) {
+	switch field.Kind() {
+	case reflect.Pointer:
+		field.Set(reflect.New(field.Type().Elem()))
+		setCopy(field.Elem(), reflect.Indirect(value))
+	case reflect.Slice:
+		field.Set(reflect.AppendSlice(value.Slice3(0, 0, 0), value))
+	default:
+		field.Set(value)
+	}
+}
+
 // textOf returns a value as a client writes it. It ignores the String method of a string type.
 func textOf(v reflect.Value) string {
 	if v.Kind() == reflect.String {

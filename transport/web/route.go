@@ -110,9 +110,9 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 		panic(err) // mount reports it
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, a.limits.RequestTimeout), cmp.Or(r.MaxBody, a.limits.MaxBody)
-	_, r.takesJSON = reflect.TypeFor[In]().FieldByName("Body")
+	body, takesJSON := reflect.TypeFor[In]().FieldByName("Body")
 	raw, takesRaw := reflect.TypeFor[In]().FieldByName("RawBody")
-	r.takesRaw, r.takesForm, r.Lenient = takesRaw, takesRaw && isForm(raw.Type), r.Lenient || a.lenient
+	r.takesJSON, r.takesRaw, r.takesForm, r.Lenient = takesJSON, takesRaw, takesRaw && isForm(raw.Type), r.Lenient || a.lenient
 	a.lenientOps[r.ID] = r.Lenient
 	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
 	info := &RouteInfo{Module: a.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope,
@@ -129,6 +129,7 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	}
 	if r.takesForm {
 		op.RequestBody = new(huma.RequestBody) // huma fills it in
+		body.Type = nil                        // huma reads only the form
 	}
 	if r.Keyed {
 		op.Parameters = append(op.Parameters, keyParam())
@@ -136,7 +137,7 @@ func add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	if r.streams != "" && (r.Access == SignedIn || r.Knows) {
 		op.Parameters = append(op.Parameters, tokenParam())
 	}
-	api := &routeAPI{API: a.huma, Registry: a.huma.OpenAPI().Components.Schemas, input: reflect.TypeFor[In]()}
+	api := &routeAPI{API: a.huma, Registry: a.huma.OpenAPI().Components.Schemas, body: body.Type}
 	huma.Register(api, op, func(ctx context.Context, in *In) (*Out, error) {
 		if r.takesJSON && r.takesRaw && !r.takesForm {
 			sent, _ := ctx.Value(rawBodyKey{}).([]byte)

@@ -14,10 +14,10 @@ import (
 type routeAPI struct {
 	huma.API
 	huma.Registry
-	input reflect.Type
-	// defaults are those of the body's fields, by the field's type and tag. They are JSON, so that requests share no pointer or slice.
-	// The map is nil before DocumentOperation, and for a route without a JSON body.
-	defaults map[[2]any][]byte
+	// body is the type of the JSON body, nil for a route without one.
+	body reflect.Type
+	// defaults are those of the body's fields, by the field's type and tag. The map is nil before DocumentOperation, and without a body.
+	defaults map[[2]any]any
 }
 
 // OpenAPI makes huma ask the routeAPI for schemas. Huma uses nothing else of the result, because there is DocumentOperation.
@@ -28,11 +28,11 @@ func (api *routeAPI) OpenAPI() *huma.OpenAPI {
 // DocumentOperation adds the route to the real document, and collects the defaults of its body.
 func (api *routeAPI) DocumentOperation(op *huma.Operation) {
 	api.API.OpenAPI().AddOperation(op)
-	if body, ok := api.input.FieldByName("Body"); ok {
-		api.defaults = make(map[[2]any][]byte)
-		eachField(body.Type, make(map[reflect.Type]bool), func(_ reflect.Type, f reflect.StructField) bool {
+	if api.body != nil {
+		api.defaults = make(map[[2]any]any)
+		eachField(api.body, make(map[reflect.Type]bool), func(_ reflect.Type, f reflect.StructField) bool {
 			if f.IsExported() && f.Tag.Get("default") != "" {
-				api.defaults[[2]any{f.Type, f.Tag}], _ = json.Marshal(huma.SchemaFromField(api.Registry, f, "").Default) // the document has it too
+				api.defaults[[2]any{f.Type, f.Tag}] = huma.SchemaFromField(api.Registry, f, "").Default
 			}
 			return f.IsExported()
 		})
@@ -85,7 +85,7 @@ func (api *routeAPI) setDefaults(v reflect.Value, sent any) {
 			}
 			absent := member == nil && (!present || f.Tag.Get("nullable") != "true")
 			if value := api.defaults[[2]any{f.Type, f.Tag}]; value != nil && absent && f.IsExported() && field.IsZero() {
-				_ = json.Unmarshal(value, field.Addr().Interface()) // it was encoded from this type
+				setCopy(field, reflect.ValueOf(value))
 			} else if f.IsExported() {
 				api.setDefaults(field, member)
 			}

@@ -149,12 +149,12 @@ func TestListsGetAllTheirValues(t *testing.T) {
 		Header   []int     `header:"X-Id"`
 	}](t, "GET", "/rows")
 	require.Empty(t, e.log.String())
-	for _, query := range []string{"id=1,2,3", "id=1&id=2&id=3", "id=1,2&color=red&id=3"} {
+	for _, query := range []string{"id=1,2,3", "id=1&id=2&id=3", "id=1,2&color=red&id=3", "id=&id=1,2&id=3&id="} {
 		require.Equal(t, []int16{1, 2, 3}, e.input(t, "GET", "/rows?"+query, "").IDs, query)
 	}
 	in := e.input(t, "GET", "/rows?color=blue&color=grey&tag=x,y&tag=z", "", "X-Id", "1, 2", "X-Id", "3")
 	require.Equal(t, []any{[]color{"blue", "grey"}, []string{"x,y", "z"}, []int{1, 2, 3}}, []any{in.Colors, in.Exploded, in.Header})
-	for _, query := range []string{"id=1&id=70000", "id=1&id=x", "id=1,2&id=3,4", "id=&id=1", "ratio=1,NaN", "ratio=1&ratio=-1", "tag=&tag=a"} {
+	for _, query := range []string{"id=1&id=70000", "id=1&id=x", "id=1,2&id=3,4", "ratio=1,NaN", "ratio=1&ratio=-1", "tag=&tag=a"} {
 		e.invalid(t, "GET", "/rows?"+query, "")
 	}
 }
@@ -170,6 +170,7 @@ func TestListsGetTheirDefaults(t *testing.T) {
 	e := newEcho[lists](t, "GET", "/rows")
 	require.Equal(t, lists{[]string{"red", "green"}, []int{1, 2}, []string{"a,b", "c"}, []int{9}}, *e.input(t, "GET", "/rows", ""))
 	require.Equal(t, []int{0}, e.input(t, "GET", "/rows?size=0", "").Sizes)
+	require.Equal(t, []int{1, 2}, e.input(t, "GET", "/rows?size=&size=", "").Sizes)
 }
 
 func TestRepeatedScalarIsRefused(t *testing.T) {
@@ -259,6 +260,36 @@ func TestDefaultsAreForAbsentValuesOnly(t *testing.T) {
 	want.Limit, want.Pointer, want.Map, want.Next = nil, &on, map[string]Switch{"a": off, "b": on}, &defaults
 	require.Equal(t, want, in.Body)
 	require.Contains(t, string(e.Document()), `"default": true`)
+}
+
+// cents is sent as euros.
+type cents int64
+
+func (c *cents) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, (*int64)(c))
+	*c *= 100
+	return err
+}
+
+func TestDefaultIsNotDecodedAgain(t *testing.T) {
+	t.Parallel()
+	e := newEcho[struct {
+		Body struct {
+			Fee cents `json:"fee,omitempty" default:"50"`
+		}
+	}](t, "POST", "/orders")
+	require.Equal(t, cents(50), e.input(t, "POST", "/orders", "{}").Body.Fee)
+}
+
+func TestFormBesideBodyIsRead(t *testing.T) {
+	t.Parallel()
+	e := newEcho[struct {
+		Body    Switch
+		RawBody huma.MultipartFormFiles[struct {
+			N int `form:"n"`
+		}]
+	}](t, "POST", "/rows")
+	require.Equal(t, 1, e.input(t, "POST", "/rows", "n=1", "Content-Type", formType).RawBody.Data().N)
 }
 
 func TestFormFieldsGetTheirDefaults(t *testing.T) {
