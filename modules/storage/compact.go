@@ -52,26 +52,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// checkWhole refuses a file that is damaged or another store: it must not be written anew as if all were well.
+// checkWhole refuses a file that is damaged or belongs to another store: rewriting it would hide that.
 func (f *file) checkWhole(ctx context.Context) error {
-	known, err := f.db.recall()
-	if err != nil {
-		return err
-	}
-	pool, err := f.openToLook()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = pool.Close() }() // it only read
-	id, err := readIdentity(ctx, pool, f.path, f.db.module)
-	if err == nil {
-		err = f.recognise(known, id)
-	}
-	if err == nil && id == nil {
-		err = &ForeignError{Path: f.path, Module: f.db.module}
-	}
-	if err == nil {
-		err = findDamage(ctx, pool, "integrity_check")
-	}
-	return corrupt(f.db.module, f.path, err)
+	return f.peek(ctx, func(ctx context.Context, db DBTX) error { return findDamage(ctx, db, "integrity_check") })
 }

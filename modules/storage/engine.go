@@ -44,7 +44,7 @@ type engine interface {
 	location() string
 	serverAt() string
 	// migrationsIn returns the migrations that this engine runs.
-	migrationsIn(all fs.FS) (fs.FS, error)
+	migrationsIn(all fs.FS) fs.FS
 	limitCache(bytes int64)
 
 	stats() Stats

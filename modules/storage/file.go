@@ -83,7 +83,7 @@ func (f *file) sqlReaders() (sqldriver.Conn, *sql.DB) { return f.preparedRead, f
 // No server is involved, and no other program.
 
 func (*file) serverAt() string                         { return "" }
-func (*file) migrationsIn(all fs.FS) (fs.FS, error)    { return all, nil }
+func (*file) migrationsIn(all fs.FS) fs.FS             { return all }
 func (*file) vetStart(context.Context) error           { return nil }
 func (*file) admitProgram(context.Context, bool) error { return nil }
 

@@ -167,7 +167,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 		id.tenure.Marks, err = readMarks(ctx, db)
 	}
 	if id.unasking = needs == 0; err == nil && !id.unasking {
-		id.needs, err = readNeeds(ctx, db, path, module)
+		id.needs, err = readNeeds(ctx, db, "holon_needs", path, module)
 	}
 	owner, _, _ = strings.Cut(owner, ofRelease)
 	switch {

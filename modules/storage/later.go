@@ -34,10 +34,7 @@ func (d *DB) Behind(ctx context.Context, db DBTX) (bool, error) { return d.behin
 
 func (d *DB) behind(ctx context.Context, db querier) (behind bool, err error) {
 	for _, h := range d.partsAndModule() {
-		knows, err := d.knows(h.name)
-		if err != nil {
-			return false, err
-		}
+		knows := d.knows(h.name)
 		if knows == 0 {
 			continue // a module that only listens has no tables of its own
 		}

@@ -1,16 +1,32 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"path"
 	"regexp"
+	"slices"
 
 	"github.com/pressly/goose/v3"
 
 	"holon/modules/storage/internal/portable"
 )
+
+// versionOf returns the number in the name of a migration. It is 0 for a name that goose skips.
+func versionOf(name string) int64 {
+	version, _ := goose.NumericComponent(name)
+	return version
+}
+
+// inOrder returns the names of the migrations in a folder, sorted by their numbers.
+func inOrder(migrations fs.FS) []string {
+	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
+	names = slices.DeleteFunc(names, func(name string) bool { return versionOf(name) == 0 })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(versionOf(a), versionOf(b)) })
+	return names
+}
 
 // sqlFile matches the names of files that their author may take for migrations.
 var sqlFile = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
@@ -19,11 +35,11 @@ var sqlFile = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 // them, because databases were made without them.
 func warnOfIgnored(log *slog.Logger, p part) {
 	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, unreadable error) error { // it returns no error
-		switch _, badName := goose.NumericComponent(name); {
+		switch {
 		case unreadable != nil:
 			log.Warn("a folder of migrations cannot be read, so none in it runs", "folder", name, "of", p.name, "err", unreadable)
 		case entry.IsDir() || !sqlFile.MatchString(name):
-		case badName != nil || path.Dir(name) != "." && path.Dir(name) != serverFolder:
+		case versionOf(name) == 0 || path.Dir(name) != "." && path.Dir(name) != serverFolder:
 			log.Warn("an SQL file among the migrations never runs, because of its name or folder", "file", name, "of", p.name,
 				"hint", "name it like 00002_add_books.sql, with a higher number than all that have run, and put it beside the others; or remove it")
 		default:

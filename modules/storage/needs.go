@@ -73,14 +73,7 @@ func (d *DB) checkNeeds(id *identity) error {
 		return nil
 	}
 	for _, n := range id.needs {
-		if n.part == layout {
-			continue // readNeeds has looked
-		}
-		knows, err := d.knows(n.part)
-		switch {
-		case err != nil:
-			return err
-		case n.version > knows:
+		if knows := d.knows(n.part); n.part != layout && n.version > knows { // readNeeds has checked the layout
 			return &NewerStoreError{
 				Module: d.module, Path: d.engine.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
 			}
@@ -93,36 +86,21 @@ func (d *DB) checkNeeds(id *identity) error {
 func (d *DB) Versions() (map[string]int64, error) {
 	versions := make(map[string]int64)
 	for _, p := range d.partsAndModule() {
-		last, err := d.knows(p.name)
-		if err != nil {
-			return nil, fmt.Errorf("read migrations of %s: %w", p.name, err)
-		}
-		versions[p.name] = last
+		versions[p.name] = d.knows(p.name)
 	}
 	return versions, nil
 }
 
-// knows returns the last migration that this binary has of the module or a part, 0 for a part that it has not.
-func (d *DB) knows(part string) (last int64, err error) {
-	migrations := d.migrations
-	if part != d.module {
-		migrations = nil
-		for _, p := range d.parts {
-			if p.name == part {
-				migrations = p.migrations
+// knows returns the number of the last migration that this binary has of the module or a part, 0 for a part that it lacks.
+func (d *DB) knows(part string) (last int64) {
+	for _, p := range d.partsAndModule() {
+		if p.name == part {
+			for _, name := range inOrder(d.engine.migrationsIn(p.migrations)) {
+				last = versionOf(name)
 			}
 		}
 	}
-	if migrations == nil {
-		return 0, nil
-	}
-	if migrations, err = d.engine.migrationsIn(migrations); err != nil {
-		return 0, err
-	}
-	for _, name := range inOrder(migrations) {
-		last, _ = goose.NumericComponent(name)
-	}
-	return last, nil
+	return last
 }
 
 // breakingUpTo returns the last breaking migration that is not above a version, 0 for none.
@@ -184,9 +162,9 @@ func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version
 // ofRelease is between a module's name and the release in the owner of a store that release 0.1 must not write.
 const ofRelease = " of release "
 
-// readNeeds returns what a file demands. It refuses one of a later format, of which nothing else can be read either.
-func readNeeds(ctx context.Context, db querier, path, module string) ([]need, error) {
-	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM holon_needs ORDER BY part`)
+// readNeeds returns what a store demands in its table. It refuses a store of a later format, of which nothing else can be read either.
+func readNeeds(ctx context.Context, db querier, table, path, module string) ([]need, error) {
+	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}

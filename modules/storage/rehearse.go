@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
-	"slices"
-
-	"github.com/pressly/goose/v3"
 
 	"holon/modules/storage/internal/portable"
 )
@@ -26,10 +23,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 		return err
 	}
 	for _, p := range d.partsAndModule() {
-		files, err := forServer(p.migrations)
-		if err != nil {
-			return err
-		}
+		files := forServer(p.migrations)
 		for _, name := range inOrder(files) {
 			text, err := fs.ReadFile(files, name)
 			if err != nil {
@@ -46,15 +40,3 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 
 // concurrently matches a word that a transaction does not allow.
 var concurrently = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
-
-// inOrder returns the names of migrations by their numbers.
-func inOrder(migrations fs.FS) []string {
-	number := func(name string) int64 {
-		n, _ := goose.NumericComponent(name) // goose passes over a file without one
-		return n
-	}
-	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
-	names = slices.DeleteFunc(names, func(name string) bool { return number(name) == 0 })
-	slices.SortFunc(names, func(a, b string) int { return int(number(a) - number(b)) })
-	return names
-}

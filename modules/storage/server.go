@@ -89,7 +89,7 @@ func (s *server) location() string { return s.where.Where() }
 func (s *server) serverAt() string { return s.where.Where() }
 func (s *server) querier() querier { return s.upkeep }
 
-func (*server) migrationsIn(all fs.FS) (fs.FS, error) { return forServer(all) }
+func (*server) migrationsIn(all fs.FS) fs.FS { return forServer(all) }
 
 // errNotOurs is the error of asking for the disk of a server.
 var errNotOurs = errors.New("the data is on a server, whose disk is not known here")

@@ -21,21 +21,19 @@ func hasServerFolder(migrations fs.FS) bool {
 }
 
 // forServer returns the migrations that a server gets.
-func forServer(migrations fs.FS) (fs.FS, error) {
-	if !hasServerFolder(migrations) {
-		return migrations, nil
+func forServer(migrations fs.FS) fs.FS {
+	if hasServerFolder(migrations) {
+		migrations, _ = fs.Sub(migrations, serverFolder) // it fails only for an invalid name
 	}
-	return fs.Sub(migrations, serverFolder)
+	return migrations
 }
 
 // warnNotOnServer names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
 // author sees it first. It can neither refuse nor run them: the folder may have their changes under another number.
 func (d *DB) warnNotOnServer() {
-	ofServer, _ := forServer(d.migrations) // the name of the folder is valid
 	missing := inOrder(d.migrations)
-	for _, name := range inOrder(ofServer) {
-		version, _ := goose.NumericComponent(name) // inOrder has read it
-		missing = slices.DeleteFunc(missing, func(other string) bool { v, _ := goose.NumericComponent(other); return v == version })
+	for _, name := range inOrder(forServer(d.migrations)) {
+		missing = slices.DeleteFunc(missing, func(other string) bool { return versionOf(other) == versionOf(name) })
 	}
 	if len(missing) > 0 {
 		d.log.Warn("these migrations do not run on PostgreSQL, because the folder "+serverFolder+" has none with their numbers", "files", missing,
@@ -64,10 +62,7 @@ func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
 }
 
 func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
-	files, err := forServer(p.migrations)
-	if err != nil {
-		return err
-	}
+	files := forServer(p.migrations)
 	h := serverHistory{history{name: p.name, migrations: files}, s.table(p.table)}
 	h.outOfOrder = func(*goose.Source) bool { return hasServerFolder(p.migrations) }
 	store, err := database.NewStore(goose.DialectPostgres, h.table)

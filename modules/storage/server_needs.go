@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -19,11 +18,7 @@ import (
 
 // needs returns what the schema demands.
 func (s *server) needs(ctx context.Context, db querier) ([]need, error) {
-	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+s.table("holon_needs")+` ORDER BY part`)
-	if err != nil {
-		return nil, fmt.Errorf("read which releases may write: %w", err)
-	}
-	return scanNeeds(rows, s.where.Where(), s.db.module)
+	return readNeeds(ctx, db, s.table("holon_needs"), s.where.Where(), s.db.module)
 }
 
 // checkNeeds refuses a schema that needs a later binary than this one.

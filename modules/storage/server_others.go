@@ -70,9 +70,9 @@ func (s *server) warnOutsideSchema(ctx context.Context, db querier) {
 	var names []string
 	var unqualified bool
 	for _, p := range s.db.partsAndModule() {
-		files, _ := forServer(p.migrations) // apply has read them all
+		files := forServer(p.migrations)
 		for _, file := range inOrder(files) {
-			text, _ := fs.ReadFile(files, file)
+			text, _ := fs.ReadFile(files, file) // apply has read them all
 			up := portable.Up(string(text))
 			unqualified = unqualified || leavesSchema.MatchString(up)
 			for _, found := range storesIn.FindAllStringSubmatch(up, -1) {
