@@ -122,7 +122,11 @@ func (l *line) handOnce(relay context.Context, instance string, batch []*item, w
 	if when == atOnce {
 		messages[0].Metadata[attrAtOnce] = "true"
 	}
+	began := time.Now()
 	failures, err := l.publish(ctx, messages)
+	if err == nil && l.outlet != nil {
+		l.adjustRate(ctx, began, sent, failures)
+	}
 	l.obey(ctx, append(slices.Clip(failures), err)...)
 	took, others := err == nil && !turnedAway(failures), false
 	if l.spread != nil {

@@ -24,6 +24,8 @@ type item struct {
 	delayNoted time.Time
 	// probe says that it is under way, the first of its batch, to find out whether a rest is over.
 	probe bool
+	// slowed says that a refusal of it has lowered the rate of an outlet.
+	slowed bool
 	// removed says that the delivery was dropped while it was in flight.
 	removed bool
 	// outdated says that a shared log was read anew while the delivery was in flight.

@@ -47,6 +47,8 @@ type line struct {
 	rest   rest
 	took   time.Time
 	probes int
+	// throttle paces only outlets.
+	throttle throttle
 	// looked is when the log was asked last whether the subscriber lacks anything. The line's own goroutine does.
 	looked time.Time
 	// compared is the run of the subscriber's side that the log was compared with last, and comparedIn the log's epoch then. The line's own
@@ -196,10 +198,10 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	if l.outlet != nil && l.outlet.behind || l.outbox.gate.isClosed() {
 		return nil, nil, wait
 	}
-	if pause := max(l.rest.left(now), l.outbox.marks.wait()); pause > 0 {
+	if pause := max(l.rest.left(now), l.throttle.nextAt.Sub(now), l.outbox.marks.wait()); pause > 0 {
 		return nil, nil, min(wait, pause)
 	}
-	n, m := min(l.batch, l.room), cap(l.trials)-len(l.trials)
+	n, m := min(l.batch, l.room, l.throttle.allowance()), min(cap(l.trials)-len(l.trials), l.throttle.allowance())
 	if len(l.slots) == cap(l.slots) {
 		n = 0
 	}
@@ -212,6 +214,7 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 		fresh, tried = l.lanes.take(now, n, m)
 	}
 	l.room -= len(fresh)
+	l.throttle.spend(now, len(fresh)+len(tried))
 	if l.spread != nil {
 		for _, it := range slices.Concat(fresh, tried) {
 			it.instance = l.spread.place(now)

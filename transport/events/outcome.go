@@ -56,6 +56,8 @@ type RefusedError struct {
 	reason  string
 	// pause is how long the subscriber's side has asked to be left alone.
 	pause time.Duration
+	// eventsPerRequest is above 0 if the receiver limits the rate of requests.
+	eventsPerRequest int
 }
 
 // Refused returns err as a Publisher's refusal of one event. It counts as an attempt: the event is retried, and parked after the last one.
@@ -64,9 +66,16 @@ func Refused(err error) error { return &RefusedError{verdict: refused, reason: e
 // Hopeless returns err as a Publisher's refusal that no retry can change. The event is parked at once.
 func Hopeless(err error) error { return &RefusedError{verdict: hopeless, reason: err.Error()} }
 
-// RetryAfter returns err as a Publisher's request to send nothing for a while, at most an hour. It counts as no attempt.
+// RetryAfter returns err as a Publisher's request to send nothing for a while, at most an hour. It counts as no attempt. An outlet
+// also slows down, as for [Throttled] with one event in a request.
 func RetryAfter(err error, pause time.Duration) error {
-	return &RefusedError{verdict: notNow, reason: err.Error(), pause: pause}
+	return &RefusedError{verdict: notNow, reason: err.Error(), pause: pause, eventsPerRequest: 1}
+}
+
+// Throttled returns err as the refusal of a receiver that limits the rate of requests, each of which carries up to eventsPerRequest
+// events. The outlet slows down to the rate that the receiver allows. It counts as no attempt.
+func Throttled(err error, eventsPerRequest int) error {
+	return &RefusedError{verdict: notNow, reason: err.Error(), eventsPerRequest: max(eventsPerRequest, 1)}
 }
 
 // Error is the reason.

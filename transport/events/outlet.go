@@ -3,6 +3,7 @@ package events
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ type outlet struct {
 	lacking rest
 	behind  bool
 
-	unequal, overflowing, untrimmed trouble
+	unequal, overflowing, untrimmed, limited trouble
 }
 
 // dropped describes the deliveries that were dropped and have not been replayed since.
@@ -141,6 +142,34 @@ func (l *line) noteReplayed(it *item) {
 	d := &l.outlet.dropped
 	if it.Replay > d.last && (it.EventID == d.first || d.expired(l.outbox.settings.Keep) && it.EventID <= d.last) {
 		*d = dropped{}
+	}
+}
+
+// adjustRate updates the throttle with the results of a Publish.
+//
+// Each event lowers the rate only once. If it is refused again while others pass, the limit may concern only that event, which then backs
+// off by itself. A receiver that takes nothing is down rather than slow: the line backs off, and keeps its rate for later.
+func (l *line) adjustRate(ctx context.Context, began time.Time, sent []*item, failures []error) {
+	l.mu.Lock()
+	accepted := len(sent)
+	var refused *item
+	var refusal *RefusedError
+	for i, failure := range failures {
+		if failure != nil {
+			accepted--
+		}
+		if r, ok := errors.AsType[*RefusedError](failure); ok && r.eventsPerRequest > 0 && (!sent[i].slowed || !l.passed(sent[i])) {
+			sent[i].rests = 0 // the event is not to blame, so its own backoff does not grow
+			refused, refusal = cmp.Or(refused, sent[i]), r
+		}
+	}
+	lowered := l.throttle.record(began, accepted, refusal)
+	if lowered {
+		refused.slowed = true
+	}
+	l.mu.Unlock()
+	if lowered && l.outlet.limited.again(refusal) {
+		l.outbox.log.WarnContext(ctx, "an outlet slows down, because its receiver limits the rate", "subscriber", l.name, "err", refusal)
 	}
 }
 

@@ -151,6 +151,9 @@ func (l *line) reached(ctx context.Context) {
 	l.mu.Lock()
 	now := time.Now()
 	l.took = now
+	if l.outlet != nil { // a receiver that takes events between its refusals is up, and a growing backoff would starve it
+		l.rest.times = 0
+	}
 	l.rest.over(now)
 	paused := l.rest.on()
 	l.mu.Unlock()

@@ -33,6 +33,8 @@ type OutletStatus struct {
 	// Reason says why the events have been waiting since Since. It is empty while the broker takes them.
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
+	// NextAttempt is when the outlet tries again while its events wait. It is zero if that is not known.
+	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	// Dropped counts the deliveries that MaxBacklog has removed. DroppedSince is the time of the oldest of their events.
 	Dropped      int64     `json:"dropped,omitempty"`
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
@@ -115,7 +117,7 @@ func (b *Brokers) Merge(other Brokers) {
 			if known.Dropped == 0 {
 				known.Node = o.Node
 			}
-			known.Since, known.Reason = o.Since, o.Reason
+			known.Since, known.Reason, known.NextAttempt = o.Since, o.Reason, o.NextAttempt
 		}
 		if o.Dropped > 0 && (known.Dropped == 0 || o.DroppedSince.Before(known.DroppedSince)) {
 			known.Node, known.DroppedSince = o.Node, o.DroppedSince // a replay there clears its count

@@ -28,7 +28,7 @@ func (r *BrokerReporter) Report() admin.Brokers {
 		o.Node = r.Node
 		if at := slices.IndexFunc(lines, func(l events.LineState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
 			l := lines[at]
-			o.Since, o.Reason, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Dropped, l.DroppedSince
+			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Until, l.Dropped, l.DroppedSince
 		}
 	}
 	for i := range b.Inlets {

@@ -15,7 +15,8 @@ func outletTroubles(outlets []admin.OutletStatus, now time.Time) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
 		if o.Reason != "" {
-			fmt.Fprintf(w, "  !! outlet %s cannot send the events of %s (for %s): %s\n", o.Name, o.Module, text.Ago(o.Since, now), text.Printable(o.Reason))
+			next := when(o.NextAttempt.After(now), ", next attempt in "+text.Ago(now, o.NextAttempt))
+			fmt.Fprintf(w, "  !! outlet %s cannot send the events of %s (for %s%s): %s\n", o.Name, o.Module, text.Ago(o.Since, now), next, text.Printable(o.Reason))
 		}
 		if o.Dropped > 0 {
 			what, replay := o.Drops()

@@ -221,7 +221,7 @@ inlets:
 	o.typed(exit.OK, "restart stock --node b")          // a start applies max_backlog at once
 	o.sees("events ls", `(?s)outlet both cannot send the events of shop .*away\n.*outlet both cannot send the events of stock .*`+
 		`bank +shop +failing .*!! inlet bank on node a: .*the broker is away`)
-	o.sees("events ls --subscriber outlet.both --node b", `^  !! outlet both cannot send the events of stock .*the broker is away\n`)
+	o.sees("events ls --subscriber outlet.both --node b", `^  !! outlet both cannot send the events of stock \(for \w+, next attempt in \w+\): .*the broker is away\n`)
 	o.sees("describe --node a", `(?s)is ready.*!! inlet bank has been failing.*outlet +both +switched +to queue all\n`)
 	require.Contains(t, o.typed(exit.OK, "__complete events replay --subscriber outlet"), "outlet.both\noutlet.small\n")
 	replay := o.sees("events ls", `outlet small has dropped \d+ events of stock.*\n +→ holon (events replay .*)`)[1]

@@ -14,6 +14,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/modules/broker/eventbridge"
+	"holon/transport/events"
 )
 
 // eventbridgeSender starts a server with the bus shop, and opens a sender to it.
@@ -86,7 +87,7 @@ func TestEventBridgeFailsSingleEntries(t *testing.T) {
 	t.Parallel()
 	s, bus, sender := eventbridgeSender(t, "")
 	for code, want := range map[string]string{
-		"InternalFailure": "waits", "ThrottlingException": "waits", "AccessDeniedException": "waits", "InvalidAccountIdException": "waits",
+		"InternalFailure": "waits", "ThrottlingException": "slows down", "AccessDeniedException": "waits", "InvalidAccountIdException": "waits",
 		"NotAuthorizedForSourceException": "waits", "NotAuthorizedForDetailTypeException": "waits", "CodeOfTheFuture": "waits",
 		"MalformedDetail": "refused", "InvalidArgument": "refused", "RedactionFailure": "refused",
 	} {
@@ -111,11 +112,21 @@ func TestEventBridgeFindsTheEntryThatFailsACall(t *testing.T) {
 func TestEventBridgeCallsAreNotRetriedBySDK(t *testing.T) {
 	t.Parallel()
 	s, _, sender := eventbridgeSender(t, "concurrency: 1")
-	for i, code := range []string{"InternalException", "ServiceUnavailable", "ThrottlingException", "AccessDeniedException", "ExpiredTokenException"} {
+	for i, code := range []string{"InternalException", "ServiceUnavailable", "AccessDeniedException", "ExpiredTokenException"} {
 		s.with(func() { s.failCalls = map[string]string{"PutEvents": code} })
 		eventbridgeWaits(t, sender, "EventBridge responded "+code)
 		require.Equal(t, i+1, s.count("PutEvents"), "the rest of the batch is not sent either")
 	}
+}
+
+func TestEventBridgeSlowsDownForAThrottledCall(t *testing.T) {
+	t.Parallel()
+	s, _, sender := eventbridgeSender(t, "concurrency: 1")
+	s.with(func() { s.failCalls = map[string]string{"PutEvents": "ThrottlingException"} })
+	for _, err := range webhookResults(t.Context(), sender, webhookEvents(64)) {
+		require.Equal(t, events.Throttled(err, 10), err)
+	}
+	require.Equal(t, 1, s.count("PutEvents"))
 }
 
 func TestEventBridgeWaitsForItsBus(t *testing.T) {

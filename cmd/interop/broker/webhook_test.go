@@ -107,6 +107,8 @@ func webhookVerdict(err error) string {
 		return "refused"
 	case *refusal == *events.Hopeless(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "parked"
+	case *refusal == *events.Throttled(err, 1).(*events.RefusedError), *refusal == *events.Throttled(err, 10).(*events.RefusedError): //nolint:errorlint // it is not wrapped
+		return "slows down"
 	}
 	return "pauses"
 }
@@ -217,7 +219,8 @@ func TestWebhookStatuses(t *testing.T) {
 		codes    []int
 	}{
 		{"delivered", 3, []int{200, 202, 204}},
-		{"waits", 1, []int{301, 302, 307, 308, 401, 402, 403, 404, 405, 407, 408, 414, 415, 421, 425, 426, 429, 501, 502, 503, 504}},
+		{"waits", 1, []int{301, 302, 307, 308, 401, 402, 403, 404, 405, 407, 408, 414, 415, 421, 425, 426, 501, 502, 503, 504}},
+		{"slows down", 1, []int{429}},
 		{"waits", 3, []int{500}},
 		{"pauses", 1, []int{410}},
 		{"refused", 3, []int{400, 409, 418, 422}},
@@ -250,8 +253,8 @@ func TestWebhookRetryAfter(t *testing.T) {
 		{429, "99999999999999999999999", time.Hour},
 		{410, "", time.Hour},
 		{503, "Mon, 02 Jan 2006 15:00:00 GMT", 0},
-		{429, "-5", 0},
-		{429, "soon", 0},
+		{503, "-5", 0},
+		{503, "soon", 0},
 	} {
 		url := webhookServe(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Date", "Mon, 02 Jan 2006 15:04:05 GMT")
@@ -264,7 +267,6 @@ func TestWebhookRetryAfter(t *testing.T) {
 				continue
 			}
 			require.Equal(t, events.RetryAfter(err, c.want), err, c.header)
-			require.ErrorContains(t, err, "next attempt after "+c.want.String())
 		}
 	}
 }

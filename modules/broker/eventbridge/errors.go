@@ -25,16 +25,21 @@ var advice = map[string]string{
 	"ExpiredTokenException":               "renew session_token",
 	"NotAuthorizedForSourceException":     "allow this source, or change the outlet's source",
 	"NotAuthorizedForDetailTypeException": "allow this topic as a detail type",
-	"ThrottlingException":                 "lower concurrency, or raise the account's quota",
+	"ThrottlingException":                 "to send faster, raise the account's quota",
 }
 
 // apiError has only the first line of the message: the further lines of a signature error repeat the request, with its session token.
 func apiError(code, message string) error {
-	if hint := advice[code]; hint != "" {
-		code += " (" + hint + ")"
+	hint := advice[code]
+	if hint != "" {
+		hint = " (" + hint + ")"
 	}
 	message, _, _ = strings.Cut(message, "\n")
-	return fmt.Errorf("EventBridge responded %s: %s", code, message)
+	err := fmt.Errorf("EventBridge responded %s%s: %s", code, hint, message)
+	if code == "ThrottlingException" {
+		return events.Throttled(err, maxEntries)
+	}
+	return err
 }
 
 // entryError returns the result of one entry. An unknown code makes the event wait, as it may be a fault of the account.

@@ -58,9 +58,6 @@ func failure(host string, response *http.Response, excerpt string) (general bool
 	if hint != "" {
 		text += " (" + hint + ")"
 	}
-	if waits && pause > 0 {
-		text += ", next attempt after " + pause.String()
-	}
 	if excerpt != "" {
 		text += ": " + excerpt
 	}
@@ -73,6 +70,8 @@ func failure(host string, response *http.Response, excerpt string) (general bool
 		return false, events.Refused(err)
 	case pause > 0:
 		return true, events.RetryAfter(err, pause)
+	case code == http.StatusTooManyRequests:
+		return true, events.Throttled(err, 1)
 	}
 	// A receiver often responds 500 to a single event that it cannot handle. That event must not keep the others from being sent.
 	return code != http.StatusInternalServerError, err
