@@ -127,9 +127,11 @@ func TestHookThatCannotStore(t *testing.T) {
 
 	l := new(ledger)
 	l.away.Store(true)
-	n := start(l, func(s *events.Settings) { s.MaxBacklog = 1 })
+	n := start(l, func(s *events.Settings) { s.MaxBacklog = 4 })
 	require.Eventually(t, func() bool { return len(n.Events().Counted()) > 0 }, within, look)
-	require.Equal(t, http.StatusAccepted, n.Do(t, request("1", `{"account":"ada"}`)).Status)
+	for _, id := range []string{"1", "2", "3"} { // the last quarter of the backlog is for the module's own writes
+		require.Equal(t, http.StatusAccepted, n.Do(t, request(id, `{"account":"ada"}`)).Status)
+	}
 	refused(n, http.StatusServiceUnavailable, "event_backlog_full")
 	n.Withdraw("pay")
 	refused(n, http.StatusServiceUnavailable, "module_unavailable")

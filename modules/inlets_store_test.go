@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +16,8 @@ import (
 	"holon/modules"
 	"holon/modules/broker"
 	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
 	"holon/transport/events"
 )
 
@@ -175,25 +179,50 @@ func requireInOrder(t *testing.T, booked []payment, n int) {
 	}
 }
 
-func TestStoreWaitsWhileTheBacklogIsFull(t *testing.T) {
-	t.Parallel()
-	n := start(t, setup{change: func(p *modules.Placement) { p.Delivery.MaxBacklog = 2 }})
+// catchUp stores 300 messages in the background while the subscriber is away. The module's backlog may have 100.
+func catchUp(t *testing.T, s setup) (n *node, stored <-chan error) {
+	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
+	n = start(t, s)
 	n.away.Store(true)
 	require.Eventually(t, func() bool { return len(n.host.Events().Counted()) > 0 }, within, look) // the first count replaces the estimate
-	n.store(t, plain("1", "ada", 1), plain("2", "ada", 2), plain("3", "ada", 3), plain("4", "ada", 4))
-	sink, stored := n.sink(t), make(chan error, 1)
-	go func() { stored <- sink.Store(t.Context(), []broker.Message{plain("5", "ada", 5)}) }()
-	require.Contains(t, n.await(t, "failing").Reason, "delivery.max_backlog")
-	require.Equal(t, map[string]float64{"bank": 1}, n.metric(t, "holon_inlet_failing"))
-	require.Empty(t, stored)
+	var batch []broker.Message
+	for i := 1; i <= 300; i++ {
+		batch = append(batch, plain(fmt.Sprint(i), fmt.Sprint("account", i%10), i))
+	}
+	sink, result := n.sink(t), make(chan error, 1)
+	go func() { result <- sink.Store(t.Context(), batch) }()
+	return n, result
+}
 
-	n.away.Store(false)
-	n.host.Events().Wake("pay")
-	require.NoError(t, <-stored)
-	require.Empty(t, n.await(t, "receiving").Reason)
-	n.settle(t)
-	requireInOrder(t, n.booked.all(), 5)
-	require.Equal(t, [2]int{1, 1}, [2]int{n.logged("cannot store messages"), n.logged("stores messages again")})
+func TestAnInletLeavesHalfOfTheBacklogToItsModule(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, stored := catchUp(t, setup{})
+		<-time.After(25 * time.Second)
+		require.EqualValues(t, 50, n.state().Stored)
+		require.Equal(t, "receiving", n.state().State, "a short wait is no failure")
+		require.Contains(t, n.await(t, "failing").Reason, "delivery.max_backlog")
+		require.Equal(t, map[string]float64{"bank": 1}, n.metric(t, "holon_inlet_failing"))
+		require.Empty(t, stored)
+
+		n.away.Store(false)
+		n.host.Events().Wake("pay")
+		require.NoError(t, <-stored)
+		require.Empty(t, n.await(t, "receiving").Reason)
+		n.settle(t)
+		requireInOrder(t, n.booked.all(), 300)
+		require.Equal(t, [2]int{1, 1}, [2]int{n.logged("cannot store messages"), n.logged("stores messages again")})
+	})
+}
+
+// On a server, the backlog is counted only every few seconds.
+func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	n, _ := catchUp(t, setup{shared: true, database: postgrestest.Database(t)})
+	require.Eventually(t, func() bool { return n.state().Stored >= 50 }, within, look)
+	require.Never(t, func() bool { return n.state().Stored > 50 }, 200*time.Millisecond, look)
 }
 
 func TestStopEndsAStoreThatWaits(t *testing.T) {

@@ -87,12 +87,15 @@ func (o *Outbox) admitReplay(subscriber string) error {
 
 func (o *Outbox) inadmissible() error {
 	if open := o.open.Load(); open >= int64(o.settings.MaxBacklog) {
-		return status.New(status.Unavailable, "event_backlog_full",
-			"module %[2]s refuses writes: %[1]d of its deliveries are waiting (delivery.max_backlog)", open, o.module).
-			With(status.DetailRetryAfter, strconv.Itoa(backlogRetryAfter)).
-			With(status.DetailHint, "see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
+		return backlogFull("module %s refuses writes: %d of its deliveries are waiting (delivery.max_backlog)", o.module, open)
 	}
 	return o.noRoom()
+}
+
+func backlogFull(format string, args ...any) error {
+	return status.New(status.Unavailable, "event_backlog_full", format, args...).
+		With(status.DetailRetryAfter, strconv.Itoa(backlogRetryAfter)).
+		With(status.DetailHint, "see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
 }
 
 func (o *Outbox) noRoom() error {

@@ -2,8 +2,10 @@ package events
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -57,9 +59,27 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 			o.tell.Send() // watchers do not hear it
 			return
 		}
+		o.arrived.Add(int64(len(deliveries)))
 		e := a.Event
 		o.topics[e.Topic].afterCommit(&e)(deliveries)
 	})
+}
+
+// InletCapacity returns how many messages an inlet may store now, if inlets are to stop at a share of Settings.MaxBacklog, such as 0.5.
+// It fails with Unavailable "event_backlog_full" instead of returning 0.
+func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) {
+	limit, replicas := int64(math.Ceil(share*float64(o.settings.MaxBacklog))), int64(0)
+	if o.share != nil { // a shared log is counted only every few seconds, and meanwhile each replica may have stored as much as this one
+		replicas = int64(max(len(*cmp.Or(o.share.nodes.Load(), new([]string))), 1))
+	}
+	free := func() int64 { return limit - (o.arrived.Load()-o.arrivedCounted.Load())*replicas - o.open.Load() }
+	if free() <= 0 && o.open.Load() < limit/2 {
+		_ = o.count(ctx) // the subscribers may have kept up; keepCount reports a failure
+	}
+	if n := free(); n > 0 { // a message has at most one delivery for each line
+		return int(max(n/max(replicas, 1)/int64(max(len(o.lines), 1)), 1)), nil
+	}
+	return 0, backlogFull("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*share)
 }
 
 // badMessage returns an error if a payload is a message that an inlet has stored as text, with the reason in its first line.

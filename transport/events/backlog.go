@@ -25,6 +25,7 @@ func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) {
 
 // count counts the backlog anew for metrics and admission.
 func (o *Outbox) count(ctx context.Context) error {
+	arrived := o.arrived.Load()
 	backlog, err := o.Backlog(ctx)
 	if err != nil {
 		return err
@@ -36,6 +37,7 @@ func (o *Outbox) count(ctx context.Context) error {
 		}
 	}
 	o.open.Store(int64(open))
+	o.arrivedCounted.Store(arrived)
 	o.counted.Store(&backlog)
 	return nil
 }

@@ -50,6 +50,8 @@ type Outbox struct {
 	// near enough between two counts of the backlog. counted is what the last one found.
 	open    atomic.Int64
 	counted atomic.Pointer[[]Backlog]
+	// arrived is how many deliveries this node's inlets have added, and arrivedCounted how many of them the last count included.
+	arrived, arrivedCounted atomic.Int64
 	// timers are what is to be announced at a time.
 	timers timers
 	// tell wakes those who follow the log.

@@ -21,6 +21,14 @@ const (
 	writeTimeout  = 10 * time.Second
 )
 
+const (
+	// Inlets leave the rest of delivery.max_backlog to the module's own writes. A broker keeps its messages, so its inlet stops first. The
+	// sender of a webhook may give up, so a hook goes on for longer.
+	receiverShare, hookShare = 0.5, 0.75
+	// stalledAfter is how long a receiver waits for the subscribers before it counts as failing. Short waits are normal while it catches up.
+	stalledAfter = 30 * time.Second
+)
+
 // feed stores the messages of one inlet during one run of its module. It is safe for concurrent use.
 type feed struct {
 	*inlet
@@ -48,11 +56,15 @@ func (f *feed) read(batch []broker.Message) []*events.Arrival {
 // write stores arrivals in their order. With an error it returns those that are left.
 func (f *feed) write(ctx context.Context, arrivals []*events.Arrival) (left []*events.Arrival, err error) {
 	for len(arrivals) > 0 {
+		capacity, err := f.awaitCapacity(ctx)
 		n := 0
-		for size := 0; n < min(len(arrivals), maxPiece) && size < maxPieceBytes; n++ {
+		for size := 0; n < min(len(arrivals), maxPiece, capacity) && size < maxPieceBytes; n++ {
 			size += len(arrivals[n].Event.Data)
 		}
-		if err := f.writePiece(ctx, arrivals[:n]); err != nil {
+		if err == nil {
+			err = f.writePiece(ctx, arrivals[:n])
+		}
+		if err != nil {
 			if ctx.Err() == nil && f.block("messages cannot be stored: "+err.Error()) {
 				f.log.Warn("the inlet cannot store messages, and acknowledges none", "err", err)
 			}
@@ -65,6 +77,20 @@ func (f *feed) write(ctx context.Context, arrivals []*events.Arrival) (left []*e
 		arrivals = arrivals[n:]
 	}
 	return nil, nil
+}
+
+// awaitCapacity returns how many messages the module's backlog can take. A hook does not wait: its sender has to try again.
+func (f *feed) awaitCapacity(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, stalledAfter)
+	defer cancel()
+	if f.Hook != nil {
+		return f.outbox.InletCapacity(ctx, hookShare)
+	}
+	for {
+		if n, err := f.outbox.InletCapacity(ctx, receiverShare); err == nil || !sleep(ctx, firstWritePause) {
+			return n, err
+		}
+	}
 }
 
 func (f *feed) writePiece(ctx context.Context, piece []*events.Arrival) error {
