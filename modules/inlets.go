@@ -57,7 +57,8 @@ func newInletRun(
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	}
 	if len(m.Inbound) > 0 {
-		params.Store = eventlog.NewArrivals(db, store)
+		arrivals := eventlog.NewArrivals(db, store)
+		params.Store, params.Env.Positions = arrivals, (*eventlog.Positions)(arrivals)
 	}
 	return hub.NewRun(params)
 }

@@ -747,7 +747,7 @@ user:
       # consumer group; give each inlet and each installation its own
       # HOLON_INLETS_NAME_KAFKA_GROUP
       #group: ""
-      # where the group starts in a partition that it has no offset for: earliest or latest
+      # where the inlet begins in a partition that is new to it and to its group: earliest or latest
       # HOLON_INLETS_NAME_KAFKA_START
       #start: earliest
       # how long the broker waits for a node that has died before it moves the node's partitions

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"time"
 
 	"holon/transport/events"
 )
@@ -30,6 +31,19 @@ type Env struct {
 	Log                 *slog.Logger
 	// Roots are the certificate authorities that the node trusts; nil means those of the system.
 	Roots *x509.CertPool
+	// Positions is nil for an outlet.
+	Positions Positions
+}
+
+// Positions is for an inlet whose broker can deliver old messages again, such as Kafka. It keeps offsets in the module's database, so
+// they go back with a restore. The name of a partition must differ between inlets.
+type Positions interface {
+	// Save notes that the messages below these offsets are stored. With beginning, they are skipped instead, and a partition that has a
+	// position stays as it is.
+	Save(ctx context.Context, offsets map[string]int64, beginning bool) error
+	// Floor returns the offset below which the inlet has skipped the messages or may no longer recognise them, and when it had reached
+	// that offset. The time is zero if there is no such offset.
+	Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error)
 }
 
 // Target is the settings of the place that an outlet sends to.
@@ -47,7 +61,8 @@ type Sender interface {
 	// never with two events of one key at a time.
 	//
 	// It returns nil if all were confirmed, and [Results] if it knows the result of each. An error made by events.Refused or
-	// events.Hopeless blames the event. Any other error blames the broker: the events wait, and no attempt is counted.
+	// events.Hopeless blames the event. Any other error blames the broker: the events wait, and no attempt is counted. One made
+	// by events.Throttled or events.RetryAfter also slows the outlet down.
 	Send(ctx context.Context, batch []Event) error
 	// Close ends the connections and waits for their goroutines.
 	Close() error

@@ -19,6 +19,7 @@ const commitPause = 100 * time.Millisecond
 // offsets commits how far the partitions of a group member are stored.
 type offsets struct {
 	topic string
+	guard *resetGuard
 	wake  chan struct{}
 	// committing is held during a commit, so that no partition is given up while its offset is under way.
 	committing sync.Mutex
@@ -30,16 +31,13 @@ type offsets struct {
 // position has the last stored record of a partition, until its offset is committed.
 type position = atomic.Pointer[kgo.Record]
 
-func newOffsets(topic string) *offsets { return &offsets{topic: topic, wake: make(chan struct{}, 1)} }
-
-// track returns the function to call when the records are stored. Rebalances must be blocked from the poll until track returns.
+// track takes the last record of each partition, and returns the function to call when they are stored.
+// Rebalances must be blocked from the poll until track returns.
 func (o *offsets) track(records []*kgo.Record) (stored func()) {
 	last := map[*position]*kgo.Record{}
-	for i, r := range records {
-		if i == len(records)-1 || records[i+1].Partition != r.Partition {
-			p, _ := o.owned.LoadOrStore(r.Partition, new(position))
-			last[p.(*position)] = r
-		}
+	for _, r := range records {
+		p, _ := o.owned.LoadOrStore(r.Partition, new(position))
+		last[p.(*position)] = r
 	}
 	return func() {
 		for p, r := range last {
@@ -81,13 +79,18 @@ func (o *offsets) commit(ctx context.Context, c *kgo.Client) error {
 	defer o.committing.Unlock()
 	var positions []*position
 	var records []*kgo.Record
+	next := map[string]int64{}
 	for _, p := range o.owned.Range {
 		if r := p.(*position).Load(); r != nil {
 			positions, records = append(positions, p.(*position)), append(records, r)
+			next[o.guard.name(r.Partition)] = r.Offset + 1
 		}
 	}
 	if len(records) == 0 {
 		return nil
+	}
+	if err := o.guard.positions.Save(ctx, next, false); err != nil {
+		return fmt.Errorf("save the inlet's position: %w", err)
 	}
 	if err := c.CommitRecords(ctx, records...); err != nil {
 		return fmt.Errorf("commit offsets: %w", err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -30,7 +29,7 @@ const (
 type receiver struct {
 	settings  source
 	options   []kgo.Opt
-	log       *slog.Logger
+	env       broker.Env
 	outageLog rate.Sometimes
 }
 
@@ -43,7 +42,10 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 	if s.Start == latest {
 		start = start.AtEnd()
 	}
-	return &receiver{settings: *s, log: env.Log, outageLog: rate.Sometimes{Interval: time.Minute}, options: append(options,
+	if env.Positions == nil {
+		env.Positions = noPositions{}
+	}
+	return &receiver{settings: *s, env: env, outageLog: rate.Sometimes{Interval: time.Minute}, options: append(options,
 		kgo.ConsumerGroup(s.Group),
 		kgo.SessionTimeout(s.SessionTimeout),
 		kgo.HeartbeatInterval(min(s.SessionTimeout/10, 3*time.Second)),
@@ -54,14 +56,15 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchMaxBytes(fetchBytes),
 		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition waits for the fetch that is under way
 		kgo.ConsumeStartOffset(start),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // never skip: the inlet recognises repeats
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the resetGuard drop the old ones
 	)}, nil
 }
 
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
-	progress := newOffsets(r.settings.Topic)
+	guard := &resetGuard{positions: r.env.Positions, log: r.env.Log}
+	progress := &offsets{topic: r.settings.Topic, guard: guard, wake: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
 	c, err := newClient(r.settings.cluster(), slices.Concat(r.options, []kgo.Opt{
@@ -71,7 +74,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 			}
 		}),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-			if err := progress.pinEnds(ctx, c.Client, starts[r.settings.Topic]); err != nil {
+			own := starts[r.settings.Topic]
+			if err := guard.resume(ctx, own, r.settings.Start == latest, func() error { return progress.pinEnds(ctx, c.Client, own) }); err != nil {
 				return nil, err
 			}
 			connected()
@@ -87,6 +91,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	if err := c.find(ctx, r.settings.Topic); err != nil {
 		return err
 	}
+	id, _ := c.known.Load(r.settings.Topic)
+	guard.prefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, r.settings.Topic, id)
 	c.AddConsumeTopics(r.settings.Topic)
 
 	running, stop := context.WithCancelCause(ctx)
@@ -108,11 +114,14 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 		polling, cancel := context.WithTimeout(ctx, idleCheck)
 		fetches := c.PollRecords(polling, storeBatch)
 		cancel()
-		records := fetches.Records()
-		stored := progress.track(records)
+		records, reached, err := progress.guard.filter(ctx, fetches)
+		stored := progress.track(reached)
 		// Store may wait for minutes, so the group must not wait for it. A member that takes a partition over starts at the committed
 		// offset, and the inlet's receipts drop whichever copy of a message comes second.
 		c.AllowRebalance()
+		if err != nil {
+			return fmt.Errorf("read the inlet's position: %w", err)
+		}
 		batch := make([]broker.Message, 0, len(records))
 		for _, record := range records {
 			if m, ok := message(record); ok {
@@ -137,7 +146,7 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 // judge returns nil if the receiver can go on after an error of a poll.
 func (r *receiver) judge(ctx context.Context, c *client, err error) error {
 	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
-		r.log.WarnContext(ctx, "the broker has lost records that it had delivered", "err", err)
+		r.env.Log.WarnContext(ctx, "the broker has lost records that it had delivered", "err", err)
 		return nil
 	}
 	switch {
@@ -156,7 +165,7 @@ func (r *receiver) checkIdle(ctx context.Context, c *client) error {
 		return err
 	}
 	r.outageLog.Do(func() {
-		r.log.WarnContext(ctx, "an inlet can read only some partitions of its Kafka topic", "err", err)
+		r.env.Log.WarnContext(ctx, "an inlet can read only some partitions of its Kafka topic", "err", err)
 	})
 	return nil
 }

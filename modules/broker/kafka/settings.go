@@ -68,7 +68,7 @@ type source struct {
 	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic          string        `yaml:"topic" help:"Kafka topic to read"`
 	Group          string        `yaml:"group" help:"consumer group; give each inlet and each installation its own"`
-	Start          string        `yaml:"start" help:"where the group starts in a partition that it has no offset for: earliest or latest"`
+	Start          string        `yaml:"start" help:"where the inlet begins in a partition that is new to it and to its group: earliest or latest"`
 	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a node that has died before it moves the node's partitions"`
 	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS            broker.TLS    `yaml:"tls"`

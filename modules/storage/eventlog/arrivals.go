@@ -46,7 +46,7 @@ type Arrivals struct {
 	queries *storage.Queries[*arrivalStatements]
 }
 
-type arrivalStatements struct{ insert, delete *sql.Stmt }
+type arrivalStatements struct{ insert, delete, selectPositions, upsertPositions *sql.Stmt }
 
 // NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
 // own, so a release that does not know it ignores it.
@@ -62,10 +62,14 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	}
 	return &Arrivals{log: log, queries: storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (q *arrivalStatements, err error) {
 		q = new(arrivalStatements)
-		if q.insert, err = db.PrepareContext(ctx, insert); err == nil {
-			q.delete, err = db.PrepareContext(ctx, deleteArrivals)
+		for text, into := range map[string]**sql.Stmt{
+			insert: &q.insert, deleteArrivals: &q.delete, selectPositions: &q.selectPositions, upsertCaughtUp: &q.upsertPositions,
+		} {
+			if *into, err = db.PrepareContext(ctx, text); err != nil {
+				return nil, err
+			}
 		}
-		return q, err
+		return q, nil
 	})}
 }
 

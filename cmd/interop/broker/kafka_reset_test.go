@@ -1,0 +1,138 @@
+package broker_test
+
+import (
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"holon/cmd/internal/nodetest"
+)
+
+// resetStage is a node whose inlet reads the one partition of the topic "in", in the group "g".
+type resetStage struct {
+	*cluster
+	t      *testing.T
+	kafka  *kfake.Cluster
+	addr   string
+	writer *kgo.Client
+	// want has the effects that the records should have.
+	want history
+}
+
+func newResetStage(t *testing.T) *resetStage {
+	t.Parallel()
+	kafka, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
+	return &resetStage{cluster: newCluster(t, "", 1), t: t, kafka: kafka, addr: addr, writer: kafkaClient(t, addr), want: history{}}
+}
+
+func (s *resetStage) begin(start string) {
+	s.start(s.t, fmt.Sprintf("inlets: {bank: {topic: %s, kafka: {brokers: [%q], %s, start: %s}}}\n", inboundTopic, s.addr, kafkaInlet, start))
+}
+
+func (s *resetStage) node() *nodetest.Node { return s.nodes[0].process }
+
+func (s *resetStage) produce(changes []change) {
+	require.NoError(s.t, kafkaProduce(s.t.Context(), s.writer, "in", cloudEvents(changes)))
+}
+
+func (s *resetStage) requireEffects() {
+	s.t.Helper()
+	awaitNone(s.t, "unacknowledged records", func() int { return kafkaLag(s.t, s.writer, "in", "g") })
+	awaitNone(s.t, "open payments", func() int { return s.open(s.t, "till.payments") })
+	require.NoError(s.t, s.effects(s.t.Context(), "k", s.want))
+}
+
+// restart calls meanwhile while the node is stopped.
+func (s *resetStage) restart(meanwhile func()) {
+	s.node().Stop()
+	meanwhile()
+	s.run(s.t, s.nodes[0])
+}
+
+// expireReceipts does what the node does after delivery.keep and a day.
+func (s *resetStage) expireReceipts() {
+	db, err := sql.Open("sqlite", filepath.Join(s.dataDir(), "till.db"))
+	require.NoError(s.t, err)
+	defer db.Close()
+	_, err = db.ExecContext(s.t.Context(), "DELETE FROM holon_inlet_receipts")
+	require.NoError(s.t, err)
+}
+
+func (s *resetStage) expireGroup() {
+	_, err := kadm.NewClient(s.writer).DeleteGroup(s.t.Context(), "g")
+	require.NoError(s.t, err)
+}
+
+func (s *resetStage) setOffset(offset int64) {
+	var offsets kadm.Offsets
+	offsets.AddOffset("in", 0, offset, -1)
+	require.NoError(s.t, kadm.NewClient(s.writer).CommitAllOffsets(s.t.Context(), "g", offsets))
+}
+
+func TestKafkaResetRepeatsNoOldEffect(t *testing.T) {
+	s := newResetStage(t)
+	s.produce(s.want.rounds(3, "k"))
+	s.begin("earliest")
+	s.requireEffects()
+
+	s.restart(func() {
+		s.expireReceipts()
+		s.expireGroup()
+		s.produce(s.want.next("k"))
+	})
+	s.requireEffects()
+	s.node().AwaitOutput("the Kafka group has no offset")
+
+	s.restart(func() {
+		s.expireReceipts()
+		s.setOffset(100) // out of range, as after the broker has lost records
+		s.produce(s.want.next("k"))
+	})
+	s.node().AwaitOutput("the Kafka client has reset an offset")
+	s.requireEffects()
+
+	// An operator who sets the offset back gets what they ask for.
+	s.restart(func() {
+		s.expireReceipts()
+		s.setOffset(4)
+	})
+	s.want.add(changeOf("k", 5))
+	s.requireEffects()
+	s.node().AwaitOutput("old records may have a second effect")
+}
+
+func TestKafkaResetKeepsToWhereLatestBegan(t *testing.T) {
+	s := newResetStage(t)
+	s.produce(history{}.rounds(3, "k-skipped"))
+	s.begin("latest")
+	s.requireEffects()
+	s.produce(s.want.next("k"))
+	s.requireEffects()
+
+	s.kafka.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.OffsetOutOfRange, Count: 1})
+	s.node().AwaitOutput("the broker has lost records")
+	s.produce(s.want.next("k"))
+	s.requireEffects()
+
+	s.restart(func() {
+		s.expireGroup()
+		s.produce(s.want.next("k"))
+	})
+	s.requireEffects()
+
+	s.restart(func() {
+		s.produce(history{}.next("k-deleted"))
+		s.produce(s.want.next("k"))
+		require.NoError(t, s.kafka.DeleteRecords("in", 0, 7))
+	})
+	s.requireEffects()
+	s.node().AwaitOutput("the broker has deleted records that the inlet may not have read")
+}

@@ -1,0 +1,85 @@
+package eventlog
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"time"
+)
+
+const (
+	// positionPrefix begins the rows of caught_up that have the positions of a partition. No subscriber begins with it, so releases that
+	// keep no positions ignore the rows.
+	positionPrefix  = "#position "
+	selectPositions = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`
+	// positionPeriod is how long one position is updated before the next begins. It is well below the day by which receipts outlive events.
+	positionPeriod = 6 * time.Hour
+)
+
+// position says that an inlet has stored a partition's messages below Offset in the period from First to Last. First is zero for the
+// offset at which the inlet began. The JSON is a stored format.
+type position struct {
+	Offset int64     `json:"offset"`
+	First  time.Time `json:"first,omitzero"`
+	Last   time.Time `json:"last"`
+}
+
+// Positions keeps how far the inlets of a module have read their partitions, and when. It is the broker.Positions of the kernel, which
+// converts its *Arrivals to it.
+type Positions Arrivals
+
+// readPositions returns a partition's positions, oldest first, and whether receipts of the first may have been removed. Receipts are
+// removed in the order of their age, so that is so unless an older receipt is left. Positions before that first one are of no more use.
+func readPositions(ctx context.Context, q *arrivalStatements, partition string) (list []position, firstExpired bool, err error) {
+	var text []byte
+	var oldestReceipt sql.NullInt64
+	if err = q.selectPositions.QueryRowContext(ctx, positionPrefix+partition).Scan(&text, &oldestReceipt); err == nil {
+		err = json.Unmarshal(text, &list)
+	}
+	expired := func(i int) bool {
+		return i < len(list) && (!oldestReceipt.Valid || list[i].First.UnixMicro() < oldestReceipt.Int64)
+	}
+	for expired(1) {
+		list = list[1:]
+	}
+	return list, expired(0), err
+}
+
+// Floor is that of broker.Positions.
+func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error) {
+	err = s.queries.Read(ctx, func(ctx context.Context, q *arrivalStatements) error {
+		list, expired, err := readPositions(ctx, q, partition)
+		if expired {
+			offset, at = list[0].Offset, list[0].Last
+		}
+		return err
+	})
+	return offset, at, err
+}
+
+// Save is that of broker.Positions.
+func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
+	now := s.log.now().UTC()
+	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
+		for partition, offset := range offsets {
+			list, _, err := readPositions(ctx, q, partition)
+			switch last := len(list) - 1; {
+			case err != nil:
+				return err
+			case beginning && last >= 0:
+				continue
+			case beginning:
+				list = []position{{Offset: offset, Last: now}}
+			case last >= 0 && now.Sub(list[last].First) < positionPeriod:
+				list[last].Offset, list[last].Last = offset, now
+			default:
+				list = append(list, position{Offset: offset, First: now, Last: now})
+			}
+			text, _ := json.Marshal(list) // numbers and times of this era always encode
+			if _, err := q.upsertPositions.ExecContext(ctx, positionPrefix+partition, string(text)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
