@@ -231,7 +231,10 @@ func TestRestoredStoreReplacesOnlyItsOwnHome(t *testing.T) {
 
 // TestRestoredStoreYieldsToAHomeThatHasServed restores a backup on a node that finds no peer, and lets it meet the other home later.
 func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
-	for _, name := range []string{"at its first start", "after a restart", "not if it was asked for by name", "not to a home that started later"} {
+	for _, name := range []string{
+		"at its first start", "after a restart", "also to one that was once restored alone", "not if it was asked for by name",
+		"not to a home that started later",
+	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 				folder, claim := t.TempDir(), restoredFrom("lost")
@@ -240,7 +243,11 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 				}
 				startHome := func() *clustertest.Node {
 					home := f.Add(func(p *cluster.Params) { p.ID, p.Seeds = clustertest.NewID("c"), nil })
-					require.NoError(t, (<-settle(t.Context(), home, order("s1"))).err)
+					first := order("s1")
+					if name == "also to one that was once restored alone" {
+						first.NewStore, first.Replaces = true, claim.Replaces
+					}
+					require.NoError(t, (<-settle(t.Context(), home, first)).err)
 					<-time.After(5 * time.Second)
 					return home
 				}

@@ -84,10 +84,11 @@ func (c *Cluster) outranked(mine Home) (winner Home, lost bool) {
 }
 
 // overrules reports whether a home of this node stays although another store has replaced it. That is so when another node has restored a
-// backup without knowing of this one, and this one has served since before: it has the newer data.
+// backup without knowing of this one, and this one has served since before: it has the newer data. Both homes may be provisional, so
+// the times at which the stores were settled decide: an epoch grows when its home overrules, and the two would outbid each other forever.
 func (c *Cluster) overrules(mine, other Home) bool {
-	startedBefore := c.search.began.Unix() <= int64(other.Epoch)
-	return other.isProvisional() && other.Node != mine.Node && startedBefore && !c.tenure.stoodStill(time.Now())
+	servedBefore := c.search.began.Before(other.Settled) && mine.Settled.Before(other.Settled)
+	return other.isProvisional() && other.Node != mine.Node && servedBefore && !c.tenure.stoodStill(time.Now())
 }
 
 // own returns the homes that this node has.
