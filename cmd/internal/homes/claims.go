@@ -8,6 +8,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/topology"
 	"holon/modules/storage"
 )
 
@@ -38,8 +39,12 @@ type Claims struct {
 // Refused are the modules that another node or other data of the cluster kept from starting here.
 func (c *Claims) Refused() []string { return c.refused.modules() }
 
+// Taken returns the node that runs each of the refused modules, if one does. Call it after Settle.
+func (c *Claims) Taken() map[string]string { return c.refused.taken }
+
 // Settle makes this node the home of its modules.
 func (c *Claims) Settle(ctx context.Context) error {
+	c.Restored.dropOutdated(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
@@ -50,10 +55,11 @@ func (c *Claims) Settle(ctx context.Context) error {
 		was := d.Tenure()
 		_, err := c.Cluster.Settle(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
-			Replaces: c.Restored.replaces(d),
+			Replaces: c.Restored.replaces(d.Module()),
 			Keep:     func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
 		})
-		if c.Restored.claimed(d, err); err == nil {
+		if err == nil {
+			topology.RemoveOrigin(c.Restored.DataDir, d.Module())
 			d.Confirm(func(context.Context) error { return c.Cluster.Holds(d.Module()) })
 			if c.Settled != nil {
 				c.Settled(ctx, d)

@@ -3,11 +3,9 @@ package homes
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"holon/cluster"
@@ -28,10 +26,6 @@ type Restored struct {
 	// MayBeFound says that the node has no seeds, but that nodes of its cluster may be running and looking for it.
 	MayBeFound bool
 	Log        *slog.Logger
-
-	mu sync.Mutex
-	// moved has the node that runs each module which has moved since its backup.
-	moved map[string]string
 }
 
 // Peers returns the gossip addresses of the nodes that the backups name.
@@ -63,36 +57,34 @@ func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) err
 	return nil
 }
 
-// replaces returns the Replaces of a store's claim. It is nil unless the store was restored without being named.
-func (r *Restored) replaces(d *storage.DB) func(cluster.Home) bool {
-	o := r.Origins[d.Module()]
-	if o.StoreID != d.StoreID() || o.Named || !d.Placed() {
+// dropOutdated removes the origins of stores that have been used or exchanged since their restore, or were copied to a database server.
+func (r *Restored) dropOutdated(stores []*storage.DB) {
+	for _, d := range stores {
+		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
+			delete(r.Origins, d.Module())
+			topology.RemoveOrigin(r.DataDir, d.Module())
+		}
+	}
+}
+
+// replaces returns the Replaces of a module's claim. It is nil unless the module was restored without being named.
+func (r *Restored) replaces(module string) func(cluster.Home) bool {
+	o, ok := r.Origins[module]
+	if !ok || o.Named {
 		return nil
 	}
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
 }
 
-// claimed records the outcome of a store's claim.
-func (r *Restored) claimed(d *storage.DB, err error) {
-	taken, isTaken := errors.AsType[*cluster.TakenError](err)
-	switch replaces := r.replaces(d); {
-	case err == nil:
-		topology.RemoveOrigin(r.DataDir, d.Module())
-	case isTaken && replaces != nil && !replaces(taken.Winner):
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.moved == nil {
-			r.moved = map[string]string{}
+// RecordMoves records the moves that the backups did not know of, as if this node had given the modules away just now. Taken has the node
+// that runs each refused module. It reports whether there were any moves: the node can then start without them. The stores must be closed.
+func (r *Restored) RecordMoves(book *moves.Book, self string, taken map[string]string) (found bool, err error) {
+	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
+		o, to := r.Origins[module], taken[module]
+		if to == "" || o.Named || o.Replaces(to) {
+			continue
 		}
-		r.moved[d.Module()] = taken.Winner.Node
-	}
-}
-
-// RecordMoves records the moves that the backups did not know of, as if this node had given the modules away just now. It reports whether
-// there were any: the node can then start without them. The stores must be closed.
-func (r *Restored) RecordMoves(book *moves.Book, self string) (found bool, err error) {
-	for _, module := range slices.Sorted(maps.Keys(r.moved)) {
-		o, to := r.Origins[module], r.moved[module]
+		found = true
 		move := moves.Record{ID: rand.Text(), Module: module, From: self, To: to, StoreID: o.StoreID, Kind: moves.Copy, Confirmed: true}
 		if err := book.GiveRestored(move, o.TakenAt); err != nil {
 			return false, err
@@ -101,5 +93,5 @@ func (r *Restored) RecordMoves(book *moves.Book, self string) (found bool, err e
 		r.Log.Warn("another node runs a restored module, so the restored data is set aside and not used", "module", module, "node", to,
 			"backup_of", o.TakenAt, "hint", "to use the backup instead, and lose what node "+to+" has: stop that node, and restore with --only "+module)
 	}
-	return len(r.moved) > 0, nil
+	return found, nil
 }

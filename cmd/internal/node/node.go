@@ -127,7 +127,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "moves to this node", start: n.moves.Target.Start, stop: stopping(n.moves.Target.Stop), budgetNow: n.stopTimeout},
 		{name: "moves from this node", start: n.moves.Source.Start, stop: stopping(n.moves.Source.Stop), budgetNow: n.stopTimeout},
 	})
-	if moved, recordErr := n.restored.RecordMoves(n.book, n.identity.Name); moved && !stopped {
+	if moved, recordErr := n.restored.RecordMoves(n.book, n.identity.Name, n.claims.Taken()); moved && !stopped {
 		return false, errStartAgain
 	} else if recordErr != nil {
 		return false, errors.Join(err, recordErr)
