@@ -156,4 +156,6 @@ func TestAccessAfterARestore(t *testing.T) {
 	for _, token := range []string{signIn().field(t, "access_token"), newKey("revoked")} {
 		with(token).ask(200, "GET", profile, "")
 	}
+	verbIn(t, dir, exit.OK, "apikey", "revoke", "--all")
+	require.JSONEq(t, `{"items":[]}`, verbIn(t, dir, exit.OK, "apikey", "revoke", "--all", "-o", "json"))
 }

@@ -45,19 +45,22 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(l.Items) == 0 && output != "json" {
-				_, err = fmt.Fprintln(c.OutOrStdout(), "there are no keys")
-			}
-			for _, k := range l.Items {
-				if err := at.change(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: k.ID}, &k); err != nil {
+			for i := range l.Items {
+				k := &l.Items[i]
+				if err := at.change(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: k.ID}, k); err != nil {
 					return err
 				}
-				if output == "json" {
-					err = text.PrintJSON(c, k)
-				} else {
-					_, err = fmt.Fprintf(c.OutOrStdout(), "key %s (%s) of %s is revoked\n", k.ID, text.Printable(k.Name), k.OwnerEmail)
+				if output != "json" {
+					fmt.Fprintf(c.OutOrStdout(), "key %s (%s) of %s is revoked\n", k.ID, text.Printable(k.Name), k.OwnerEmail)
 				}
 			}
+			switch {
+			case output == "json" && all:
+				return text.PrintJSON(c, l)
+			case output == "json":
+				return text.PrintJSON(c, l.Items[0])
+			}
+			_, err = fmt.Fprint(c.OutOrStdout(), when(len(l.Items) == 0, "there are no keys\n"))
 			return err
 		},
 	}
