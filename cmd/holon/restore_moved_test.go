@@ -196,4 +196,9 @@ func TestAdviceAroundAMove(t *testing.T) {
 	dryRun := []string{"restore", "--from", filepath.Join(to, "a"), "--only", "order", "--dry-run", "--at"}
 	require.Contains(t, n.at("a", exit.Failed, append(dryRun, onB.Format(time.RFC3339Nano))...), restore)
 	n.at("a", exit.OK, append(dryRun, beforeMove.Format(time.RFC3339Nano))...)
+
+	n.at("a", exit.OK, "move", "order", "--to", "b")
+	n.b.Stop()
+	n.a.AwaitCount("node is gone", 3)
+	require.NotContains(t, n.at("a", exit.OK, "move", "order", "--to", "a", "--force"), "start node b", "it is too late for that")
 }

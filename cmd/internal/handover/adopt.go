@@ -148,7 +148,7 @@ func (a *adoption) plan(ctx context.Context, plan *admin.MovePlan, waiting moves
 	plan.Bytes = spare.Bytes
 	plan.Warnings = []string{fmt.Sprintf("%s starts from %s (%s, written at %s) as a new store. What another node has written to %s since then is lost, "+
 		"and that node cannot serve its data again.", module, spare.Path, text.Size(spare.Bytes), spare.At.Format(time.RFC3339), module)}
-	if home != "" && home != p.Node.Name {
+	if a.order.DryRun && home != "" && home != p.Node.Name { // afterwards the cluster refuses that node's data
 		plan.Warnings = slices.Insert(plan.Warnings, 0, "To lose less, start node "+home+" instead; "+a.restoreAdvice(ctx, home)+".")
 	}
 	if next := a.wentOnFrom(spare, home); next != "" {
