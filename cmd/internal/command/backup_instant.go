@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -139,19 +140,13 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 }
 
 // writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
-func writeClusterAdvice(w io.Writer, c *archive.Choice, dataDir string) {
-	if c == nil || c.Generation.Cluster == "" || c.Generation.Cluster == trust.SecretCluster {
-		return
-	}
+func writeClusterAdvice(w io.Writer, c *archive.Choice, m backup.Manifest, dataDir string) {
+	memo, _ := memoOf(c, m) // the restore has reported that
 	id, err := folder.ClusterID{DataDir: dataDir}.Get()
-	switch {
-	case err != nil || id == c.Generation.Cluster:
+	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
 		return
-	case id == "":
-		fmt.Fprintf(w, "\nNode %s was in cluster %s, and data dir %s belongs to none.\n", c.Node(), c.Generation.Cluster, dataDir)
-	default:
-		fmt.Fprintf(w, "\nNode %s was in cluster %s, but data dir %s belongs to cluster %s.\n", c.Node(), c.Generation.Cluster, dataDir, id)
 	}
+	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", memo.Cluster, dataDir, cmp.Or(id, "none"))
 	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
 		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
 		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")

@@ -98,6 +98,9 @@ func (r *restoring) verify(c *cobra.Command, s *settings.Settings, reader *backu
 	if err != nil {
 		return err
 	}
+	if choice != nil && len(choice.Modules) == 0 {
+		return r.recordsOnly(c, backup.RestoreParams{DataDir: s.Config.Data.Dir}, choice)
+	}
 	return reader.prove(choice, func(folder string, m backup.Manifest) error { return r.report(c, s, choice, folder, m) })
 }
 
@@ -203,24 +206,27 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), restored), done.Manifest.TakenAt)
 	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
 	fmt.Fprint(w, accessAdvice(c, s.Program, restored...))
-	writeClusterAdvice(w, choice, dir)
+	writeClusterAdvice(w, choice, done.Manifest, dir)
 	return nil
 }
 
 // recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
 func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice *archive.Choice) error {
-	if err := storage.MkdirAllSynced(p.DataDir); err != nil {
-		return fmt.Errorf("make the data dir: %w", err)
-	}
-	if err := p.Placed(backup.Restored{}, p.Memo); err != nil {
-		return err
+	if !r.dryRun {
+		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
+			return fmt.Errorf("make the data dir: %w", err)
+		}
+		if err := p.Placed(backup.Restored{}, p.Memo); err != nil {
+			return err
+		}
 	}
 	if r.output == "json" {
 		return text.PrintJSON(c, map[string]*chosen{"continuous": chosenOf(choice)})
 	}
-	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s has only got the records of its moves\n", choice.Node(), p.DataDir)
+	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", choice.Node(), p.DataDir)
 	writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
-	writeClusterAdvice(c.OutOrStdout(), choice, p.DataDir)
+	writeClusterAdvice(c.OutOrStdout(), choice, backup.Manifest{}, p.DataDir)
+	fmt.Fprint(c.OutOrStdout(), when(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
 	return nil
 }
 

@@ -190,10 +190,26 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(1)))
 	r := newRestorer(t)
 	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
+	require.Contains(t, r.enter(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
+	require.NoFileExists(t, filepath.Join(r.dir, moves.File))
 	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
 	records, err := moves.Read(r.dir)
 	require.NoError(t, err)
 	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.Names()).Placed)
+}
+
+// TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.
+func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, to := targettest.Folder(t), filepath.Join(t.TempDir(), "backup")
+	archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	lost := newRestorer(t)
+	lost.enter(exit.OK, "restore --from "+root.String())
+	require.NoError(t, os.WriteFile(filepath.Join(lost.dir, "cluster.id"), []byte("c0ffee\n"), 0o600))
+	lost.enter(exit.OK, "backup --stopped --to "+to)
+	require.Contains(t, newRestorer(t).enter(exit.OK, "restore --from "+to), "was in cluster c0ffee")
+	require.NotContains(t, lost.enter(exit.OK, "restore --replace --from "+to), "was in cluster")
 }
 
 // TestRestoreIsFinishedWithoutTheBackup interrupts a restore at its last step.

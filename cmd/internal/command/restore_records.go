@@ -40,7 +40,7 @@ func memoOf(c *archive.Choice, m backup.Manifest) (memo restoreMemo, err error) 
 		return memo, err
 	}
 	node := moves.Node{Name: c.Node()}
-	memo.Follows, memo.Nodes = c.Follows(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
+	memo.Cluster, memo.Follows, memo.Nodes = c.Generation.Cluster, c.Follows(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
 	for module, id := range c.Stores() {
 		memo.Stores[module] = cmp.Or(memo.Stores[module], topology.Store{ID: id})
 	}
@@ -108,8 +108,8 @@ func writeLeftOut(w io.Writer, c *archive.Choice, m backup.Manifest) {
 		case move.State == moves.Given:
 			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, backupOfMoved(c, module, move.To))
 		default:
-			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start %[1]s empty: take it from another backup or an earlier "+
-				"generation with holon restore --only %[1]s\n", module)
+			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
+				"or an earlier generation with holon restore --only %[1]s\n", module)
 		}
 	}
 }

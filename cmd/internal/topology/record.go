@@ -13,12 +13,15 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/folder"
 	"holon/cmd/internal/moves"
 	"holon/modules/storage"
 )
 
 // Record is what a data dir knew of the cluster when a backup was taken.
 type Record struct {
+	// Cluster is the id of the data dir's cluster. A cluster that shares a secret needs none.
+	Cluster string `json:"cluster,omitempty"`
 	// Nodes are the names of the nodes that have used the data dir.
 	Nodes []string `json:"nodes,omitempty"`
 	// Peers are the gossip addresses of other nodes.
@@ -39,6 +42,7 @@ type Store struct {
 // cannot be read gets a warning: a backup without its content is better than none.
 func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Record{Nodes: nodesOf(dataDir), Stores: map[string]Store{}}
+	r.Cluster, _ = folder.ClusterID{DataDir: dataDir}.Get() // it only serves the advice after a restore
 	for _, node := range r.Nodes {
 		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only make the restored node join sooner
 		peers = append(peers, saved...)

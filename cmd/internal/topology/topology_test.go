@@ -25,6 +25,7 @@ func TestRecordSurvivesARestore(t *testing.T) {
 
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "a"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.id"), []byte(saved.Cluster), 0o600))
 	require.NoError(t, storage.Remember(dir, "user", "user-1"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
 	require.JSONEq(t, string(text), string(Capture(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
