@@ -2,6 +2,7 @@ package handover
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,14 +11,18 @@ import (
 
 // compareSettings returns warnings about what changes for a module because node to has other settings than the source.
 func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
-	keys := differing(source.Settings, target.Settings)
-	for _, kind := range []struct{ name, effect string }{{"outlet", "be sent to"}, {"inlet", "be received from"}} {
-		for _, name := range brokerNames(source.Settings, kind.name) {
-			if !slices.Contains(brokerNames(target.Settings, kind.name), name) {
-				warnings = append(warnings, fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, kind.name, name, kind.effect))
-				keys = slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, kind.name+"s."+name+".") })
-			}
+	var keys []string
+	targetKeys := slices.Collect(maps.Keys(target.Settings))
+	for _, key := range differing(source.Settings, target.Settings) {
+		section, rest, _ := strings.Cut(key, ".")
+		name, _, _ := strings.Cut(rest, ".")
+		effect := map[string]string{"outlets": "be sent to", "inlets": "be received from"}[section]
+		if effect == "" || slices.ContainsFunc(targetKeys, func(k string) bool { return strings.HasPrefix(k, section+"."+name+".") }) {
+			keys = append(keys, key)
+			continue
 		}
+		lacks := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, strings.TrimSuffix(section, "s"), name, effect)
+		warnings = slices.Compact(append(warnings, lacks))
 	}
 	for _, key := range differing(source.NodeSettings, target.NodeSettings) {
 		isBackup := strings.HasPrefix(key, "backup.")
@@ -38,17 +43,6 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, to))
 	}
 	return warnings
-}
-
-// brokerNames returns the outlets or the inlets that settings have, in order.
-func brokerNames(settings map[string]string, kind string) (names []string) {
-	for key := range settings {
-		if rest, ok := strings.CutPrefix(key, kind+"s."); ok {
-			name, _, _ := strings.Cut(rest, ".")
-			names = append(names, name)
-		}
-	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // differing returns the keys that only one of two maps has, or both with different values.
