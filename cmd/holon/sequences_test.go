@@ -58,9 +58,9 @@ func sequenceSeeds(t *testing.T) (seeds []uint64) {
 			seeds = append(seeds, seed+1)
 		}
 	default:
-		// Release 0.3 fails with these: it serves a restored copy of a moved module (3), miscounts after a second restore (10, 12), and
-		// does not run the module of a restored target (15). A change to the random choices needs new seeds.
-		seeds = []uint64{3, 10, 12, 15}
+		// Release 0.3 fails with these: it miscounts after a second restore (12) or an undone one (32), does not run the module of a restored
+		// target (15), and lets a restored node throw out a serving one (21). A change to the random choices needs new seeds.
+		seeds = []uint64{12, 15, 21, 32}
 	}
 	return seeds
 }
