@@ -63,7 +63,7 @@ func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string
 			warnings = append(warnings, fmt.Sprintf("%s has no continuous backup: node %s has no backup.to, unlike node %s", m.Name, s.Node, h.Node))
 		}
 		for _, own := range admin.BrokersOf(h.Settings.Placement(), []string{m.Name}).Outlets {
-			if !slices.ContainsFunc(s.Brokers.Outlets, func(o admin.OutletStatus) bool { return o.Name == own.Name }) {
+			if !slices.ContainsFunc(s.Outlets, func(o admin.OutletStatus) bool { return o.Name == own.Name }) {
 				warnings = append(warnings, fmt.Sprintf("%s sends nothing to outlet %s: node %s lacks it, unlike node %s", m.Name, own.Name, s.Node, h.Node))
 			}
 		}

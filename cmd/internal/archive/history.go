@@ -72,7 +72,8 @@ type History struct {
 func (h *History) Head() *Generation { return h.Generations[0] }
 
 // Histories returns what a restore has to choose from, by node and age. With only, it counts just the generations that have those
-// modules. A history whose modules have all moved away counts only if there is no other.
+// modules. A history whose modules have all moved away counts only if there is no other, or if its node has an older one that seems
+// to have them still: that one was abandoned.
 //
 // The error is an *UnreadableError if a generation that cannot be read may be the newest of its node.
 func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, error) {
@@ -109,9 +110,11 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 			live = append(live, h)
 		}
 	}
-	if len(live) == 0 {
-		live = gone
-	}
+	live = append(live, slices.DeleteFunc(gone, func(h *History) bool {
+		return len(live) > 0 && !slices.ContainsFunc(live, func(other *History) bool {
+			return other.Head().ID.Node() == h.Head().ID.Node() && other.Head().Began.Before(h.Head().Began)
+		})
+	})...)
 	slices.SortStableFunc(live, func(a, b *History) int { return strings.Compare(a.Head().ID.Node(), b.Head().ID.Node()) })
 	return live, ctx.Err()
 }

@@ -117,6 +117,16 @@ func TestModuleThatHasMoved(t *testing.T) {
 	require.EqualError(t, err, "all modules have left node b: order is on node a")
 }
 
+// TestAbandonedHistoryIsNotPreferred has node a begin a second history, as after a restore from a folder, and then give its module away.
+func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	abandoned := archivetest.Begin(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))
+	last := archivetest.Begin(t, root, "a", monday.Add(time.Hour), nil, archivetest.NewStore(t, "order"))
+	require.NoError(t, last.MarkLeft(t.Context(), "order", "b", monday.Add(2*time.Hour)))
+	require.Equal(t, ids(abandoned, last), heads(histories(t, root.String())))
+}
+
 // TestClockWasAhead has node b take order, run for a while with a clock that is days ahead, and give order back.
 func TestClockWasAhead(t *testing.T) {
 	testenv.SkipIfShort(t)

@@ -55,7 +55,7 @@ func (c *Claims) Settle(ctx context.Context) error {
 		was := d.Tenure()
 		_, err := c.Cluster.Settle(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
-			Replaces: c.Restored.replaces(d.Module()),
+			Replaces: c.Restored.replaces(d),
 			Keep:     func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
 		})
 		if err == nil {

@@ -67,10 +67,11 @@ func (r *Restored) dropOutdated(stores []*storage.DB) {
 	}
 }
 
-// replaces returns the Replaces of a module's claim. It is nil unless the module was restored without being named.
-func (r *Restored) replaces(module string) func(cluster.Home) bool {
-	o, ok := r.Origins[module]
-	if !ok || o.Named {
+// replaces returns the Replaces of a store's claim. It is nil unless that store was restored without being named. The module may get
+// another store while the node runs, by a move.
+func (r *Restored) replaces(d *storage.DB) func(cluster.Home) bool {
+	o, ok := r.Origins[d.Module()]
+	if !ok || o.Named || o.StoreID != d.StoreID() {
 		return nil
 	}
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }

@@ -40,4 +40,8 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(saved)))
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
+
+	require.NotNil(t, r.replaces(inFile))
+	r.Origins["order"] = topology.Origin{StoreID: "restored earlier"}
+	require.Nil(t, r.replaces(inFile), "holon move --force has brought another store")
 }
