@@ -197,6 +197,7 @@ func TestAnOutletSpeedsUpWhenTheLimitGoes(t *testing.T) {
 }
 
 func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h, r := limitedOutlet(t, 300, 1, withRetryAfter, tokenBucket(20, 20))
 		pass(5 * time.Second)

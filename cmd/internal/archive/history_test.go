@@ -119,6 +119,7 @@ func TestModuleThatHasMoved(t *testing.T) {
 
 // TestAbandonedHistoryIsNotPreferred has node a begin a second history, as after a restore from a folder, and then give its module away.
 func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	root := targettest.Folder(t)
 	abandoned := archivetest.Begin(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))

@@ -184,6 +184,7 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 }
 
 func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	root := targettest.Folder(t)
 	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))

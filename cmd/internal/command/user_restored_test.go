@@ -39,6 +39,7 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 }
 
 func TestForcedMoveAdvisesOnAccess(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	shop := tested
 	shop.Name = "shop"

@@ -92,6 +92,7 @@ func TestRestoresOfBothSides(t *testing.T) {
 
 // TestBranchesAtTheSameTime has billing handle an event of a second order module, with an id between two ids of one run of the first.
 func TestBranchesAtTheSameTime(t *testing.T) {
+	testenv.SkipIfShort(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
@@ -126,6 +127,7 @@ func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.Qu
 
 // TestInterruptedCorrection stops an order module with an empty store when billing has forgotten the parts and still has their receipts.
 func TestInterruptedCorrection(t *testing.T) {
+	testenv.SkipIfShort(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
@@ -141,6 +143,7 @@ func TestInterruptedCorrection(t *testing.T) {
 
 // TestRestartBeforeComparison restores billing, which handles a new event and restarts before order has compared anything.
 func TestRestartBeforeComparison(t *testing.T) {
+	testenv.SkipIfShort(t)
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
