@@ -50,7 +50,7 @@ func (by *signer) authority(t *testing.T, name string) *signer {
 }
 
 // door is that of a node or a group which may run order.
-func (by *signer) door(t *testing.T, path, gossipKey string) *trust.Door {
+func (by *signer) door(t *testing.T, path, gossipKey string) *trust.PeerAuth {
 	t.Helper()
 	own := by.sign(t, &x509.Certificate{URIs: []*url.URL{{Scheme: "spiffe", Host: "shop", Path: path}}, DNSNames: []string{"order.module.holon"}})
 	key, err := trust.EncodeKey(own.key)
@@ -60,7 +60,7 @@ func (by *signer) door(t *testing.T, path, gossipKey string) *trust.Door {
 	require.NoError(t, os.WriteFile(file, append(append(own.chain, key...), secret...), 0o600))
 	source, err := trust.File(file, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	d, err := trust.NewDoor(source, false)
+	d, err := trust.NewPeerAuth(source, false)
 	require.NoError(t, err)
 	return d
 }
@@ -97,7 +97,7 @@ func TestHomeOfAGroup(t *testing.T) {
 	root, key := (*signer)(nil).authority(t, "root"), strings.Repeat("k", 32)
 	n := startReal(t, func(p *cluster.Params) { p.Node, p.Addr, p.Trust = "n", "10.0.0.5:7947", root.door(t, "/node/n", key) })
 	boot := clustertest.Boot()
-	hear := func(node string, by *trust.Door) []cluster.Home {
+	hear := func(node string, by *trust.PeerAuth) []cluster.Home {
 		home := cluster.Home{Module: "order", StoreID: "s1", Settled: time.UnixMicro(1), Node: node, Boot: boot, Mark: boot, Addr: "10.0.0.6:7947"}
 		n.Hear(cluster.Told(n.View().Cluster, node+"~"+boot, cluster.Signed(by, home)))
 		return n.Homes()

@@ -64,7 +64,7 @@ func Told(cluster, from string, homes ...Home) HomeMessage {
 }
 
 // Signed is a home with the word of a node.
-func Signed(by *trust.Door, h Home) Home {
+func Signed(by *trust.PeerAuth, h Home) Home {
 	h.Proof, _ = by.Sign(claimed{Home: h}.statement())
 	h.Chain = by.Chain()
 	return h

@@ -20,7 +20,7 @@ import (
 // packets are sealed for nodes that can read them.
 type guarded struct {
 	*transport
-	door *trust.Door
+	door *trust.PeerAuth
 	// keysOf tells which keys a node reads, and false for one that is not known.
 	keysOf func(gossipName string) (keys []uint32, known bool)
 	// sharesKey tells whether the member at a gossip address reads one of some keys.

@@ -17,9 +17,9 @@ import (
 )
 
 // doorOf gives a node a certificate of an authority.
-func doorOf(t *testing.T, a *trust.Authority, node string) *trust.Door {
+func doorOf(t *testing.T, a *trust.Authority, node string) *trust.PeerAuth {
 	t.Helper()
-	d, err := trust.NewDoor(trust.Issued(a, trust.Subject{Node: node}), false)
+	d, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node}), false)
 	require.NoError(t, err)
 	return d
 }
@@ -61,7 +61,7 @@ func TestMixedTrust(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	here, there := newAuthority(t), newAuthority(t)
-	doors := map[string]*trust.Door{
+	doors := map[string]*trust.PeerAuth{
 		"a": doorOf(t, here, "a"), "b": doorOf(t, here, "b"), "other": doorOf(t, there, "other"), "old": nil,
 	}
 	for _, first := range []string{"a", "old"} {
@@ -105,8 +105,8 @@ func newAuthority(t *testing.T) *trust.Authority {
 func TestHomesOfOthers(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	door := func(node string, modules ...string) *trust.Door {
-		d, err := trust.NewDoor(trust.Issued(a, trust.Subject{Node: node, Modules: modules}), false)
+	door := func(node string, modules ...string) *trust.PeerAuth {
+		d, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node, Modules: modules}), false)
 		require.NoError(t, err)
 		return d
 	}

@@ -74,7 +74,7 @@ type Params struct {
 	// Keyring encrypts gossip; nil means that it is open.
 	Keyring *memberlist.Keyring
 	// Trust proves who other nodes are, and seals what is said to them; nil believes everybody.
-	Trust *trust.Door
+	Trust *trust.PeerAuth
 	// Transport replaces the network, for tests.
 	Transport memberlist.Transport
 	Log       *slog.Logger

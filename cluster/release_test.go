@@ -22,7 +22,7 @@ func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *disk {
 	a := newAuthority(t)
 	for range size {
 		f.Add(func(p *cluster.Params) {
-			door, err := trust.NewDoor(trust.Issued(a, trust.Subject{Node: p.Node, Modules: []string{"order"}}), false)
+			door, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: p.Node, Modules: []string{"order"}}), false)
 			require.NoError(t, err)
 			p.Known, p.Trust = append(p.Known, "order"), door
 		})

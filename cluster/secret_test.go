@@ -15,13 +15,13 @@ import (
 )
 
 // secretDoor returns a door, and what replaces its secrets.
-func secretDoor(t *testing.T, node, list string) (*trust.Door, func(string)) {
+func secretDoor(t *testing.T, node, list string) (*trust.PeerAuth, func(string)) {
 	t.Helper()
 	var now atomic.Value
 	now.Store(list)
 	source, err := trust.FromSecrets(func() (string, error) { return now.Load().(string), nil }, trust.Subject{Node: node}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	d, err := trust.NewDoor(source, false)
+	d, err := trust.NewPeerAuth(source, false)
 	require.NoError(t, err)
 	return d, func(list string) { now.Store(list) }
 }

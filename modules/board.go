@@ -27,8 +27,8 @@ type Standing struct {
 	Fault error
 }
 
-// Board knows where the modules of this node stand.
-type Board struct {
+// StatusTable knows where the modules of this node stand.
+type StatusTable struct {
 	mu       sync.Mutex
 	standing map[string]Standing
 	// faults asks the modules' stores; it is nil where there are none to ask.
@@ -39,11 +39,11 @@ type Board struct {
 	awaited func() string
 }
 
-// NewBoard returns an empty board.
-func NewBoard() *Board { return &Board{standing: make(map[string]Standing)} }
+// NewStatusTable returns an empty board.
+func NewStatusTable() *StatusTable { return &StatusTable{standing: make(map[string]Standing)} }
 
 // Set records that a module reached a state now; one that it is in already goes on.
-func (b *Board) Set(module string, s State) {
+func (b *StatusTable) Set(module string, s State) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.standing[module].State == s {
@@ -53,14 +53,14 @@ func (b *Board) Set(module string, s State) {
 }
 
 // LeavingBy has the board ask whether the node sends its clients elsewhere, because it drains or stops, though its modules work.
-func (b *Board) LeavingBy(ask func() bool) {
+func (b *StatusTable) LeavingBy(ask func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.leaving = ask
 }
 
 // Leaving reports whether the node sends its clients elsewhere; one that nobody can ask does not.
-func (b *Board) Leaving() bool {
+func (b *StatusTable) Leaving() bool {
 	b.mu.Lock()
 	ask := b.leaving
 	b.mu.Unlock()
@@ -68,14 +68,14 @@ func (b *Board) Leaving() bool {
 }
 
 // AwaitedBy has the board ask what the node still needs of other nodes before it can serve.
-func (b *Board) AwaitedBy(ask func() string) {
+func (b *StatusTable) AwaitedBy(ask func() string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.awaited = ask
 }
 
 // Awaited says what the node still needs of other nodes, in words that any client may see. It is empty for nothing.
-func (b *Board) Awaited() string {
+func (b *StatusTable) Awaited() string {
 	b.mu.Lock()
 	ask := b.awaited
 	b.mu.Unlock()
@@ -87,7 +87,7 @@ func (b *Board) Awaited() string {
 
 // Look returns the standings, sorted by module, with what their stores say when they are asked now, for no longer than
 // ctx lasts.
-func (b *Board) Look(ctx context.Context) []Standing {
+func (b *StatusTable) Look(ctx context.Context) []Standing {
 	out := b.All()
 	b.mu.Lock()
 	ask := b.faults
@@ -103,14 +103,14 @@ func (b *Board) Look(ctx context.Context) []Standing {
 }
 
 // watch has the board ask for faults.
-func (b *Board) watch(faults func(context.Context) map[string]error) {
+func (b *StatusTable) watch(faults func(context.Context) map[string]error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.faults = faults
 }
 
 // All returns the standings, sorted by module.
-func (b *Board) All() []Standing {
+func (b *StatusTable) All() []Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := make([]Standing, 0, len(b.standing))
@@ -122,7 +122,7 @@ func (b *Board) All() []Standing {
 }
 
 // remove forgets a module that has left the node.
-func (b *Board) remove(module string) {
+func (b *StatusTable) remove(module string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.standing, module)

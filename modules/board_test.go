@@ -15,7 +15,7 @@ import (
 func TestBoard(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := modules.NewBoard()
+		b := modules.NewStatusTable()
 		require.Equal(t, []modules.Standing{}, b.All(), "nothing is a list too")
 		began := time.Now().UTC()
 		for _, name := range []string{"user", "gateway", "order"} {
@@ -33,7 +33,7 @@ func TestBoard(t *testing.T) {
 
 func TestBoardUsedAtOnce(t *testing.T) {
 	t.Parallel()
-	b := modules.NewBoard()
+	b := modules.NewStatusTable()
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {

@@ -33,7 +33,7 @@ func delivering() fx.Option {
 }
 
 func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *events.Direct {
-	return events.NewDirect(l, events.NewCarrier(d, o.Remote, p.subscribers()))
+	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
 // delivery is what an outbox or an intake is made of, beside its own store.
@@ -70,7 +70,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Pub
 	})
 }
 
-func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Intake, error) {
+func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
 	owner, err := find(d.Place.All, string(d.Name))
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbo
 	if err != nil {
 		return nil, err
 	}
-	return events.NewIntake(events.IntakeParams{
+	return events.NewConsumer(events.ConsumerParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local, Middleware: middleware,
 		Settings: d.Place.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: recording(d.Tracer), Release: d.Node.Version,
 	})
@@ -127,7 +127,7 @@ func checkPlaced(m Module, parts placed) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(parts.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Intake) bool { return in.Module() == m.Name }) {
+	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
 	}
 	if len(m.Watches) > 0 && !slices.ContainsFunc(parts.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {

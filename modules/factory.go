@@ -27,7 +27,7 @@ type services struct {
 	adapter    *adapter.Adapter
 	local      *events.Local
 	hub        *watching.Hub
-	board      *Board
+	board      *StatusTable
 	log        *slog.Logger
 }
 

@@ -50,7 +50,7 @@ func TestAllowKeepsTheUser(t *testing.T) {
 	}
 	last := module(who, func() []rpc.Handler {
 		return []rpc.Handler{rpc.Handle(who, func(ctx context.Context, _ ping) (contract.Principal, error) {
-			return contract.PrincipalOf(ctx).WithWord(contract.Word{}), nil
+			return contract.PrincipalOf(ctx).WithSignature(contract.Signature{}), nil
 		})}
 	})
 	middle := module(pass, func(ask asking) []rpc.Handler { return []rpc.Handler{rpc.Handle(pass, ask)} }, "last")

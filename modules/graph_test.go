@@ -44,7 +44,7 @@ func TestEveryPlacement(t *testing.T) {
 
 				Host       *modules.Host
 				Dispatcher *rpc.Dispatcher
-				Board      *modules.Board
+				Board      *modules.StatusTable
 				API        *web.API `optional:"true"`
 			}
 			settings := make(map[string]any)

@@ -50,7 +50,7 @@ type meshed struct {
 }
 
 func newHost(
-	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *Board, log *slog.Logger,
+	l *layout, shared placed, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, b *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, in *inlets.Hub, others meshed,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
@@ -244,7 +244,7 @@ func (h *Host) Opening() (module, progress string) {
 func (h *Host) Stores() []*storage.DB { return h.instances().stores() }
 
 // Events controls the deliveries of this node. There is a new one whenever a module starts again, comes or leaves.
-func (h *Host) Events() *events.Office { return h.runs.events() }
+func (h *Host) Events() *events.Admin { return h.runs.events() }
 
 // Schedules returns those of this node's modules, sorted by name. A stopped module has none.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
@@ -262,5 +262,5 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 
 // RunSchedule has a schedule run now, and reports whether this node has one of that name.
 func (h *Host) RunSchedule(name string) bool {
-	return slices.ContainsFunc(h.runs.books(), func(b *schedule.Book) bool { return b.Run(name) })
+	return slices.ContainsFunc(h.runs.books(), func(b *schedule.Scheduler) bool { return b.Run(name) })
 }

@@ -37,7 +37,7 @@ func running(d *diary, name string, fault error) modules.Module {
 }
 
 // states are the board's, by module.
-func states(b *modules.Board) map[string]modules.State {
+func states(b *modules.StatusTable) map[string]modules.State {
 	out := make(map[string]modules.State)
 	for _, s := range b.All() {
 		out[s.Module] = s.State
@@ -48,7 +48,7 @@ func states(b *modules.Board) map[string]modules.State {
 func TestHostStartsAndStops(t *testing.T) {
 	t.Parallel()
 	d := &diary{}
-	var b *modules.Board
+	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := hosting(t, t.TempDir(), []modules.Module{running(d, "c", nil), running(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
 	ask := rpc.Bind(dispatcher.For("node"), method("a", "node"))
@@ -76,7 +76,7 @@ func TestHostStartsAndStops(t *testing.T) {
 func TestRunnerThatFailsToStart(t *testing.T) {
 	t.Parallel()
 	d, fault := &diary{}, errors.New("no luck")
-	var b *modules.Board
+	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := hosting(t, t.TempDir(),
 		[]modules.Module{running(d, "a", nil), running(d, "b", nil), running(d, "c", fault), running(d, "d", nil)}, &b, &dispatcher)

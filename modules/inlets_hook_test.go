@@ -81,7 +81,7 @@ func TestHook(t *testing.T) {
 			n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/hooks/other"}).Problem(t, http.StatusNotFound, "no_route")
 			require.Contains(t, string(n.API.Document()), `"/hooks/bank"`)
 
-			n.Settled(t)
+			n.AwaitEvents(t)
 			n.Restart(t, "pay")
 			statuses := make([]int, 40)
 			var sending sync.WaitGroup
@@ -95,7 +95,7 @@ func TestHook(t *testing.T) {
 			for _, got := range statuses {
 				require.Equal(t, http.StatusAccepted, got)
 			}
-			n.Settled(t)
+			n.AwaitEvents(t)
 			require.Len(t, l.booked.all(), 2+19)
 		})
 	}

@@ -282,11 +282,11 @@ func TestFeed(t *testing.T) {
 	l := new(ledger)
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{l.module()})
 	n.Feed(t, settled, "1", payment{"ada", 1})
-	n.Settled(t)
+	n.AwaitEvents(t)
 	n.Restart(t, "pay")
 	n.Feed(t, settled, "1", payment{"ada", 1})
 	n.Feed(t, settled, "2", []byte("{"))
 	n.Feed(t, settled, "3", payment{"ada", 3})
-	n.Settled(t)
+	n.AwaitEvents(t)
 	require.Equal(t, []payment{{"ada", 1}, {"ada", 3}}, l.booked.all())
 }

@@ -203,9 +203,9 @@ func (i *instance) tooSlow(what string) error {
 }
 
 // books returns the runners that are schedules.
-func (i *instance) books() (books []*schedule.Book) {
+func (i *instance) books() (books []*schedule.Scheduler) {
 	for _, r := range i.Runners {
-		if b, ok := r.Runner.(*schedule.Book); ok {
+		if b, ok := r.Runner.(*schedule.Scheduler); ok {
 			books = append(books, b)
 		}
 	}

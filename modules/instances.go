@@ -209,8 +209,8 @@ func (all instances) inlets() []*inlets.Run {
 	return gather(all, func(i *instance) []*inlets.Run { return i.Inlets })
 }
 
-func (all instances) intakes() []*events.Intake {
-	return gather(all, func(i *instance) []*events.Intake { return i.Intakes })
+func (all instances) intakes() []*events.Consumer {
+	return gather(all, func(i *instance) []*events.Consumer { return i.Intakes })
 }
 
 // gather returns one kind of part of all instances, sorted by module.

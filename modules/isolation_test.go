@@ -98,7 +98,7 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 	var got struct {
 		fx.In
 
-		Board      *modules.Board
+		Board      *modules.StatusTable
 		Dispatcher *rpc.Dispatcher
 		Node       modules.Node
 		Absent     *cache `optional:"true"`

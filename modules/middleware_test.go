@@ -295,9 +295,9 @@ func TestEventMiddlewareSeesEachEvent(t *testing.T) {
 		all := slices.Concat([]modules.Module{w.module()}, modules.Middleware{Events: []message.HandlerMiddleware{noting("program")}}.Wrap(town))
 		n := modulestest.Start(t, mode, all)
 		require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
-			return errors.Join(w.outbox.Announce(ctx, rang.Fact(ring{Bell: "a", N: 1})), w.outbox.Announce(ctx, rang.Fact(ring{Bell: "a", N: 2})))
+			return errors.Join(w.outbox.Publish(ctx, rang.Fact(ring{Bell: "a", N: 1})), w.outbox.Publish(ctx, rang.Fact(ring{Bell: "a", N: 2})))
 		}))
-		n.Settled(t)
+		n.AwaitEvents(t)
 		first, second := ` town.ears bell.rang a {"bell":"a","n":1}`, ` town.ears bell.rang a {"bell":"a","n":2}`
 		require.Equal(t, []string{"program" + first, "own" + first, "own" + first, "program" + second, "own" + second, "own" + second}, seen.take())
 	})

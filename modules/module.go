@@ -127,7 +127,7 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, newIntake, fx.Private),
-		fx.Provide(fx.Annotate(func(in *events.Intake) *events.Intake { return in }, fx.ResultTags(`group:"intakes"`))),
+		fx.Provide(fx.Annotate(func(in *events.Consumer) *events.Consumer { return in }, fx.ResultTags(`group:"intakes"`))),
 	)
 }
 
@@ -142,12 +142,12 @@ func receiving(constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"receivers"`)))
 }
 
-// Presents corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
-// restored from a backup. The constructor returns an events.Present. The module needs [Storage].
-func Presents(constructor any) fx.Option {
+// ProvideState corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
+// restored from a backup. The constructor returns an events.StateProvider. The module needs [Storage].
+func ProvideState(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Invoke(func(o *events.Outbox, p events.Present) { o.Presents(p) }),
+		fx.Invoke(func(o *events.Outbox, p events.StateProvider) { o.SetStateProvider(p) }),
 	)
 }
 
@@ -187,11 +187,11 @@ func Run(constructor any) fx.Option {
 func Schedules(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Book, error) {
+		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
 			// A clock that has jumped ahead makes nothing due before it is trusted.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, b *schedule.Book) running {
+		fx.Provide(fx.Annotate(func(name partName, b *schedule.Scheduler) running {
 			return running{module: string(name), Runner: b}
 		}, fx.ResultTags(`group:"runners"`))),
 	)
@@ -220,7 +220,7 @@ type placed struct {
 	Offers    []offered            `group:"offers"`
 	Runners   []running            `group:"runners"`
 	Outboxes  []*events.Outbox     `group:"outboxes"`
-	Intakes   []*events.Intake     `group:"intakes"`
+	Intakes   []*events.Consumer   `group:"intakes"`
 	Handlers  []adapted            `group:"handlers"`
 	Receivers []*watching.Receiver `group:"receivers"`
 	Inlets    []*inlets.Run        `group:"inlets"`

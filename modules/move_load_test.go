@@ -63,7 +63,7 @@ func (tr *trade) shop() modules.Module {
 			return []rpc.Handler{
 				rpc.Handle(shopPing, func(context.Context, ping) (pong, error) { return pong{}, nil }),
 				rpc.Handle(sell, func(ctx context.Context, r ring) (pong, error) {
-					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return o.Announce(ctx, sold.Fact(r)) })
+					return pong{}, b.q.Write(ctx, func(ctx context.Context, _ storage.DBTX) error { return o.Publish(ctx, sold.Fact(r)) })
 				}),
 			}
 		}), modules.Subscriptions(func() []events.Subscription {
@@ -90,7 +90,7 @@ func (tr *trade) books() modules.Module {
 					tr.failedBack.Add(1)
 				}
 				return err
-			}, func(ctx context.Context, r ring) error { return o.Announce(ctx, booked.Fact(r)) }))}
+			}, func(ctx context.Context, r ring) error { return o.Publish(ctx, booked.Fact(r)) }))}
 		})),
 	}
 }

@@ -55,7 +55,7 @@ func TestOnlyAPlacedModuleShows(t *testing.T) {
 	t.Parallel()
 	type nodeValue struct{ text string }
 	var got *nodeValue
-	var board *modules.Board
+	var board *modules.StatusTable
 	a, missing := toy("a", nil, withNotebook(), fx.Invoke(func(v *nodeValue, _ trace.TracerProvider) { got = v })), errors.New("no secret")
 	a.Contract.Topics = []contract.AnyTopic{ringTopic("a.came")}
 	a.Inbound = a.Contract.Topics

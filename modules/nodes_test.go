@@ -38,7 +38,7 @@ type siteNode struct {
 	instance string
 	calls    *rpc.Dispatcher
 	mesh     *mesh.Node
-	board    *modules.Board
+	board    *modules.StatusTable
 	api      *web.API
 }
 
@@ -88,7 +88,7 @@ func newSite(t *testing.T, all ...modules.Module) *site {
 func (s *site) start(name string, placed ...string) *siteNode {
 	t, log := s.t, slog.New(slog.DiscardHandler)
 	t.Helper()
-	door, err := trust.NewDoor(trust.Issued(s.authority, trust.Subject{Node: name, Modules: modules.Names(s.all)}), false)
+	door, err := trust.NewPeerAuth(trust.Issued(s.authority, trust.Subject{Node: name, Modules: modules.Names(s.all)}), false)
 	require.NoError(t, err)
 	metrics, n := prometheus.NewRegistry(), new(siteNode)
 	n.mesh, err = mesh.New(mesh.Params{

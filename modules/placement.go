@@ -83,7 +83,7 @@ func (p Placement) Options() (fx.Option, error) {
 
 // kernel is what all modules of a node share.
 func (p Placement) kernel(l *layout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewBoard, newInletHub, newHost), delivering(), fx.Supply(p, l))
+	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), delivering(), fx.Supply(p, l))
 }
 
 // settingsOf gives a part of a module the module's settings, as this node has them.

@@ -25,7 +25,7 @@ type roster struct {
 	mu sync.Mutex
 	// all has the latest run of each placed module, also of one that has stopped. A change replaces the slice and the office.
 	all    instances
-	office *events.Office
+	office *events.Admin
 	// prepared are the runs of modules that may come.
 	prepared map[string]*instance
 	// stopped has the modules whose runs have ended, with the error of a start that failed since.
@@ -45,7 +45,7 @@ func newRoster(l *layout, in *inlets.Hub, all instances) *roster {
 func (r *roster) set(all instances) {
 	r.all = r.layout.ordered(all)
 	working := slices.DeleteFunc(slices.Clone(all), r.isHeld)
-	r.office = events.NewOffice(working.outboxes(), r.layout.place.subscribers())
+	r.office = events.NewAdmin(working.outboxes(), r.layout.place.subscribers())
 	r.inlets.Show(all.modules())
 }
 
@@ -58,7 +58,7 @@ func (r *roster) instances() instances {
 	return r.all
 }
 
-func (r *roster) events() *events.Office {
+func (r *roster) events() *events.Admin {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.office
@@ -182,10 +182,10 @@ func (r *roster) correct(faults map[string]error, asked instances) {
 }
 
 // books returns the schedules of the modules that are not stopped.
-func (r *roster) books() []*schedule.Book {
+func (r *roster) books() []*schedule.Scheduler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return gather(r.all, func(i *instance) []*schedule.Book {
+	return gather(r.all, func(i *instance) []*schedule.Scheduler {
 		if _, stopped := r.stopped[i.name]; stopped {
 			return nil
 		}

@@ -49,7 +49,7 @@ func TestManyTimers(t *testing.T) {
 				if half := int64(due / 2); i >= half {
 					bell, topic = i-half, faded
 				}
-				if err := w.outbox.Later(ctx, at(i), topic.Fact(ring{fmt.Sprint(bell), i})); err != nil {
+				if err := w.outbox.PublishAt(ctx, at(i), topic.Fact(ring{fmt.Sprint(bell), i})); err != nil {
 					return err
 				}
 			}
@@ -58,7 +58,7 @@ func TestManyTimers(t *testing.T) {
 	}
 	late := max(time.Since(first), 0)
 	require.Eventually(t, func() bool { return w.count() >= due }, 10*time.Minute, 10*time.Millisecond)
-	n.Settled(t)
+	n.AwaitEvents(t)
 	require.Equal(t, due, w.count(), "each once")
 
 	last := make(map[string]int64)

@@ -82,7 +82,7 @@ func (w *tower) write(t *testing.T, fn func(context.Context) error) error {
 
 func (w *tower) later(t *testing.T, in time.Duration, r ring) {
 	t.Helper()
-	require.NoError(t, w.write(t, func(ctx context.Context) error { return w.outbox.Later(ctx, time.Now().Add(in), rang.Fact(r)) }))
+	require.NoError(t, w.write(t, func(ctx context.Context) error { return w.outbox.PublishAt(ctx, time.Now().Add(in), rang.Fact(r)) }))
 }
 
 // hears waits until so much has been heard, and returns it.
@@ -118,15 +118,15 @@ func TestLater(t *testing.T) {
 	cancel(false)
 	undone := fmt.Errorf("undone")
 	require.ErrorIs(t, w.write(t, func(ctx context.Context) error {
-		require.NoError(t, w.outbox.Later(ctx, time.Now(), rang.Fact(ring{"undone", 6})))
+		require.NoError(t, w.outbox.PublishAt(ctx, time.Now(), rang.Fact(ring{"undone", 6})))
 		return undone
 	}), undone)
 	w.later(t, 0, ring{"last", 7})
 	require.Equal(t, ring{"last", 7}, w.hears(t, 4)[3])
-	n.Settled(t)
+	n.AwaitEvents(t)
 	require.Len(t, w.all(), 4, "each once, and nothing of what was undone or cancelled")
 
-	require.ErrorContains(t, w.outbox.Later(t.Context(), time.Now(), rang.Fact(ring{"x", 1})), "not inside a transaction")
+	require.ErrorContains(t, w.outbox.PublishAt(t.Context(), time.Now(), rang.Fact(ring{"x", 1})), "not inside a transaction")
 }
 
 // TestLaterAcrossRestarts sets timers, one of which is due while nothing runs.

@@ -71,7 +71,7 @@ func (s *sky) write(t *testing.T, fn func(context.Context) error) error {
 
 func (s *sky) announce(t *testing.T, e sighting) {
 	t.Helper()
-	require.NoError(t, s.write(t, func(ctx context.Context) error { return s.outbox.Announce(ctx, sighted.Fact(e)) }))
+	require.NoError(t, s.write(t, func(ctx context.Context) error { return s.outbox.Publish(ctx, sighted.Fact(e)) }))
 }
 
 // watcherOf is a module without storage that has these watchers of sighted.
@@ -112,25 +112,25 @@ func TestWatchersHearWhatIsCommitted(t *testing.T) {
 
 		undone := errors.New("undone")
 		require.ErrorIs(t, s.write(t, func(ctx context.Context) error {
-			return errors.Join(s.outbox.Announce(ctx, sighted.Fact(sighting{N: -1})), undone)
+			return errors.Join(s.outbox.Publish(ctx, sighted.Fact(sighting{N: -1})), undone)
 		}), undone)
 		require.ErrorContains(t, s.write(t, func(ctx context.Context) error {
-			return s.outbox.Announce(ctx, sighted.Fact(sighting{N: -2, Note: &unwritable{}}))
+			return s.outbox.Publish(ctx, sighted.Fact(sighting{N: -2, Note: &unwritable{}}))
 		}), "out of ink")
 		require.NoError(t, s.write(t, func(ctx context.Context) error {
-			return errors.Join(s.outbox.Announce(ctx, unwatched.Fact(sighting{N: -3})), s.outbox.Later(ctx, time.Now(), sighted.Fact(sighting{N: 2})))
+			return errors.Join(s.outbox.Publish(ctx, unwatched.Fact(sighting{N: -3})), s.outbox.PublishAt(ctx, time.Now(), sighted.Fact(sighting{N: 2})))
 		}))
 		require.Equal(t, sighting{N: 2}, <-heard, "the event of the timer, and none of the others")
 
 		close(release)
-		n.Settled(t)
+		n.AwaitEvents(t)
 		n.Restart(t, "eye")
 		s.announce(t, sighting{N: 3})
 		n.Restart(t, "sky") // which sends what waits before it stops
 		for i := range int64(10) {
 			s.announce(t, sighting{N: 4 + i})
 		}
-		n.Settled(t)
+		n.AwaitEvents(t)
 		require.Len(t, heard, 11)
 		for i := range int64(11) {
 			require.Equal(t, sighting{N: 3 + i}, <-heard)

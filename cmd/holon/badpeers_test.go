@@ -108,7 +108,7 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 	}
 	// A node looks at the other's certificate too. Who has made a certificate does not.
 	node := func(b *trust.Bundle) func(context.Context, trust.DialFunc) error {
-		door, err := trust.NewDoor(fixed{b}, false)
+		door, err := trust.NewPeerAuth(fixed{b}, false)
 		if err != nil {
 			m.fail("%v", err)
 		}

@@ -149,7 +149,7 @@ func askers(t *testing.T, dataDir string) []asker {
 	add := func(from string, s trust.Source, d *net.Dialer) {
 		b, err := s.Bundle()
 		require.NoError(t, err)
-		door, err := trust.NewDoor(s, false)
+		door, err := trust.NewPeerAuth(s, false)
 		require.NoError(t, err)
 		out = append(out, asker{from: from + " with " + b.Modules[0], Subject: b.Subject, dial: door.Dial(d.DialContext)})
 	}

@@ -68,7 +68,7 @@ func (c *clerk) module() modules.Module {
 						return status.New(status.Conflict, "", "%s", refusal)
 					}
 					c.heard.Add(1)
-					return o.Later(ctx, time.Now().Add(time.Hour), reminded.Fact(made))
+					return o.PublishAt(ctx, time.Now().Add(time.Hour), reminded.Fact(made))
 				}
 				return []events.Subscription{
 					events.Subscribe(books, events.On(order.WasCreated, book)), events.Subscribe(mails, events.On(order.WasCreated, mail)),

@@ -33,7 +33,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	cluster("bundle", "--group", "edge=gateway", "--to", to)
 	source, err := trust.File(filepath.Join(to, "edge.group.pem"), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	door, err := trust.NewDoor(source, false)
+	door, err := trust.NewPeerAuth(source, false)
 	require.NoError(t, err)
 	var market admin.NodeStatus
 	require.NoError(t, admin.Target{Admin: nodes[1].Admin}.Look(t.Context(), "/status", &market))

@@ -48,7 +48,7 @@ func TestDrafts(t *testing.T) {
 
 		_, err = users.Delete(modulestest.As(t, ada.ID), user.DeleteRequest{ID: ada.ID})
 		require.NoError(t, err)
-		n.Settled(t) // the subscriber has handled user.WasDeleted
+		n.AwaitEvents(t) // the subscriber has handled user.WasDeleted
 		_, err = notes.Get(modulestest.As(t, ada.ID), note.ID{ID: draft.ID})
 		modulestest.Refused(t, err, status.NotFound, "note_not_found")
 	}, modulestest.AlsoOnPostgres())
@@ -165,7 +165,7 @@ func TestPayments(t *testing.T) {
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500})
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500}) // a repeat
 	n.Feed(t, payment.WasSettled, "p-2", payment.Payment{Account: "ada", Cents: 70})
-	n.Settled(t)
+	n.AwaitEvents(t)
 
 	var cents int64
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT cents FROM balances WHERE account = 'ada'`).Scan(&cents))

@@ -26,7 +26,7 @@ type net struct {
 	// where has the instance of each module, for all parts.
 	where map[string][]string
 	// door has each part prove that it is its module.
-	door *trust.Door
+	door *trust.PeerAuth
 	mesh *mesh.Node
 }
 
@@ -57,7 +57,7 @@ func (n *Node) apart(c *config) {
 			where[who.Node] = []string{balance.Instance{ID: who.Node + "~" + boot, Addr: ln.Addr().String()}.String()}
 		}
 		w := &net{name: who.Node, ln: ln, where: where}
-		w.door, err = trust.NewDoor(trust.Issued(authority, who), false)
+		w.door, err = trust.NewPeerAuth(trust.Issued(authority, who), false)
 		require.NoError(n.t, err)
 		nets = append(nets, w)
 	}

@@ -173,14 +173,14 @@ func (n *Node) Restart(t *testing.T, module string) {
 }
 
 // Events lets a test inspect and control deliveries, in the modes that run all modules on one node.
-func (n *Node) Events() *events.Office {
+func (n *Node) Events() *events.Admin {
 	n.t.Helper()
 	require.Len(n.t, n.units, 1, "each part has its own")
 	return n.units[0].host.Events()
 }
 
-// Settled waits until every announced event has had its effect and has reached its watchers. It does not wait for parked events.
-func (n *Node) Settled(t *testing.T) {
+// AwaitEvents waits until every announced event has had its effect and has reached its watchers. It does not wait for parked events.
+func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		var left, entered uint64

@@ -57,7 +57,7 @@ func (e *echo) modules() []modules.Module {
 
 func (e *echo) say(ctx context.Context, word string, verdict error) error {
 	return storage.Transact(ctx, e.db.Load(), func(ctx context.Context) error {
-		return errors.Join(e.outbox.Load().Announce(ctx, wasSaid.Fact(word)), verdict)
+		return errors.Join(e.outbox.Load().Publish(ctx, wasSaid.Fact(word)), verdict)
 	})
 }
 
@@ -83,7 +83,7 @@ func TestOnPostgres(t *testing.T) {
 			for i, word := range []string{"a", "b"} {
 				require.NoError(t, e.say(t.Context(), word, nil))
 				require.ErrorIs(t, e.say(t.Context(), "never", fs.ErrInvalid), fs.ErrInvalid)
-				n.Settled(t)
+				n.AwaitEvents(t)
 				require.Equal(t, i+1, e.ask(t, countWords))
 				n.Restart(t, "echo")
 			}

@@ -14,7 +14,7 @@ const ReplacedPrefix = "replaced-"
 
 // Aside makes a folder in a data dir for files that something else takes the place of, and returns its name.
 func Aside(dataDir string) (name string, err error) {
-	heir, err := HeirOf(dataDir)
+	heir, err := FileOwnerOf(dataDir)
 	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
 	for n := 1; err == nil; n++ {
 		name = stamp

@@ -112,5 +112,5 @@ func (c *Cut) hold(ctx context.Context) error {
 func (d *DB) unpaused(cause error) error {
 	return status.New(status.Unavailable, "storage_busy", "the storage of module %s cannot be copied just now", d.module).
 		With(status.DetailRetryAfter, "1").
-		Because(cause)
+		WithCause(cause)
 }

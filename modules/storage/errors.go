@@ -141,14 +141,14 @@ func (d *DB) full(cause error) error {
 	return status.New(status.StorageFull, "", "the disk of module %s is full", d.module).
 		With(status.DetailRetryAfter, strconv.Itoa(int(fullRetryAfter.Seconds()))).
 		With(status.DetailHint, "free space on the disk that holds the data dir; all confirmed data is safe").
-		Because(cause)
+		WithCause(cause)
 }
 
 // busy is the error of a write that could not begin because another process holds the file's write lock.
 func (f *file) busy(cause error) error {
 	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.db.module).
 		With(status.DetailRetryAfter, "1").
-		Because(cause)
+		WithCause(cause)
 }
 
 // notOpen is the error of every use before Open and after Close.

@@ -101,7 +101,7 @@ func (d *DB) confirm(ctx context.Context) error {
 	}
 	if err := (*with)(ctx); err != nil {
 		return status.New(status.Unavailable, "module_unavailable", "module %s is served by another node now", d.module).
-			With(status.DetailRetryAfter, "1").Because(err)
+			With(status.DetailRetryAfter, "1").WithCause(err)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func openLock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if heir, err := HeirOf(filepath.Dir(path)); err == nil {
+	if heir, err := FileOwnerOf(filepath.Dir(path)); err == nil {
 		_ = heir.Give(f) // the lock is as good for whoever has it now
 	}
 	return f, nil

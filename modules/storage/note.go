@@ -97,8 +97,8 @@ func writeNote(path string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	if err == nil {
-		var heir Heir
-		if heir, err = HeirOf(filepath.Dir(path)); err == nil {
+		var heir FileOwner
+		if heir, err = FileOwnerOf(filepath.Dir(path)); err == nil {
 			err = heir.Give(f)
 		}
 	}

@@ -129,12 +129,12 @@ func (s *server) explain(err error) error {
 	}
 	unavailable := func(reason, text string, after int) error {
 		return status.New(status.Unavailable, reason, "the storage of module %s %s", s.db.module, text).
-			With(status.DetailRetryAfter, strconv.Itoa(after)).Because(err)
+			With(status.DetailRetryAfter, strconv.Itoa(after)).WithCause(err)
 	}
 	if _, unknown := errors.AsType[*unknownError](err); unknown {
 		s.lease.doubted.Store(true)
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
-			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.db.module).Because(err)
+			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.db.module).WithCause(err)
 	}
 	switch postgres.KindOf(err) {
 	case postgres.Again, postgres.Busy:
@@ -153,7 +153,7 @@ func (s *server) explain(err error) error {
 	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):
 		return unavailable("storage_away", "is refused by its database server", serverRetryAfter)
 	case postgres.IsNotText(err):
-		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").Because(err)
+		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").WithCause(err)
 	}
 	return err
 }

@@ -182,7 +182,7 @@ func (s *server) renew(ctx context.Context) error {
 			continue
 		case sqlState(err) == "42P01": // undefined_table
 			err = status.New(status.Unavailable, "storage_away", "the schema of module %s is gone from its database", s.db.module).
-				With(status.DetailRetryAfter, strconv.Itoa(serverRetryAfter)).Because(err)
+				With(status.DetailRetryAfter, strconv.Itoa(serverRetryAfter)).WithCause(err)
 		}
 		l.doubted.Store(err != nil)
 		if err == nil {

@@ -52,7 +52,7 @@ func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }
 func (f *file) spill(ctx context.Context) error {
 	dir := filepath.Join(f.db.dir, spillDir)
 	if err := os.Mkdir(dir, 0o700); err == nil {
-		heir, err := HeirOf(f.db.dir)
+		heir, err := FileOwnerOf(f.db.dir)
 		if err == nil {
 			err = heir.GiveDir(dir)
 		}

@@ -81,7 +81,7 @@ func Introduce(h http.Header, who contract.Principal) {
 }
 
 // Vouch has a request to another node show that this gateway knows who asks. Streams are those that may go on for hours.
-func Vouch(h http.Header, by *trust.Door) {
+func Vouch(h http.Header, by *trust.PeerAuth) {
 	if by == nil {
 		return
 	}
@@ -90,7 +90,7 @@ func Vouch(h http.Header, by *trust.Door) {
 		deadline = time.Time{}
 	}
 	who := introduced(h) // as the other node reads it
-	if word := by.Vouch(who, deadline); !who.Nobody() {
+	if word := by.Vouch(who, deadline); !who.Anonymous() {
 		h.Set(headWord, base64.StdEncoding.EncodeToString([]byte(word.Text)))
 		h.Set(headWordBy, base64.StdEncoding.EncodeToString([]byte(word.By)))
 	}
@@ -100,7 +100,7 @@ func Vouch(h http.Header, by *trust.Door) {
 const longestRequest = time.Hour
 
 // vouched takes what Vouch has written out of the headers, which are the handler's.
-func vouched(h http.Header) (w contract.Word) {
+func vouched(h http.Header) (w contract.Signature) {
 	for name, to := range map[string]*string{headWord: &w.Text, headWordBy: &w.By} {
 		raw, err := base64.StdEncoding.DecodeString(h.Get(name))
 		if err == nil {

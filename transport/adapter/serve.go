@@ -46,8 +46,8 @@ func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 		defer context.AfterFunc(h.streaming, func() { cancel(context.Cause(h.streaming)) })()
 		defer context.AfterFunc(ctx, w.hangUp)()
 	}
-	from, _ := r.Context().Value(proved{}).(*trust.Peer)                                 // nil for a gateway of this process
-	if who, _, _ := from.Admit(introduced(r.Header), vouched(r.Header)); !who.Nobody() { // the port has let in a gateway alone
+	from, _ := r.Context().Value(proved{}).(*trust.Peer)                                    // nil for a gateway of this process
+	if who, _, _ := from.Admit(introduced(r.Header), vouched(r.Header)); !who.Anonymous() { // the port has let in a gateway alone
 		ctx = contract.WithPrincipal(ctx, who)
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))

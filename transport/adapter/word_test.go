@@ -21,8 +21,8 @@ func TestWordReachesHandlers(t *testing.T) {
 	t.Parallel()
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	door := func(module string) *trust.Door {
-		d, err := trust.NewDoor(trust.Issued(authority, trust.Subject{Node: module, Modules: []string{module}}), false)
+	door := func(module string) *trust.PeerAuth {
+		d, err := trust.NewPeerAuth(trust.Issued(authority, trust.Subject{Node: module, Modules: []string{module}}), false)
 		require.NoError(t, err)
 		return d
 	}
@@ -52,7 +52,7 @@ func TestWordReachesHandlers(t *testing.T) {
 			}
 		}
 	}()
-	ask := func(by *trust.Door) int {
+	ask := func(by *trust.PeerAuth) int {
 		client := &http.Client{Transport: &http.Transport{DialContext: by.Dial(new(net.Dialer).DialContext), DisableKeepAlives: true}}
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+ln.Addr().String(), nil)
 		require.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 func ExamplePrincipalOf() {
 	mayEdit := func(ctx context.Context, owner string) bool {
 		who := contract.PrincipalOf(ctx)
-		return !who.Nobody() && (who.Subject == owner || who.Admin())
+		return !who.Anonymous() && (who.Subject == owner || who.Admin())
 	}
 
 	anonymous := context.Background()

@@ -21,34 +21,34 @@ type Principal struct {
 	// Key is the ID of the request's API key, or "" for a user who signed in.
 	Key string `json:"key,omitempty"`
 	// word is there where the principal has come from another node. It is a pointer so that logs do not show it.
-	word *Word
+	word *Signature
 }
 
-// Word is a gateway's signature of a principal, with the certificates of the node that has signed. Only the kernel uses it.
-type Word struct{ Text, By string }
+// Signature is a gateway's signature of a principal, with the certificates of the node that has signed. Only the kernel uses it.
+type Signature struct{ Text, By string }
 
-// Word returns the gateway's signature of the principal, or the zero Word if the principal was made in this process. It is for the kernel.
-func (p Principal) Word() Word {
+// Signature returns the gateway's signature of the principal, or the zero Word if the principal was made in this process. It is for the kernel.
+func (p Principal) Signature() Signature {
 	if p.word == nil {
-		return Word{}
+		return Signature{}
 	}
 	return *p.word
 }
 
-// WithWord returns the principal with the gateway's signature, as it has arrived from another node. It is for the kernel.
-func (p Principal) WithWord(w Word) Principal {
+// WithSignature returns the principal with the gateway's signature, as it has arrived from another node. It is for the kernel.
+func (p Principal) WithSignature(w Signature) Principal {
 	p.word = nil
-	if w != (Word{}) {
+	if w != (Signature{}) {
 		p.word = &w
 	}
 	return p
 }
 
-// Nobody reports whether the request is anonymous.
-func (p Principal) Nobody() bool { return p.Subject == "" && p.Key == "" && len(p.Roles) == 0 }
+// Anonymous reports whether the request is anonymous.
+func (p Principal) Anonymous() bool { return p.Subject == "" && p.Key == "" && len(p.Roles) == 0 }
 
-// Outside reports whether the principal is a user of an outside issuer, who has no account.
-func (p Principal) Outside() bool { return strings.Contains(p.Subject, "|") }
+// External reports whether the principal is a user of an outside issuer, who has no account.
+func (p Principal) External() bool { return strings.Contains(p.Subject, "|") }
 
 // ModuleItself is whom a module works for that a program has granted a method (modules.Module.Grant): nobody but itself. It may do
 // there what an admin may.
@@ -61,7 +61,7 @@ const ofModule = "module:"
 
 // Module reports whether the principal is a module that calls with a grant. That holds for one call: the node of the called module makes
 // this principal, and no other node accepts it.
-func (p Principal) Module() bool { return strings.HasPrefix(p.Subject, ofModule) && !p.Outside() }
+func (p Principal) Module() bool { return strings.HasPrefix(p.Subject, ofModule) && !p.External() }
 
 // Admin reports whether the principal has the admin role.
 func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }

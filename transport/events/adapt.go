@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// NewOutbox, NewIntake and NewDirect take the least that works: a watermill Publisher or Subscriber, a Log, an Inbox, a Carrier. They find
+// NewOutbox, NewConsumer and NewDirect take the least that works: a watermill Publisher or Subscriber, a Log, an Inbox, a Carrier. They find
 // out once what else each value can do. No other code asks a value for its type.
 
 // Store is all that an Outbox and an Intake use of a module's database. They also take a plain Log or Inbox, and log what they then

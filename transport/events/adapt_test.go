@@ -17,26 +17,26 @@ func TestPlainValues(t *testing.T) {
 	t.Parallel()
 	const asking = "catching up a new subscriber; the comparison after a restore"
 	for name, c := range map[string]struct {
-		change  func(*events.OutboxParams, *events.IntakeParams)
+		change  func(*events.OutboxParams, *events.ConsumerParams)
 		without string
 	}{
-		"holon's own": {change: func(*events.OutboxParams, *events.IntakeParams) {}},
-		"wrappers that embed": {change: func(o *events.OutboxParams, in *events.IntakeParams) {
+		"holon's own": {change: func(*events.OutboxParams, *events.ConsumerParams) {}},
+		"wrappers that embed": {change: func(o *events.OutboxParams, in *events.ConsumerParams) {
 			local := in.Source.(*events.Local)
 			o.Publisher, in.Source = struct{ *events.Direct }{events.NewDirect(local, nil)}, struct{ *events.Local }{local}
 		}},
-		"publisher": {without: asking, change: func(o *events.OutboxParams, _ *events.IntakeParams) {
+		"publisher": {without: asking, change: func(o *events.OutboxParams, _ *events.ConsumerParams) {
 			o.Publisher = struct{ message.Publisher }{o.Publisher}
 		}},
-		"log": {without: asking + "; timers", change: func(o *events.OutboxParams, _ *events.IntakeParams) {
+		"log": {without: asking + "; timers", change: func(o *events.OutboxParams, _ *events.ConsumerParams) {
 			o.Store = struct{ events.Log }{o.Store}
 		}},
-		"source": {without: asking, change: func(_ *events.OutboxParams, in *events.IntakeParams) {
+		"source": {without: asking, change: func(_ *events.OutboxParams, in *events.ConsumerParams) {
 			in.Source = struct{ message.Subscriber }{in.Source}
 		}},
 		"inbox": {
 			without: "catching up a new subscriber; the check that a job is not prepared twice; the comparison after a restore",
-			change:  func(_ *events.OutboxParams, in *events.IntakeParams) { in.Inbox = struct{ events.Inbox }{in.Inbox} },
+			change:  func(_ *events.OutboxParams, in *events.ConsumerParams) { in.Inbox = struct{ events.Inbox }{in.Inbox} },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestPlainValues(t *testing.T) {
 				var err error
 				h.box, err = events.NewOutbox(out)
 				require.NoError(t, err)
-				h.in, err = events.NewIntake(in)
+				h.in, err = events.NewConsumer(in)
 				require.NoError(t, err)
 				h.subscribe(t)
 				h.relay(t)

@@ -192,7 +192,7 @@ func TestDiskOfAnIdleModule(t *testing.T) {
 		h := newHouse(t)
 		h.settings.MinFree, h.free = 100<<20, disk.free
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		require.Zero(t, office.Disks()[0].Looked)
 		h.relay(t)
 		require.Equal(t, events.DiskState{

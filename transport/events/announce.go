@@ -14,12 +14,12 @@ import (
 	"holon/transport/status"
 )
 
-// Announce adds an event to the transaction that ctx belongs to. The event is delivered if, and only if, the transaction commits. Announce
+// Publish adds an event to the transaction that ctx belongs to. The event is delivered if, and only if, the transaction commits. Announce
 // fails outside a transaction, and for a topic of another module.
 //
 // It fails with Unavailable "event_backlog_full" or with StorageFull if the event would fill the disk. Event handlers are exempt from that,
 // because a backlog shrinks only if they can finish.
-func (o *Outbox) Announce(ctx context.Context, f contract.Fact) error {
+func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 	data, err := o.encode(ctx, f)
 	if err != nil {
 		return err

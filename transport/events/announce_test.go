@@ -33,9 +33,9 @@ func TestAnnounceOutsideATransaction(t *testing.T) {
 	h := newHouse(t)
 	h.build(t)
 	fact := sold.Fact(sale{Key: "a", Version: 1})
-	require.ErrorContains(t, h.box.Announce(t.Context(), fact), "use the context that the write function was given")
+	require.ErrorContains(t, h.box.Publish(t.Context(), fact), "use the context that the write function was given")
 	require.NoError(t, h.till.Update(t.Context(), func(ctx context.Context) error {
-		require.ErrorContains(t, h.box.Announce(ctx, fact), "not inside a transaction of this database")
+		require.ErrorContains(t, h.box.Publish(ctx, fact), "not inside a transaction of this database")
 		return nil
 	}))
 	require.Empty(t, h.sales(t))
@@ -61,7 +61,7 @@ func TestAnnounceRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Announce(ctx, row.fact) })
+			err := h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, row.fact) })
 			require.EqualError(t, err, row.want)
 			require.Equal(t, status.Internal, status.CodeOf(err), "a fault of ours")
 		})

@@ -113,7 +113,7 @@ func (a *applier) late(ctx context.Context) error {
 	if r, stuck := a.overruns.any(); stuck {
 		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
 	}
-	return status.New(status.Unavailable, "", "the store did not come to the event in time").Because(ctx.Err())
+	return status.New(status.Unavailable, "", "the store did not come to the event in time").WithCause(ctx.Err())
 }
 
 // write writes the leader's effect with those that wait, and hands the lead to the first that has come meanwhile.

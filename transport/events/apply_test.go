@@ -44,7 +44,7 @@ func TestBatchThatFails(t *testing.T) {
 		"the disk was full at the commit": {nil, func(error) error { return errNoRoom }, false},
 		"the store is closed":             {nil, func(error) error { return status.New(status.Unavailable, "storage_closed", "closed") }, false},
 		"the disk was full under a statement": {
-			raw, func(err error) error { return status.New(status.StorageFull, "", "no room").Because(err) }, false,
+			raw, func(err error) error { return status.New(status.StorageFull, "", "no room").WithCause(err) }, false,
 		},
 		"a handler has no room": {errNoRoom, func(err error) error { return err }, true},
 		"a handler fails":       {raw, func(err error) error { return err }, true},

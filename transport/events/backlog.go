@@ -109,7 +109,7 @@ func (o *Outbox) tellStrangers() {
 
 // Counted returns the backlog as it was counted last, some seconds ago, without asking any disk. A module whose backlog
 // was not counted yet is left out.
-func (o *Office) Counted() []ModuleBacklog {
+func (o *Admin) Counted() []ModuleBacklog {
 	var out []ModuleBacklog
 	for _, box := range o.outboxes {
 		counted := box.counted.Load()

@@ -122,7 +122,7 @@ func decodeBatch(raw []byte) ([]*message.Message, error) {
 		}
 	}
 	if err != nil {
-		return nil, status.New(status.Malformed, "", "the batch cannot be read").Because(err)
+		return nil, status.New(status.Malformed, "", "the batch cannot be read").WithCause(err)
 	}
 	messages := make([]*message.Message, len(b.Messages))
 	for i, p := range b.Messages {

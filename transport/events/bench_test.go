@@ -59,7 +59,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	var handled atomic.Int64
 	all := make(chan struct{})
 	if len(subscribers) > 0 {
-		in, err := events.NewIntake(events.IntakeParams{Module: "till", Declared: subscribers, Inbox: inboxThat{till, func() {
+		in, err := events.NewConsumer(events.ConsumerParams{Module: "till", Declared: subscribers, Inbox: inboxThat{till, func() {
 			if handled.Add(1) == int64(b.N) {
 				close(all)
 			}
@@ -91,7 +91,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 					if !announce {
 						return nil
 					}
-					return box.Announce(ctx, boughtTopic.Fact(e))
+					return box.Publish(ctx, boughtTopic.Fact(e))
 				}); err != nil {
 					b.Error(err)
 				}

@@ -82,7 +82,7 @@ func TestNewSubscriberElsewhere(t *testing.T) {
 			pass(time.Millisecond)
 		}
 		require.Less(t, len(r.carried()), asked+3, "what is announced has nobody asked again and again")
-		require.Contains(t, h.box.Lines()[0].Reason, "not known since when till.ledger listens")
+		require.Contains(t, h.box.RelayStates()[0].Reason, "not known since when till.ledger listens")
 		r.set(nil, false)
 		pass(time.Minute)
 		h.requireCaughtUp(t)
@@ -114,7 +114,7 @@ func TestBackAndForth(t *testing.T) {
 		with(3, mirror, ledger)
 		defer h.box.Stop()
 		var err error
-		h.in, err = events.NewIntake(h.intakeParams())
+		h.in, err = events.NewConsumer(h.intakeParams())
 		require.NoError(t, err)
 		h.subscribe(t)
 		pass(time.Minute)

@@ -139,7 +139,7 @@ func TestNothingIsForgottenByAJump(t *testing.T) {
 		c, wall, _ := newClock()
 		h.clock = c
 		h.run(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(time.Minute)
 		wall.set(30 * 24 * time.Hour)

@@ -98,11 +98,11 @@ type Inquired interface {
 	Ask(ctx context.Context, subscriber string, q Question) (Reply, error)
 }
 
-// Present returns the current state of the keys as events, and none for a key that the module does not have. See modules.Presents.
-type Present func(ctx context.Context, keys []string) ([]contract.Fact, error)
+// StateProvider returns the current state of the keys as events, and none for a key that the module does not have. See modules.Presents.
+type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
-// Presents has the outbox correct subscribers that have heard of what the module's data does not have. It is called before Start.
-func (o *Outbox) Presents(p Present) { o.present = p }
+// SetStateProvider has the outbox correct subscribers that have heard of what the module's data does not have. It is called before Start.
+func (o *Outbox) SetStateProvider(p StateProvider) { o.present = p }
 
 const (
 	// asIs begins the replay id of messages that tell how things are. Their receipts name no key, or they would be found in gaps.

@@ -104,7 +104,7 @@ func (l *line) remove(ids map[int64]bool) {
 
 // Wake has events for a module's subscribers handed over at once where they wait because it could not be reached: somebody
 // has seen it come.
-func (o *Office) Wake(module string) {
+func (o *Admin) Wake(module string) {
 	for _, box := range o.outboxes {
 		for name, l := range box.lines {
 			if of, _, _ := strings.Cut(name, "."); of == module {

@@ -13,14 +13,14 @@ import (
 	"holon/transport/status"
 )
 
-// Carrier takes a batch to an instance of the subscriber's module on another node, and its answer back. An error says that
+// Transport takes a batch to an instance of the subscriber's module on another node, and its answer back. An error says that
 // the answer is not known: nobody has handled the batch, or somebody has.
-type Carrier interface {
+type Transport interface {
 	Carry(ctx context.Context, subscriber string, batch []byte, take func(answer []byte) error) error
 }
 
-// InstanceCarrier is a Carrier that reaches each instance of a subscriber's module, so that jobs can be divided among them.
-type InstanceCarrier interface {
+// InstanceTransport is a Carrier that reaches each instance of a subscriber's module, so that jobs can be divided among them.
+type InstanceTransport interface {
 	// Instances returns the ids of those on other nodes that should get new jobs.
 	Instances(subscriber string) []string
 	// CarryTo is Carry to one of them, or to another if that one is gone.
@@ -35,9 +35,9 @@ type Direct struct {
 	carrier *carrier
 }
 
-// NewDirect returns one that goes elsewhere with a carrier; with nil it goes nowhere else. Unless c is an InstanceCarrier, jobs are not divided
-// among instances. Unless it is a FirstCarrier, events for a node of the first release wait for its upgrade.
-func NewDirect(local *Local, c Carrier) *Direct {
+// NewDirect returns one that goes elsewhere with a carrier; with nil it goes nowhere else. Unless c is an InstanceTransport, jobs are not divided
+// among instances. Unless it is a FirstTransport, events for a node of the first release wait for its upgrade.
+func NewDirect(local *Local, c Transport) *Direct {
 	return &Direct{local: local, carrier: adaptCarrier(c)}
 }
 
@@ -240,8 +240,8 @@ func answerOf(failure error) answer {
 // ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, 0.1.
 var ErrFirstRelease = errors.New("the subscriber's node is of the first release")
 
-// FirstCarrier is a Carrier that reaches nodes of the first release too. They are upgraded one by one, beside others.
-type FirstCarrier interface {
+// FirstTransport is a Carrier that reaches nodes of the first release too. They are upgraded one by one, beside others.
+type FirstTransport interface {
 	CarryFirst(ctx context.Context, subscriber string, batch []byte, take func(answer []byte) error) error
 }
 
@@ -250,7 +250,7 @@ type FirstCarrier interface {
 const firstSchema = "1"
 
 // carryFirst hands messages over to a node of the first release, but for those that it would misread. They wait for its upgrade.
-func carryFirst(topic string, messages []*message.Message, c FirstCarrier) ([]error, error) {
+func carryFirst(topic string, messages []*message.Message, c FirstTransport) ([]error, error) {
 	errs := make([]error, len(messages))
 	sent, places := messages[:0:0], []int(nil)
 	for i, m := range messages {

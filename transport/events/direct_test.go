@@ -90,7 +90,7 @@ func TestRoadIsBlocked(t *testing.T) {
 		r := h.apart()
 		r.set(status.New(status.Unavailable, "", "no node"), false)
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		h.subscribe(t)
 		h.relay(t)
 		h.sell(t, sale{Key: "a", Version: 1})

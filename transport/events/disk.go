@@ -60,7 +60,7 @@ func (o *Outbox) Disk() DiskState {
 }
 
 // Disks tells of the disk below every store of this node.
-func (o *Office) Disks() []DiskState {
+func (o *Admin) Disks() []DiskState {
 	out := make([]DiskState, 0, len(o.outboxes))
 	for _, box := range o.outboxes {
 		out = append(out, box.Disk())

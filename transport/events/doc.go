@@ -8,7 +8,7 @@
 // # The life of an event
 //
 // A module calls [Outbox.Announce] inside the transaction that makes a fact true. The fact becomes a row of the module's event log, and
-// one delivery for each subscriber of its topic. After the commit, the outbox's relay publishes the deliveries. The subscriber's [Intake]
+// one delivery for each subscriber of its topic. After the commit, the outbox's relay publishes the deliveries. The subscriber's [Consumer]
 // runs the handler in one transaction with a receipt in its inbox, so a delivery that comes again does nothing. The relay then records
 // the result: done, to be retried, or parked as a dead letter. docs/design/events.md names the function of each step.
 //
@@ -22,7 +22,7 @@
 // # When a subscriber is unavailable
 //
 // When a subscriber can take no events, because its disk is full or its module does not run, the relay pauses its deliveries and counts no
-// attempt. It sends a few events from time to time until one is taken. [Office.Lines] lists such pauses with their reasons. If the
+// attempt. It sends a few events from time to time until one is taken. [Admin.Lines] lists such pauses with their reasons. If the
 // subscriber takes other events, only the event that it could not take is postponed.
 //
 // # Outlets
@@ -32,8 +32,8 @@
 //
 // # Restarts
 //
-// An [Outbox] and an [Intake] belong to one run of a module, and the next run makes new ones. [Local], [Direct], [Clock] and [Metrics]
-// belong to the node. To replace an intake, stop it, start the new one, and call [Office.Wake].
+// An [Outbox] and an [Consumer] belong to one run of a module, and the next run makes new ones. [Local], [Direct], [Clock] and [Metrics]
+// belong to the node. To replace an intake, stop it, start the new one, and call [Admin.Wake].
 //
 // # Releases
 //

@@ -21,7 +21,7 @@ func TestDrainingOutbox(t *testing.T) {
 		pass(time.Minute)
 		require.Empty(t, h.postings(t))
 		require.Len(t, h.entries(t, events.Waiting), 2, "no attempt is counted")
-		require.Contains(t, h.box.Lines()[0].Reason, "draining and delivers no events")
+		require.Contains(t, h.box.RelayStates()[0].Reason, "draining and delivers no events")
 
 		h.box.SetDraining(false)
 		pass(0)

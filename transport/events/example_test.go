@@ -21,7 +21,7 @@ func ExampleSubscribe() {
 	_ = func(outbox *events.Outbox) []events.Subscription {
 		return []events.Subscription{events.Subscribe(reminders,
 			events.On(wasSent, func(ctx context.Context, i Invoice) error {
-				return outbox.Later(ctx, time.Now().AddDate(0, 0, 30), isDue.Fact(i))
+				return outbox.PublishAt(ctx, time.Now().AddDate(0, 0, 30), isDue.Fact(i))
 			}),
 		)}
 	}

@@ -26,7 +26,7 @@ func SetLanesLimit(o *Outbox, n int) {
 }
 
 // SetPatience sets how long the intake waits for handlers when it stops. It must be called before Start.
-func SetPatience(in *Intake, d time.Duration) { in.patience = d }
+func SetPatience(in *Consumer, d time.Duration) { in.patience = d }
 
 // NewClockOn returns a clock that reads its wall time and its uptime elsewhere.
 func NewClockOn(log *slog.Logger, wall func() time.Time, uptime func() time.Duration) *Clock {

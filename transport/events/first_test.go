@@ -66,7 +66,7 @@ func TestNodesOfTheFirstRelease(t *testing.T) {
 		fact := first.Fact(sale{Key: "a", Version: 1})
 		h.publisher = events.NewDirect(events.NewLocal(), firstRoad{&road{there: h.local}, t, ""})
 		h.run(t)
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Announce(ctx, fact) }))
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
 		h.sell(t, sale{Key: "b", Version: 1}) // in a later schema
 		pass(time.Hour)
 		got := h.postings(t)
@@ -86,7 +86,7 @@ func TestTopicThatTheFirstReleaseDoesNotKnow(t *testing.T) {
 		fact := first.Fact(sale{Key: "a", Version: 1})
 		h.publisher = events.NewDirect(events.NewLocal(), firstRoad{&road{there: h.local}, t, "shop.repaid"})
 		h.run(t)
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Announce(ctx, fact) }))
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
 		pass(time.Hour)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.entries(t, events.Waiting), 1)

@@ -23,7 +23,7 @@ import (
 
 // handling is one subscriber at work.
 type handling struct {
-	intake     *Intake
+	intake     *Consumer
 	subscriber contract.Subscriber
 	byTopic    map[string]Handler
 	forget     func(context.Context, []string) error // nil for a subscriber that cannot
@@ -38,7 +38,7 @@ type handling struct {
 	middleware message.HandlerFunc
 }
 
-func newHandling(in *Intake, s Subscription, declared contract.Subscriber) (*handling, error) {
+func newHandling(in *Consumer, s Subscription, declared contract.Subscriber) (*handling, error) {
 	h := &handling{intake: in, subscriber: declared, byTopic: make(map[string]Handler, len(s.handlers)),
 		took: atFirstUse(in.params.Metrics.handling, s.Name), middleware: chain(in.params.Middleware)}
 	if in.params.Tracer != nil {

@@ -18,10 +18,10 @@ import (
 	"holon/transport/contract"
 )
 
-// Intake is the subscribing side of one module: a watermill Router whose handlers run once for every event.
-type Intake struct {
+// Consumer is the subscribing side of one module: a watermill Router whose handlers run once for every event.
+type Consumer struct {
 	module string
-	params IntakeParams
+	params ConsumerParams
 	inbox  inboxStore
 	// inquired is nil for a Source that only brings messages.
 	inquired inquiredSource
@@ -39,8 +39,8 @@ type Intake struct {
 	closed  bool
 }
 
-// IntakeParams are what an Intake needs.
-type IntakeParams struct {
+// ConsumerParams are what an Intake needs.
+type ConsumerParams struct {
 	Module string
 	// Declared are the module's subscribers as others know them; Subscriptions must be exactly those.
 	Declared      []contract.Subscriber
@@ -63,12 +63,12 @@ type IntakeParams struct {
 	Tracer trace.TracerProvider
 }
 
-// NewIntake checks the subscriptions against what was declared.
-func NewIntake(p IntakeParams) (*Intake, error) {
+// NewConsumer checks the subscriptions against what was declared.
+func NewConsumer(p ConsumerParams) (*Consumer, error) {
 	if p.Clock == nil {
 		p.Clock = NewClock(p.Log)
 	}
-	in := &Intake{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
+	in := &Consumer{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
 	var lacks missing
 	in.inbox, in.inquired = adaptInbox(p.Inbox, &lacks), optional[inquiredSource](p.Source, nil, &lacks, catchingUp, comparison)
 	lacks.warn(p.Log, p.Module, "give NewIntake an events.Store as its Inbox and an *events.Local as its Source")
@@ -99,14 +99,14 @@ func NewIntake(p IntakeParams) (*Intake, error) {
 }
 
 // Module returns the name of the module.
-func (in *Intake) Module() string { return in.module }
+func (in *Consumer) Module() string { return in.module }
 
 // closeTimeout is how long handlers that are under way may take when the intake stops.
 const closeTimeout = 10 * time.Second
 
 // Start opens the module to events. They may come before it returns. A module that starts again gets a new intake, after the old one
 // has stopped.
-func (in *Intake) Start(ctx context.Context) error {
+func (in *Consumer) Start(ctx context.Context) error {
 	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: in.patience}, quiet{in.params.Log})
 	if err != nil {
 		return fmt.Errorf("make the router of %s: %w", in.module, err)
@@ -156,7 +156,7 @@ func (in *Intake) Start(ctx context.Context) error {
 
 // Stop takes no more events and waits for the handlers that are at work. The contexts of preparations end after five seconds. Then
 // the store may be closed, and neither the Metrics nor the Source refer to the intake.
-func (in *Intake) Stop() {
+func (in *Consumer) Stop() {
 	if in.stop != nil {
 		in.stop()
 		in.stop = nil
@@ -184,7 +184,7 @@ func (h *handling) listen(ctx context.Context) (err error) {
 }
 
 // detach has the Metrics and the Source forget the intake.
-func (in *Intake) detach() {
+func (in *Consumer) detach() {
 	for _, h := range in.handlers {
 		in.params.Metrics.unwatchJobs(h.jobs)
 		if in.inquired != nil {
@@ -193,14 +193,14 @@ func (in *Intake) detach() {
 	}
 }
 
-func (in *Intake) setClosed(closed bool) {
+func (in *Consumer) setClosed(closed bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.closed = closed
 }
 
 // begin counts a handler or a question as working, or reports false if the intake is closed.
-func (in *Intake) begin() bool {
+func (in *Consumer) begin() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !in.closed {

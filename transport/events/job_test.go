@@ -300,7 +300,7 @@ func TestStopEndsJobs(t *testing.T) {
 	h.sell(t, sale{Key: "key", Version: 1})
 	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, 10*time.Second, time.Millisecond)
 	h.in.Stop()
-	require.Eventually(t, func() bool { return h.box.Lines()[0].Resting }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return h.box.RelayStates()[0].Resting }, 10*time.Second, time.Millisecond)
 	h.box.Stop()
 	require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
 }
@@ -317,7 +317,7 @@ func TestLimitsThatAreNotMeant(t *testing.T) {
 		p := h.intakeParams()
 		s.Name, s.Topics = ledger.Name, ledger.Topics
 		p.Declared = []contract.Subscriber{s}
-		_, err := events.NewIntake(p)
+		_, err := events.NewConsumer(p)
 		require.ErrorContains(t, err, want)
 	}
 }

@@ -183,12 +183,12 @@ func TestLogThatCannotBeRead(t *testing.T) {
 				h.subscribe(t)
 				h.relay(t)
 				pass(markTime)
-				state := h.box.Lines()[0]
+				state := h.box.RelayStates()[0]
 				require.True(t, state.Resting)
 				require.Equal(t, name+" not read: a bad sector", state.Reason)
 				pass(3 * time.Second)
 				h.requireOrder(t, 1)
-				require.False(t, h.box.Lines()[0].Resting)
+				require.False(t, h.box.RelayStates()[0].Resting)
 				require.Len(t, h.logs.of("could not read "+name), 1, "told when it begins")
 				require.Len(t, h.logs.of(name+" can be read again"), 1, "and when it is over")
 				require.Empty(t, h.entries(t, events.Retrying), "nobody has refused it")

@@ -103,7 +103,7 @@ func TestTooManyMarks(t *testing.T) {
 		h.relay(t)
 		pass(10 * time.Minute)
 		require.LessOrEqual(t, len(h.logs.of("could not mark deliveries as done; they are repeated unless a later attempt succeeds")), 11, "a line a minute")
-		state := h.box.Lines()[0]
+		state := h.box.RelayStates()[0]
 		require.True(t, state.Resting)
 		require.Equal(t, "deliveries not marked: a bad sector", state.Reason)
 		require.GreaterOrEqual(t, int(handed.Load()), events.MaxMarks)
@@ -112,6 +112,6 @@ func TestTooManyMarks(t *testing.T) {
 		pass(10 * time.Second)
 		require.EqualValues(t, keys*transactions, handed.Load())
 		require.Zero(t, h.open(t))
-		require.False(t, h.box.Lines()[0].Resting)
+		require.False(t, h.box.RelayStates()[0].Resting)
 	})
 }

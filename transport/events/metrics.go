@@ -195,7 +195,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		disk := o.Disk()
 		gauge(m.diskLow, oneIf(disk.Low), o.module)
 		gauge(m.diskFree, float64(disk.Free), o.module)
-		for _, l := range o.Lines() {
+		for _, l := range o.RelayStates() {
 			gauge(m.resting, oneIf(l.Resting), o.module, l.Subscriber)
 		}
 		backlog := o.counted.Load()

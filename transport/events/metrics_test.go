@@ -151,7 +151,7 @@ func TestSubscriberOfTwoModules(t *testing.T) {
 		return maps.Equal(map[string]float64{"shop audit.all": 0, "till audit.all": 0}, series(t, h.registry, "holon_event_backlog"))
 	}, 10*time.Second, time.Millisecond)
 	h.sell(t, sale{Key: "a", Version: 1})
-	backlog, err := events.NewOffice([]*events.Outbox{h.postbox, h.box}, h.subscribers).Backlog(t.Context())
+	backlog, err := events.NewAdmin([]*events.Outbox{h.postbox, h.box}, h.subscribers).Backlog(t.Context())
 	require.NoError(t, err)
 	require.Len(t, backlog, 2)
 	require.Equal(t, "shop", backlog[0].Module)

@@ -91,7 +91,7 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 	case w.failed != nil && judge(w.failed) == notNow:
 		return false, w.failed // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
 	case err != nil && w.failed == nil && slices.Contains(breakerOpen, err.Error()):
-		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").Because(err)
+		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
 	case err != nil:
 		return false, err
 	}

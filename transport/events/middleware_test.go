@@ -36,7 +36,7 @@ func (h *house) wrap(t *testing.T, handler events.Handler, around ...message.Han
 	p := h.intakeParams()
 	p.Declared, p.Subscriptions, p.Middleware = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}, around
 	var err error
-	h.in, err = events.NewIntake(p)
+	h.in, err = events.NewConsumer(p)
 	require.NoError(t, err)
 	h.subscribe(t)
 	h.relay(t)

@@ -14,18 +14,18 @@ import (
 	"holon/transport/status"
 )
 
-// Office is the desk of a whole node: every log that is on it.
-type Office struct {
+// Admin is the desk of a whole node: every log that is on it.
+type Admin struct {
 	outboxes    []*Outbox
 	subscribers []contract.Subscriber
 }
 
-// NewOffice returns the desk of these outboxes. They may be running, and belong to other offices too. Subscribers are those of every
+// NewAdmin returns the desk of these outboxes. They may be running, and belong to other offices too. Subscribers are those of every
 // module of the binary.
-func NewOffice(outboxes []*Outbox, subscribers []contract.Subscriber) *Office {
+func NewAdmin(outboxes []*Outbox, subscribers []contract.Subscriber) *Admin {
 	outboxes = slices.Clone(outboxes)
 	slices.SortFunc(outboxes, func(a, b *Outbox) int { return strings.Compare(a.module, b.module) })
-	return &Office{outboxes: outboxes, subscribers: subscribers}
+	return &Admin{outboxes: outboxes, subscribers: subscribers}
 }
 
 // ModuleBacklog is what one module's subscribers have yet to get.
@@ -35,7 +35,7 @@ type ModuleBacklog struct {
 }
 
 // Backlog counts what is not done, by module and subscriber.
-func (o *Office) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
+func (o *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 	var out []ModuleBacklog
 	for _, box := range o.outboxes {
 		backlog, err := box.Backlog(ctx)
@@ -50,7 +50,7 @@ func (o *Office) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 }
 
 // List returns entries that the filter takes, newest event first, at least one page of f.Limit where there is so much.
-func (o *Office) List(ctx context.Context, f Filter) ([]Entry, error) {
+func (o *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	if err := o.check(ctx, f); err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (o *Office) List(ctx context.Context, f Filter) ([]Entry, error) {
 }
 
 // Event returns an event with its payload and its entries. NotFound when no log of this node has it.
-func (o *Office) Event(ctx context.Context, id string) (*Event, []Entry, error) {
+func (o *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 	for _, box := range o.outboxes {
 		e, err := box.store.Event(ctx, id)
 		if err != nil {
@@ -96,18 +96,18 @@ func (o *Office) Event(ctx context.Context, id string) (*Event, []Entry, error) 
 }
 
 // Retry makes refused deliveries due at once and returns how many.
-func (o *Office) Retry(ctx context.Context, f Filter) (int, error) {
+func (o *Admin) Retry(ctx context.Context, f Filter) (int, error) {
 	return o.each(ctx, f, func(box *Outbox) (int, error) { return box.Retry(ctx, f) })
 }
 
 // Drop removes deliveries that are not done, for good, and returns how many.
-func (o *Office) Drop(ctx context.Context, f Filter) (int, error) {
+func (o *Admin) Drop(ctx context.Context, f Filter) (int, error) {
 	return o.each(ctx, f, func(box *Outbox) (int, error) { return box.Drop(ctx, f) })
 }
 
 // Replay makes new deliveries to the filter's subscriber out of the logs, under one replay id, and returns both how many
 // and the id. Invalid when no subscriber is named, Conflict "replay_forbidden" when its handlers forbid it.
-func (o *Office) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
+func (o *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
 	at := slices.IndexFunc(o.subscribers, func(s contract.Subscriber) bool { return s.Name == f.Subscriber })
 	switch {
 	case f.Subscriber == "":
@@ -129,7 +129,7 @@ func (o *Office) Replay(ctx context.Context, f Filter) (n int, replay string, er
 	return n, id.String(), err
 }
 
-func (o *Office) each(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
+func (o *Admin) each(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
 	if err := o.check(ctx, f); err != nil {
 		return 0, err
 	}
@@ -146,7 +146,7 @@ func (o *Office) each(ctx context.Context, f Filter, do func(*Outbox) (int, erro
 
 // check refuses a filter that can match nothing because a name in it is misspelt. A subscriber that the binary does not
 // have any more is let through while deliveries wait for it.
-func (o *Office) check(ctx context.Context, f Filter) error {
+func (o *Admin) check(ctx context.Context, f Filter) error {
 	if f.State != "" && !slices.Contains(States(), f.State) {
 		return status.New(status.Invalid, "", "state must be waiting, retrying, parked or delivered, not %q", f.State)
 	}
@@ -176,11 +176,11 @@ func (o *Office) check(ctx context.Context, f Filter) error {
 	return nil
 }
 
-func (o *Office) has(subscriber string) bool {
+func (o *Admin) has(subscriber string) bool {
 	return slices.ContainsFunc(o.subscribers, func(s contract.Subscriber) bool { return s.Name == subscriber })
 }
 
-func (o *Office) unknownSubscriber(name string) error {
+func (o *Admin) unknownSubscriber(name string) error {
 	var names []string
 	for _, s := range o.subscribers {
 		names = append(names, s.Name)
@@ -189,8 +189,8 @@ func (o *Office) unknownSubscriber(name string) error {
 	return status.New(status.Invalid, "", "unknown subscriber %q; the subscribers are %s", name, strings.Join(names, ", "))
 }
 
-// LineState says whether a subscriber gets what a module announces, and if not, why.
-type LineState struct {
+// RelayState says whether a subscriber gets what a module announces, and if not, why.
+type RelayState struct {
 	Module     string `json:"module"`
 	Subscriber string `json:"subscriber"`
 	// Resting says that events wait because the subscriber's side, or the module's own store, can take nothing just now.
@@ -205,34 +205,34 @@ type LineState struct {
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
 
-// Lines tells of every subscriber of the module's topics, sorted by name.
-func (o *Outbox) Lines() []LineState {
-	out := make([]LineState, 0, len(o.lines))
+// RelayStates tells of every subscriber of the module's topics, sorted by name.
+func (o *Outbox) RelayStates() []RelayState {
+	out := make([]RelayState, 0, len(o.lines))
 	for _, name := range slices.Sorted(maps.Keys(o.lines)) {
 		out = append(out, o.lines[name].state())
 	}
 	return out
 }
 
-// Lines tells of every subscriber of every module on this node.
-func (o *Office) Lines() []LineState {
-	var out []LineState
+// RelayStates tells of every subscriber of every module on this node.
+func (o *Admin) RelayStates() []RelayState {
+	var out []RelayState
 	for _, box := range o.outboxes {
-		out = append(out, box.Lines()...)
+		out = append(out, box.RelayStates()...)
 	}
 	return out
 }
 
 // ClockJump returns the jump of this node's clock that nothing goes by yet, the zero value for none.
-func (o *Office) ClockJump() ClockJump {
+func (o *Admin) ClockJump() ClockJump {
 	if len(o.outboxes) == 0 {
 		return ClockJump{}
 	}
 	return o.outboxes[0].clock.Jump()
 }
 
-func (l *line) state() LineState {
-	s := LineState{Module: l.outbox.module, Subscriber: l.name}
+func (l *line) state() RelayState {
+	s := RelayState{Module: l.outbox.module, Subscriber: l.name}
 	if since, err := l.outbox.marks.unwritten.last(); err != nil && l.outbox.marks.wait() > 0 {
 		s.Resting, s.Since, s.Reason = true, since, brief("deliveries not marked: "+err.Error(), maxWhy)
 	}

@@ -18,12 +18,12 @@ import (
 var clerk = contract.Subscriber{Name: "till.clerk", Topics: []contract.AnyTopic{sold}}
 
 // newOffice is the desk of a house in which nothing is delivered.
-func newOffice(t *testing.T) (*house, *events.Office) {
+func newOffice(t *testing.T) (*house, *events.Admin) {
 	t.Helper()
 	h := newHouse(t)
 	h.subscribers = []contract.Subscriber{ledger, clerk, mirror}
 	h.build(t)
-	return h, events.NewOffice([]*events.Outbox{h.postbox, h.box}, h.subscribers)
+	return h, events.NewAdmin([]*events.Outbox{h.postbox, h.box}, h.subscribers)
 }
 
 // both announces a sale in shop's log and a posting in till's, n times in turn, each with a key of its own, and returns
@@ -137,7 +137,7 @@ func TestSubscriberThatIsNoMore(t *testing.T) {
 	h.sell(t, sale{Key: "a", Version: 1})
 	h.subscribers = h.subscribers[:1]
 	h.build(t)
-	office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+	office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 	f := events.Filter{Subscriber: "till.clerk"}
 	entries, err := office.List(t.Context(), f)
 	require.NoError(t, err)
@@ -242,7 +242,7 @@ func TestOfficeWithoutItsLogs(t *testing.T) {
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})
 	id := h.sales(t)[0].ID
-	office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+	office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 	broken := errors.New("a bad sector")
 	fail := func() error { return broken }
 	log.fail(&log.list, fail)

@@ -43,7 +43,7 @@ type Outbox struct {
 	draining atomic.Bool
 	gate     gate
 	// present may be nil.
-	present Present
+	present StateProvider
 	// refused counts what was not admitted.
 	refused prometheus.Counter
 	// open is how many deliveries are not done, as admission counts them: without those of outlets, without replays, and

@@ -63,8 +63,8 @@ type RefusedError struct {
 // Refused returns err as a Publisher's refusal of one event. It counts as an attempt: the event is retried, and parked after the last one.
 func Refused(err error) error { return &RefusedError{verdict: refused, reason: err.Error()} }
 
-// Hopeless returns err as a Publisher's refusal that no retry can change. The event is parked at once.
-func Hopeless(err error) error { return &RefusedError{verdict: hopeless, reason: err.Error()} }
+// Permanent returns err as a Publisher's refusal that no retry can change. The event is parked at once.
+func Permanent(err error) error { return &RefusedError{verdict: hopeless, reason: err.Error()} }
 
 // RetryAfter returns err as a Publisher's request to send nothing for a while, at most an hour. It counts as no attempt. An outlet
 // also slows down, as for [Throttled] with one event in a request.

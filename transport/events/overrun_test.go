@@ -68,7 +68,7 @@ func TestHandlerThatNeverReturns(t *testing.T) {
 			return errNoRoom
 		}
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		h.subscribe(t)
 		h.relay(t)
 		h.sell(t, sale{Key: "bad", Version: 1})

@@ -66,27 +66,27 @@ type inquiredSource interface {
 
 var _ inquiredSource = (*Local)(nil)
 
-// carrier is any Carrier with the methods of InstanceCarrier and FirstCarrier.
+// carrier is any Carrier with the methods of InstanceTransport and FirstTransport.
 type carrier struct {
-	Carrier
-	InstanceCarrier
-	FirstCarrier
+	Transport
+	InstanceTransport
+	FirstTransport
 }
 
 // adaptCarrier fills in what c lacks with plainCarrier. It returns nil for nil.
-func adaptCarrier(c Carrier) *carrier {
+func adaptCarrier(c Transport) *carrier {
 	if c == nil {
 		return nil
 	}
 	return &carrier{
-		Carrier:         c,
-		InstanceCarrier: optional[InstanceCarrier](c, plainCarrier{c}, nil),
-		FirstCarrier:    optional[FirstCarrier](c, plainCarrier{c}, nil),
+		Transport:         c,
+		InstanceTransport: optional[InstanceTransport](c, plainCarrier{c}, nil),
+		FirstTransport:    optional[FirstTransport](c, plainCarrier{c}, nil),
 	}
 }
 
 // plainCarrier answers for a Carrier that chooses the instance itself and does not reach nodes of the first release.
-type plainCarrier struct{ Carrier }
+type plainCarrier struct{ Transport }
 
 func (plainCarrier) Instances(string) []string { return nil }
 

@@ -31,7 +31,7 @@ func (h *house) older(t *testing.T) {
 	p.Declared = []contract.Subscriber{s}
 	p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(topic, func(context.Context, sale) error { return nil }))}
 	var err error
-	h.in, err = events.NewIntake(p)
+	h.in, err = events.NewConsumer(p)
 	require.NoError(t, err)
 	h.subscribe(t)
 	h.relay(t)
@@ -98,7 +98,7 @@ func TestEventsOfALaterRelease(t *testing.T) {
 				p.Declared, p.Release = []contract.Subscriber{s}, "0.2.0"
 				p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(known, h.post))}
 				var err error
-				h.in, err = events.NewIntake(p)
+				h.in, err = events.NewConsumer(p)
 				require.NoError(t, err)
 				h.subscribe(t)
 				h.relay(t)
@@ -132,7 +132,7 @@ func TestLaterEventsHoldUpNobody(t *testing.T) {
 		p.Declared = []contract.Subscriber{s}
 		p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post))}
 		var err error
-		h.in, err = events.NewIntake(p)
+		h.in, err = events.NewConsumer(p)
 		require.NoError(t, err)
 		h.subscribe(t)
 		h.relay(t)
@@ -156,7 +156,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 		h.run(t)
 		fact := sold.Fact(sale{Key: "a", Version: 1})
 		fact.Event = map[string]any{"key": "a", "version": 1, "colour": "red"}
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Announce(ctx, fact) }))
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
 		pass(markTime)
 		require.Len(t, h.postings(t), 1)
 	})
@@ -202,7 +202,7 @@ func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handl
 	p := h.intakeParams()
 	p.Declared, p.Subscriptions = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}
 	var err error
-	h.in, err = events.NewIntake(p)
+	h.in, err = events.NewConsumer(p)
 	require.NoError(t, err)
 	if h.patience > 0 {
 		events.SetPatience(h.in, h.patience)

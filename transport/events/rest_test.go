@@ -56,7 +56,7 @@ func TestLineRests(t *testing.T) {
 		}
 		widths := h.widths()
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		keys := (events.Slots + 1) * events.BatchSize
 		if testenv.Race {
 			keys = 2 * events.BatchSize
@@ -73,7 +73,7 @@ func TestLineRests(t *testing.T) {
 		require.Less(t, len(asked), 90, "ten seconds apart, in the end")
 		require.Equal(t, []int{1, 1, 1, events.BatchSize}, asked[:4], "more than one when it gets long")
 		require.LessOrEqual(t, slices.Max(asked), events.BatchSize)
-		state := office.Lines()[0]
+		state := office.RelayStates()[0]
 		require.Equal(t, []string{"shop", "till.ledger"}, []string{state.Module, state.Subscriber})
 		require.True(t, state.Resting)
 		require.Equal(t, "storage_full: no room", state.Reason)
@@ -91,7 +91,7 @@ func TestLineRests(t *testing.T) {
 		pass(12*time.Second + markTime)
 		h.requireOrder(t, keys)
 		require.Equal(t, events.BatchSize, widths()[0])
-		require.Equal(t, events.LineState{Module: "shop", Subscriber: "till.ledger"}, office.Lines()[0])
+		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, office.RelayStates()[0])
 		require.Equal(t, map[string]float64{"shop till.ledger": 0}, series(t, h.registry, "holon_event_line_resting"))
 		require.Len(t, h.logs.of("a subscriber accepts events again"), 1)
 	})
@@ -113,7 +113,7 @@ func TestNotNowAmongOthers(t *testing.T) {
 		h.relay(t)
 		pass(markTime)
 		h.requireOrder(t, 3*19)
-		require.False(t, h.box.Lines()[0].Resting)
+		require.False(t, h.box.RelayStates()[0].Resting)
 	})
 }
 
@@ -130,7 +130,7 @@ func TestEventThatOthersGoPast(t *testing.T) {
 		h.run(t)
 		h.sell(t, sale{Key: "stuck", Version: 1})
 		pass(time.Minute)
-		require.True(t, h.box.Lines()[0].Resting)
+		require.True(t, h.box.RelayStates()[0].Resting)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(12*time.Second + markTime)
 		h.requireOrder(t, 1)
@@ -139,7 +139,7 @@ func TestEventThatOthersGoPast(t *testing.T) {
 			h.sell(t, sale{Key: "a", Version: v})
 			pass(markTime)
 			h.requireOrder(t, int(v))
-			require.False(t, h.box.Lines()[0].Resting)
+			require.False(t, h.box.RelayStates()[0].Resting)
 		}
 		require.Len(t, h.entries(t, events.Waiting), 1)
 	})
@@ -200,7 +200,7 @@ func TestRoomForAFew(t *testing.T) {
 		pass(12 * time.Second)
 		h.requireOrder(t, 1)
 		require.LessOrEqual(t, len(widths()), 1+events.Slots+1, "one was taken, the others were not, and the line rests as long as before")
-		require.True(t, h.box.Lines()[0].Resting)
+		require.True(t, h.box.RelayStates()[0].Resting)
 	})
 }
 
@@ -230,7 +230,7 @@ func TestFaultyPublisher(t *testing.T) {
 				h.subscribe(t)
 				h.relay(t)
 				pass(30 * time.Second)
-				require.Equal(t, row.want, h.box.Lines()[0].Reason)
+				require.Equal(t, row.want, h.box.RelayStates()[0].Reason)
 				require.Len(t, h.logs.of("publisher broke its promise"), 1)
 				require.Len(t, h.entries(t, events.Waiting), 2)
 				sane.Store(true)
@@ -252,10 +252,10 @@ func TestReasonOfARest(t *testing.T) {
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(time.Second)
-		require.Equal(t, strings.Repeat("x", events.MaxWhy), h.box.Lines()[0].Reason)
+		require.Equal(t, strings.Repeat("x", events.MaxWhy), h.box.RelayStates()[0].Reason)
 		_, err := h.box.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
 		pass(15 * time.Second)
-		require.False(t, h.box.Lines()[0].Resting, "nothing waits")
+		require.False(t, h.box.RelayStates()[0].Resting, "nothing waits")
 	})
 }

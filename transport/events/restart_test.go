@@ -17,11 +17,11 @@ import (
 )
 
 // limitedIntake makes an intake of till whose subscriber has a limit of jobs.
-func (h *house) limitedIntake(t *testing.T, jobs int) *events.Intake {
+func (h *house) limitedIntake(t *testing.T, jobs int) *events.Consumer {
 	t.Helper()
 	p := h.intakeParams()
 	p.Declared[0].Concurrency = jobs
-	in, err := events.NewIntake(p)
+	in, err := events.NewConsumer(p)
 	require.NoError(t, err)
 	return in
 }
@@ -61,7 +61,7 @@ func TestTrafficCountsAcrossRuns(t *testing.T) {
 			h.run(t)
 			h.sell(t, sale{Key: "a", Version: 1})
 			pass(markTime)
-			require.Equal(t, run+1, events.NewOffice([]*events.Outbox{h.box}, nil).Traffic()[0].Delivered)
+			require.Equal(t, run+1, events.NewAdmin([]*events.Outbox{h.box}, nil).Traffic()[0].Delivered)
 			h.box.Stop()
 			h.in.Stop()
 		}
@@ -75,7 +75,7 @@ func TestTailOfAnOldOffice(t *testing.T) {
 		h.relay(t)
 		require.NoError(t, h.postbox.Start(t.Context()))
 		boxes := []*events.Outbox{h.box, h.postbox}
-		old := events.NewOffice(boxes, nil)
+		old := events.NewAdmin(boxes, nil)
 		_, cursor, err := old.Tail(t.Context(), "", 10, 0)
 		require.NoError(t, err)
 		// follow waits for events while something happens, which must end the wait.
@@ -93,7 +93,7 @@ func TestTailOfAnOldOffice(t *testing.T) {
 			return found
 		}
 
-		events.NewOffice(boxes, nil)
+		events.NewAdmin(boxes, nil)
 		require.Len(t, follow(func() { h.sell(t, sale{Key: "a", Version: 1}) }), 1, "a newer office takes nothing away")
 		before := cursor
 		require.Empty(t, follow(h.postbox.Stop))
@@ -105,13 +105,13 @@ func TestTailOfAnOldOffice(t *testing.T) {
 }
 
 // forgetfulIntake makes an intake of till that answers the questions of a comparison.
-func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []string) error) *events.Intake {
+func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []string) error) *events.Consumer {
 	t.Helper()
 	p, s := h.intakeParams(), ledger
 	s.Forgets = true
 	p.Declared = []contract.Subscriber{s}
 	p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post), events.On(repaid, h.post), events.Forget(forget))}
-	in, err := events.NewIntake(p)
+	in, err := events.NewConsumer(p)
 	require.NoError(t, err)
 	return in
 }
@@ -165,7 +165,7 @@ func TestNoHandlerRunsAfterStop(t *testing.T) {
 		p.Source = lateSource{last: events.ToMessage(&events.Event{
 			ID: "00dc6acf-ac00-7209-8a2f-6c2ac77bb7d5", Topic: sold.Name, Key: "a", Version: 1, Schema: 1, Time: time.Now(), Data: []byte("{}"),
 		}, "")}
-		in, err := events.NewIntake(p)
+		in, err := events.NewConsumer(p)
 		require.NoError(t, err)
 		require.NoError(t, in.Start(t.Context()))
 		in.Stop()

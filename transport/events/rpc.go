@@ -28,8 +28,8 @@ type rpcCarrier struct {
 }
 
 var (
-	_ InstanceCarrier = rpcCarrier{}
-	_ FirstCarrier    = rpcCarrier{}
+	_ InstanceTransport = rpcCarrier{}
+	_ FirstTransport    = rpcCarrier{}
 )
 
 func (c rpcCarrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
@@ -62,8 +62,8 @@ func (c rpcCarrier) CarryFirst(ctx context.Context, subscriber string, batch []b
 	return c.d.SendRaw(ctx, contract.Node, firstBatches(subscriber), batch, take)
 }
 
-// NewCarrier returns the Carrier of a node. remote is nil on a node that knows no others. Subscribers are those of every module of the binary.
-func NewCarrier(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Carrier {
+// NewTransport returns the Carrier of a node. remote is nil on a node that knows no others. Subscribers are those of every module of the binary.
+func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
 	c := rpcCarrier{d: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
 		if concurrencyOf(s) == 0 {

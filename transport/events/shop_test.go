@@ -61,7 +61,7 @@ type house struct {
 	handle func(ctx context.Context, s sale) error
 
 	box, postbox *events.Outbox
-	in           *events.Intake
+	in           *events.Consumer
 }
 
 // newHouse opens the stores; nothing is built.
@@ -92,7 +92,7 @@ func (h *house) build(t *testing.T) {
 	p.Module, p.Topics, p.Store = "till", []contract.AnyTopic{posted}, h.till
 	h.postbox, err = events.NewOutbox(p)
 	require.NoError(t, err)
-	h.in, err = events.NewIntake(h.intakeParams())
+	h.in, err = events.NewConsumer(h.intakeParams())
 	require.NoError(t, err)
 }
 
@@ -104,13 +104,13 @@ func (h *house) outboxParams() events.OutboxParams {
 	}
 }
 
-func (h *house) intakeParams() events.IntakeParams {
+func (h *house) intakeParams() events.ConsumerParams {
 	handle := func(ctx context.Context, s sale) error { return h.handle(ctx, s) }
 	var inbox events.Inbox = h.till
 	if h.inbox != nil {
 		inbox = h.inbox(inbox)
 	}
-	return events.IntakeParams{
+	return events.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
 		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, handle), events.On(repaid, handle))},
 		Inbox:         inbox, Source: h.local, Settings: h.settings, Log: slog.New(h.logs), Metrics: h.metrics,
@@ -120,7 +120,7 @@ func (h *house) intakeParams() events.IntakeParams {
 
 // post is till's handler.
 func (h *house) post(ctx context.Context, s sale) error {
-	return h.postbox.Announce(ctx, posted.Fact(s))
+	return h.postbox.Publish(ctx, posted.Fact(s))
 }
 
 // subscribe starts the intake.
@@ -154,7 +154,7 @@ func (h *house) sell(t *testing.T, sales ...sale) {
 func (h *house) announce(ctx context.Context, topic contract.Topic[sale], sales ...sale) error {
 	return h.shop.Update(ctx, func(ctx context.Context) error {
 		for _, s := range sales {
-			if err := h.box.Announce(ctx, topic.Fact(s)); err != nil {
+			if err := h.box.Publish(ctx, topic.Fact(s)); err != nil {
 				return err
 			}
 		}

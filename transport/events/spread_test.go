@@ -48,7 +48,7 @@ func (c *crew) hire(t *testing.T, n int) {
 		p := c.h.intakeParams()
 		p.Source, p.Declared = local, []contract.Subscriber{c.subscriber}
 		p.Subscriptions = []events.Subscription{events.Subscribe(c.subscriber, events.OnPrepared(sold, w.prepare, c.h.post))}
-		in, err := events.NewIntake(p)
+		in, err := events.NewConsumer(p)
 		require.NoError(t, err)
 		require.NoError(t, in.Start(t.Context()))
 		t.Cleanup(in.Stop)

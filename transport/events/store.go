@@ -28,7 +28,7 @@ type Log interface {
 	// Forget removes up to limit events that are older than before and have no delivery left; it returns how many.
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
 
-	Desk
+	LogAdmin
 }
 
 // Outcome is what became of a delivery.
@@ -56,8 +56,8 @@ type Backlog struct {
 	Parked        int
 }
 
-// Desk is what an operator does with a log.
-type Desk interface {
+// LogAdmin is what an operator does with a log.
+type LogAdmin interface {
 	// List returns entries that the filter takes, newest event first.
 	List(ctx context.Context, f Filter) ([]Entry, error)
 	// Tail returns events with ids above after, oldest first, at most limit. With after "" it returns none but the last.

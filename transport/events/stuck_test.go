@@ -47,7 +47,7 @@ func TestManyStuckKeys(t *testing.T) {
 		h.run(t)
 		h.sellStuck(t, 5*events.BatchSize)
 		pass(time.Minute)
-		require.True(t, h.box.Lines()[0].Resting)
+		require.True(t, h.box.RelayStates()[0].Resting)
 		const keys = 2 * events.BatchSize
 		h.sellEach(t, keys, 1, 1)
 		pass(longest)
@@ -60,7 +60,7 @@ func TestManyStuckKeys(t *testing.T) {
 			h.sellEach(t, keys, v, v)
 			pass(markTime)
 			h.requireOrder(t, int(v)*keys)
-			require.False(t, h.box.Lines()[0].Resting)
+			require.False(t, h.box.RelayStates()[0].Resting)
 		}
 		require.Len(t, h.entries(t, events.Waiting), 5*events.BatchSize)
 	})
@@ -137,7 +137,7 @@ func TestDiskThatFlickers(t *testing.T) {
 		pass(5 * time.Minute)
 		require.Less(t, len(widths()), 45)
 		require.Less(t, r.tried()-tries, 45*2*events.BatchSize, "each once in its batch and once alone")
-		require.True(t, h.box.Lines()[0].Resting)
+		require.True(t, h.box.RelayStates()[0].Resting)
 		r.more(keys)
 		pass(longest)
 		h.requireOrder(t, keys)
@@ -152,11 +152,11 @@ func TestRestThatEndsWithItsEvents(t *testing.T) {
 		h.run(t)
 		h.sellStuck(t, 3)
 		pass(time.Minute)
-		require.True(t, h.box.Lines()[0].Resting)
+		require.True(t, h.box.RelayStates()[0].Resting)
 		_, err := h.box.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
 		pass(time.Second)
-		require.Equal(t, events.LineState{Module: "shop", Subscriber: "till.ledger"}, h.box.Lines()[0])
+		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, h.box.RelayStates()[0])
 		pass(time.Hour)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(markTime)
@@ -165,7 +165,7 @@ func TestRestThatEndsWithItsEvents(t *testing.T) {
 		began := time.Now()
 		h.sellStuck(t, 1)
 		pass(time.Second)
-		require.WithinDuration(t, began, h.box.Lines()[0].Since, time.Second)
+		require.WithinDuration(t, began, h.box.RelayStates()[0].Since, time.Second)
 	})
 }
 
@@ -184,7 +184,7 @@ func TestRetryOfARestingLine(t *testing.T) {
 		h.run(t)
 		h.sellEach(t, 10, 1, 2)
 		pass(5 * time.Minute)
-		pass(time.Until(h.box.Lines()[0].Until) + time.Second) // a pause has begun
+		pass(time.Until(h.box.RelayStates()[0].Until) + time.Second) // a pause has begun
 		full.Store(false)
 		_, err := h.box.Retry(t.Context(), events.Filter{Subscriber: mirror.Name})
 		require.NoError(t, err)
@@ -208,7 +208,7 @@ func TestLogAndSubscriberFail(t *testing.T) {
 		h.run(t)
 		h.sellStuck(t, 1)
 		pass(time.Minute)
-		before := h.box.Lines()[0]
+		before := h.box.RelayStates()[0]
 		log.fail(&log.open, func() error { return errors.New("a bad sector") })
 		pass(time.Minute)
 		require.Len(t, h.logs.of("could not read deliveries"), 1)
@@ -216,7 +216,7 @@ func TestLogAndSubscriberFail(t *testing.T) {
 		log.fail(&log.open, nil)
 		pass(time.Minute)
 		require.Len(t, h.logs.of("deliveries can be read again"), 1)
-		after := h.box.Lines()[0]
+		after := h.box.RelayStates()[0]
 		require.Equal(t, before.Since, after.Since)
 		require.Equal(t, "storage_full: no room", after.Reason)
 		require.LessOrEqual(t, len(widths()), 8, "it rests as before")

@@ -17,7 +17,7 @@ import (
 //
 // The wait also ends when an outbox stops. The cursor keeps its place in a log that is closed or missing, so it can be given to
 // the office that has the module's next outbox.
-func (o *Office) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
+func (o *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
 	after, err := readCursor(cursor)
 	if err != nil {
 		return nil, "", err
@@ -45,7 +45,7 @@ func receiving(signal <-chan struct{}) reflect.SelectCase {
 }
 
 // stopped counts the outboxes that have stopped.
-func (o *Office) stopped() (n int) {
+func (o *Admin) stopped() (n int) {
 	for _, box := range o.outboxes {
 		if box.stopped.Load() {
 			n++
@@ -55,7 +55,7 @@ func (o *Office) stopped() (n int) {
 }
 
 // since reads what each log has after its place, and moves the places on.
-func (o *Office) since(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
+func (o *Admin) since(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
 	for _, box := range o.outboxes {
 		events, err := box.store.Tail(ctx, after[box.module], limit)

@@ -78,7 +78,7 @@ func TestTailOfATopicWithoutSubscribers(t *testing.T) {
 		h := newHouse(t)
 		h.subscribers = nil
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, nil)
+		office := events.NewAdmin([]*events.Outbox{h.box}, nil)
 		time.AfterFunc(time.Second, func() { h.sell(t, sale{Key: "a", Version: 1}) })
 		list, _, err := office.Tail(t.Context(), "shop=0", 10, time.Minute)
 		require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestCursorOfAnotherPlacement(t *testing.T) {
 	h := newHouse(t)
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})
-	office := events.NewOffice([]*events.Outbox{h.box}, []contract.Subscriber{ledger})
+	office := events.NewAdmin([]*events.Outbox{h.box}, []contract.Subscriber{ledger})
 	list, cursor, err := office.Tail(t.Context(), "elsewhere=7", 10, 0)
 	require.NoError(t, err)
 	require.Equal(t, []string{"a"}, keysOf(list))

@@ -204,7 +204,7 @@ func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
 		r.with(func() { r.limit = tokenBucket(0, 0) })
 		pass(time.Minute)
 		for range 3 {
-			next, before := h.box.Lines()[0].Until, r.last()
+			next, before := h.box.RelayStates()[0].Until, r.last()
 			pass(time.Until(next) - time.Millisecond)
 			require.Equal(t, before, r.last())
 			pass(time.Second)

@@ -58,10 +58,10 @@ type timers struct {
 	failing trouble
 }
 
-// Later sets a timer that announces an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There is
+// PublishAt sets a timer that announces an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There is
 // one timer for each topic and key, so a second call moves it. A time in the past means at once. The event's time is that of its
 // announcement, which is late if the module did not run when the timer was due.
-func (o *Outbox) Later(ctx context.Context, at time.Time, f contract.Fact) error {
+func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) error {
 	log := o.store.timed
 	if log == nil {
 		return errNoTimers
@@ -168,7 +168,7 @@ func (o *Outbox) goOff(ctx context.Context, t Timer) error {
 }
 
 // Timers returns up to limit timers of this node's modules, the first due first, of all topics or keys where none is given.
-func (o *Office) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
+func (o *Admin) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
 	if err := o.check(ctx, Filter{Topic: topic}); err != nil {
 		return nil, err
 	}
@@ -198,7 +198,7 @@ type TimerCount struct {
 }
 
 // TimerCounts returns those of this node's modules that have any.
-func (o *Office) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
+func (o *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	for _, box := range o.outboxes {
 		log := box.store.counter
 		if log == nil {
@@ -216,7 +216,7 @@ func (o *Office) TimerCounts(ctx context.Context) (all []TimerCount, err error) 
 }
 
 // MoveTimer has a timer go off at another time, or never where that is the zero time. NotFound where there is none.
-func (o *Office) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
+func (o *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
 	if err := o.check(ctx, Filter{Topic: topic}); err != nil {
 		return err
 	}

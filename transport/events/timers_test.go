@@ -15,7 +15,7 @@ import (
 func (h *house) later(t *testing.T, wall *wallClock, in time.Duration, key string) {
 	t.Helper()
 	require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error {
-		return h.box.Later(ctx, wall.now().Add(in), sold.Fact(sale{Key: key, Version: 1}))
+		return h.box.PublishAt(ctx, wall.now().Add(in), sold.Fact(sale{Key: key, Version: 1}))
 	}))
 }
 
@@ -103,7 +103,7 @@ func TestTimerByHandWhileClockIsNotTrusted(t *testing.T) {
 		var wall *wallClock
 		h.clock, wall, _ = newClock()
 		h.build(t)
-		office := events.NewOffice([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
 		h.subscribe(t)
 		h.relay(t)
 		h.later(t, wall, 30*24*time.Hour, "due")

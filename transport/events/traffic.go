@@ -19,7 +19,7 @@ type Traffic struct {
 }
 
 // Traffic tells of every subscriber of every module on this node. It is made to be asked every second.
-func (o *Office) Traffic() []Traffic {
+func (o *Admin) Traffic() []Traffic {
 	var out []Traffic
 	for _, box := range o.outboxes {
 		var counted []Backlog

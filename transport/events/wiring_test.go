@@ -123,7 +123,7 @@ func TestIntakeThatIsWiredWrong(t *testing.T) {
 			t.Parallel()
 			p := h.intakeParams()
 			p.Declared, p.Subscriptions = row.declared, row.subscriptions
-			_, err := events.NewIntake(p)
+			_, err := events.NewConsumer(p)
 			require.EqualError(t, err, row.want)
 		})
 	}
@@ -145,12 +145,12 @@ func TestIntakeThatCannotSubscribe(t *testing.T) {
 	h := newHouse(t)
 	h.build(t)
 	h.subscribe(t)
-	second, err := events.NewIntake(h.intakeParams())
+	second, err := events.NewConsumer(h.intakeParams())
 	require.NoError(t, err)
 	require.ErrorContains(t, second.Start(t.Context()), "run the router of till: ")
 	h.in.Stop()
 	require.NoError(t, h.local.Close())
-	third, err := events.NewIntake(h.intakeParams())
+	third, err := events.NewConsumer(h.intakeParams())
 	require.NoError(t, err)
 	require.ErrorContains(t, third.Start(t.Context()), "subscribe to till.ledger: closed")
 }

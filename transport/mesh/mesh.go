@@ -36,7 +36,7 @@ type Params struct {
 	// Guards has the guards of modules; nil guards none.
 	Guards *balance.Guards
 	// Trust proves who is at the other end of a connection.
-	Trust *trust.Door
+	Trust *trust.PeerAuth
 	// Wait is how long a call waits for an instance at most; 0 means 4 s.
 	Wait    time.Duration
 	Log     *slog.Logger

@@ -32,7 +32,7 @@ func TestProbeFindsOnlyThatProcessOfTheSameCluster(t *testing.T) {
 	require.NoError(t, err)
 	start := func(name, cluster string) (*mesh.Node, string) {
 		p := params(name, cluster)
-		p.Trust, err = trust.NewDoor(trust.Issued(authority, trust.Subject{Node: name}), false)
+		p.Trust, err = trust.NewPeerAuth(trust.Issued(authority, trust.Subject{Node: name}), false)
 		require.NoError(t, err)
 		n, err := mesh.New(p)
 		require.NoError(t, err)

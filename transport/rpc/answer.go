@@ -51,7 +51,7 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	if consent == forItself {
 		who = contract.ModuleItself(caller)
 	}
-	if !who.Nobody() {
+	if !who.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, who)
 	}
 	var span trace.Span
@@ -94,7 +94,7 @@ func PeerOf(ctx context.Context) *trust.Peer {
 // request decodes the body of a call.
 func (s *slot[Req, Resp]) request(d *Dispatcher, body []byte) (req Req, err error) {
 	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
-		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).Because(err)
+		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil
 }

@@ -82,7 +82,7 @@ func (r *Remote) doAt(ctx context.Context, q *outgoing, node string) error {
 		return status.New(status.Unimplemented, "no_such_method", "node %s runs another release, which does not have %s", node, q.request.Method)
 	case isLost:
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
-			"node %s was lost before it answered: the request may have taken effect", node).Because(lost)
+			"node %s was lost before it answered: the request may have taken effect", node).WithCause(lost)
 	case isUnsent && ctx.Err() == nil:
 		return status.New(status.Unavailable, "node_unreachable", "node %s does not accept calls on %s: %v", node, q.instance.Addr, unsent.Err).
 			With(status.DetailRetryAfter, "1")

@@ -21,7 +21,7 @@ func failing(err error) greetFunc {
 func TestStatusErrorCrosses(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		theirs := status.New(status.Conflict, "name_taken", "ada is taken").With("field", "name").Because(errors.New("row 17"))
+		theirs := status.New(status.Conflict, "name_taken", "ada is taken").With("field", "name").WithCause(errors.New("row 17"))
 		reply, err := n.serves(t, failing(fmt.Errorf("greet: %w", theirs)))(t.Context(), greetRequest{})
 		require.Zero(t, reply, "a failed call has no reply")
 		require.Equal(t, &status.Error{Code: status.Conflict, Reason: "name_taken", Message: "ada is taken",

@@ -158,14 +158,14 @@ func withCode(err error) error {
 		return err
 	}
 	if errors.Is(err, ratelimit.ErrLimited) || strings.HasPrefix(err.Error(), waitTooLong) {
-		return status.New(status.Exhausted, "rate_limited", "too many calls: try again later").With(status.DetailRetryAfter, "1").Because(err)
+		return status.New(status.Exhausted, "rate_limited", "too many calls: try again later").With(status.DetailRetryAfter, "1").WithCause(err)
 	}
 	if slices.Contains(circuitOpen, err.Error()) {
-		return status.New(status.Unavailable, "circuit_open", "a circuit breaker refuses calls for now").With(status.DetailRetryAfter, "1").Because(err)
+		return status.New(status.Unavailable, "circuit_open", "a circuit breaker refuses calls for now").With(status.DetailRetryAfter, "1").WithCause(err)
 	}
 	if e, ok := errors.AsType[statusCoder](err); ok {
 		if code := status.FromHTTP(e.StatusCode()); code != status.Internal {
-			return status.New(code, "", "%s", e.Error()).Because(err)
+			return status.New(code, "", "%s", e.Error()).WithCause(err)
 		}
 	}
 	return err

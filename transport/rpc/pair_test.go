@@ -37,7 +37,7 @@ type owner struct {
 	// newer is what it serves in the place of hello, where that is not the zero contract.
 	newer contract.Contract
 	// door asks callers for proof; nil for a node that does not.
-	door *trust.Door
+	door *trust.PeerAuth
 }
 
 // instance is how others know it.
@@ -54,7 +54,7 @@ func newOwner(t testing.TB, id string) *owner {
 func own(t testing.TB, id string, n *node) *owner { return ownBehind(t, nil, id, n) }
 
 // ownBehind has it ask who calls.
-func ownBehind(t testing.TB, door *trust.Door, id string, n *node) *owner {
+func ownBehind(t testing.TB, door *trust.PeerAuth, id string, n *node) *owner {
 	t.Helper()
 	o := &owner{node: n, id: id, door: door}
 	o.listen(t, "127.0.0.1:0")

@@ -19,20 +19,20 @@ import (
 )
 
 // proving returns the doors of nodes that each have a certificate for one module.
-func proving(t testing.TB, modules ...string) map[string]*trust.Door {
+func proving(t testing.TB, modules ...string) map[string]*trust.PeerAuth {
 	t.Helper()
 	a, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	doors := make(map[string]*trust.Door)
+	doors := make(map[string]*trust.PeerAuth)
 	for _, m := range modules {
-		doors[m], err = trust.NewDoor(trust.Issued(a, trust.Subject{Node: m, Modules: []string{m}}), false)
+		doors[m], err = trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: m, Modules: []string{m}}), false)
 		require.NoError(t, err)
 	}
 	return doors
 }
 
 // knocking returns a node that calls o with its certificate.
-func knocking(t testing.TB, doors map[string]*trust.Door, module string, o *owner) *node {
+func knocking(t testing.TB, doors map[string]*trust.PeerAuth, module string, o *owner) *node {
 	t.Helper()
 	dial := doors[module].Dial(new(net.Dialer).DialContext)
 	return newCallerBy(t, dial, module, world, &discovery{instances: []string{o.instance()}}, func(*wire.Conn) {})
@@ -97,7 +97,7 @@ func BenchmarkPrincipals(b *testing.B) {
 		name, caller string
 		who          contract.Principal
 	}{
-		{"unsigned", "hello", who}, {"gateway", "gateway", who}, {"passed", "hello", who.WithWord(doors["gateway"].Vouch(who, deadline))},
+		{"unsigned", "hello", who}, {"gateway", "gateway", who}, {"passed", "hello", who.WithSignature(doors["gateway"].Vouch(who, deadline))},
 	} {
 		get := rpc.Bind(knocking(b, doors, c.caller, end).For(contract.Caller(c.caller)), method)
 		ctx := contract.WithPrincipal(ctx, c.who)

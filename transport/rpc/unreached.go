@@ -22,11 +22,11 @@ func unreached(module string, last, why error) error {
 		e = status.New(status.Unavailable, "module_incompatible", "no node serves module %s in the requested version", module).
 			With(status.DetailRetryAfter, "1")
 	}
-	return e.Because(fmt.Errorf("%w: %w", why, last))
+	return e.WithCause(fmt.Errorf("%w: %w", why, last))
 }
 
 // outcomeUnknown is the error of a call that may have run. It is not Unavailable, which promises that nothing was done.
 func outcomeUnknown(module string, lost error) error {
 	return status.New(status.DeadlineExceeded, "outcome_unknown",
-		"the node of module %s was lost before it answered: the request may have taken effect", module).Because(lost)
+		"the node of module %s was lost before it answered: the request may have taken effect", module).WithCause(lost)
 }

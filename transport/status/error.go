@@ -85,8 +85,8 @@ func (e *Error) Fields() (fields map[string][]string) {
 	return fields
 }
 
-// Because returns a copy of e that keeps cause for the log of this node. Callers do not get the cause.
-func (e *Error) Because(cause error) *Error {
+// WithCause returns a copy of e that keeps cause for the log of this node. Callers do not get the cause.
+func (e *Error) WithCause(cause error) *Error {
 	c := *e
 	c.cause = cause
 	return &c
@@ -134,9 +134,9 @@ func From(err error) *Error {
 	case found:
 		return Wrap(errNil)
 	case errors.Is(err, context.DeadlineExceeded):
-		return New(DeadlineExceeded, "", "the deadline passed before the work was done").Because(err)
+		return New(DeadlineExceeded, "", "the deadline passed before the work was done").WithCause(err)
 	case errors.Is(err, context.Canceled):
-		return New(Canceled, "", "the caller went away").Because(err)
+		return New(Canceled, "", "the caller went away").WithCause(err)
 	default:
 		return Wrap(err)
 	}

@@ -15,7 +15,7 @@ func TestErrorSaysWhatAndWhy(t *testing.T) {
 	t.Parallel()
 	e := status.New(status.Conflict, "email_taken", "%s is taken", "ada@example.com")
 	require.EqualError(t, e, "email_taken: ada@example.com is taken")
-	require.EqualError(t, e.Because(errors.New("unique index")), "email_taken: ada@example.com is taken: unique index")
+	require.EqualError(t, e.WithCause(errors.New("unique index")), "email_taken: ada@example.com is taken: unique index")
 	require.EqualError(t, status.New(status.NotFound, "", "no such user"), "not_found: no such user")
 }
 
@@ -31,7 +31,7 @@ func TestWrapKeepsTheCauseHere(t *testing.T) {
 func TestWithAndBecauseLeaveTheirReceiverAlone(t *testing.T) {
 	t.Parallel()
 	one := status.New(status.Exhausted, "", "slow down").With(status.DetailRetryAfter, "3")
-	two := one.With(status.DetailHint, "wait").Because(errors.New("bucket"))
+	two := one.With(status.DetailHint, "wait").WithCause(errors.New("bucket"))
 	require.Equal(t, map[string]string{"retry_after": "3"}, one.Details)
 	require.NoError(t, one.Unwrap())
 	require.Equal(t, map[string]string{"retry_after": "3", "hint": "wait"}, two.Details)
@@ -65,7 +65,7 @@ func TestIsComparesCodeAndNamedReason(t *testing.T) {
 // TestWireForm holds the names under which an error crosses.
 func TestWireForm(t *testing.T) {
 	t.Parallel()
-	e := status.New(status.Unavailable, "busy", "not now").With(status.DetailRetryAfter, "1").Because(errors.New("secret"))
+	e := status.New(status.Unavailable, "busy", "not now").With(status.DetailRetryAfter, "1").WithCause(errors.New("secret"))
 	raw, err := json.Marshal(e)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"code":11,"reason":"busy","message":"not now","details":{"retry_after":"1"}}`, string(raw))

@@ -23,7 +23,7 @@ func TestFrom(t *testing.T) {
 	}{
 		{"an error of the set", status.New(status.NotFound, "", "no"), status.NotFound, nil},
 		{"a wrapped error of the set", fmt.Errorf("load: %w", status.New(status.NotFound, "", "no")), status.NotFound, nil},
-		{"the outer of two in a chain", status.New(status.Conflict, "", "x").Because(status.New(status.Invalid, "", "y")), status.Conflict, nil},
+		{"the outer of two in a chain", status.New(status.Conflict, "", "x").WithCause(status.New(status.Invalid, "", "y")), status.Conflict, nil},
 		{"deadline", context.DeadlineExceeded, status.DeadlineExceeded, context.DeadlineExceeded},
 		{"wrapped deadline", fmt.Errorf("query: %w", context.DeadlineExceeded), status.DeadlineExceeded, context.DeadlineExceeded},
 		{"cancellation", fmt.Errorf("query: %w", context.Canceled), status.Canceled, context.Canceled},
@@ -61,7 +61,7 @@ func TestReduce(t *testing.T) {
 	t.Parallel()
 	t.Run("drops the cause and keeps the rest", func(t *testing.T) {
 		t.Parallel()
-		e := status.New(status.Conflict, "email_taken", "taken").With("field", "email").Because(errors.New("row 17"))
+		e := status.New(status.Conflict, "email_taken", "taken").With("field", "email").WithCause(errors.New("row 17"))
 		got := status.Reduce(fmt.Errorf("register: %w", e))
 		require.NoError(t, got.Unwrap())
 		require.Equal(t, &status.Error{Code: status.Conflict, Reason: "email_taken", Message: "taken",

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Door opens connections to other nodes and lets theirs in.
-type Door struct {
+// PeerAuth opens connections to other nodes and lets theirs in.
+type PeerAuth struct {
 	source Source
 	// insecure has everybody believed who comes without a certificate.
 	insecure bool
@@ -26,7 +26,7 @@ type Door struct {
 	// one belongs to this one's user.
 	caller           func(net.Conn) error
 	listener, sender func(net.Addr) error
-	porter           *Porter
+	porter           *CertIssuer
 	// outdated is set when a node of the cluster has shown an authority that this one does not know.
 	outdated atomic.Bool
 	// given are the words of this node, checked those of others.
@@ -35,14 +35,14 @@ type Door struct {
 }
 
 // Outdated reports whether another node has shown an authority that this one does not know, since it was last asked.
-func (d *Door) Outdated() bool { return d.outdated.Swap(false) }
+func (d *PeerAuth) Outdated() bool { return d.outdated.Swap(false) }
 
-// Staff has a door answer those who ask for a certificate. Without a porter they are sent to others.
-func (d *Door) Staff(p *Porter) { d.porter = p }
+// SetCertIssuer has a door answer those who ask for a certificate. Without a porter they are sent to others.
+func (d *PeerAuth) SetCertIssuer(p *CertIssuer) { d.porter = p }
 
-// NewDoor returns the door of a node. Insecure is for networks where everybody is trusted.
-func NewDoor(s Source, insecure bool) (*Door, error) {
-	d := &Door{source: s, insecure: insecure, caller: sameCaller, listener: sameListener, sender: sameSender, now: time.Now}
+// NewPeerAuth returns the door of a node. Insecure is for networks where everybody is trusted.
+func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
+	d := &PeerAuth{source: s, insecure: insecure, caller: sameCaller, listener: sameListener, sender: sameSender, now: time.Now}
 	b, err := d.bundle()
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func NewDoor(s Source, insecure bool) (*Door, error) {
 }
 
 // HasSecret reports whether the node has a cluster secret. Every node that it trusts can then make any certificate.
-func (d *Door) HasSecret() bool { return d.derived }
+func (d *PeerAuth) HasSecret() bool { return d.derived }
 
 const (
 	// recordHandshake is the first byte of a TLS connection.
@@ -62,7 +62,7 @@ const (
 )
 
 // config is for both sides: they show their certificates, and look at the other's against what is believed now.
-func (d *Door) config(who *Peer) *tls.Config {
+func (d *PeerAuth) config(who *Peer) *tls.Config {
 	pair := func() (*tls.Certificate, error) {
 		b, err := d.bundle()
 		if err != nil {
@@ -106,7 +106,7 @@ func (d *Door) config(who *Peer) *tls.Config {
 
 // Accept finds out who has dialled. Its error means that the connection is of no use; a stranger's is there, to be told why it is
 // not welcome. The caller has set a deadline.
-func (d *Door) Accept(c net.Conn) (net.Conn, error) {
+func (d *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 	first := make([]byte, 1)
 	if _, err := c.Read(first); err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (d *Door) Accept(c net.Conn) (net.Conn, error) {
 
 // receiving is config for who has dialled. One whose certificate does not count gets through the handshake as a stranger: TLS could say no
 // more than that it is a bad one.
-func (d *Door) receiving(who *Peer) *tls.Config {
+func (d *PeerAuth) receiving(who *Peer) *tls.Config {
 	c := d.config(who)
 	verify := c.VerifyConnection
 	c.VerifyConnection = func(s tls.ConnectionState) error {
@@ -148,14 +148,14 @@ func (d *Door) receiving(who *Peer) *tls.Config {
 }
 
 // joinHint is what to do for a node without a certificate of this cluster. Where groups have certificates, no node may have the key for tokens.
-func (d *Door) joinHint() string {
+func (d *PeerAuth) joinHint() string {
 	if d.inGroup() {
 		return "it needs a bundle from the authority of this node"
 	}
 	return "a token lets it join: holon token create, where this cluster was started"
 }
 
-func (d *Door) inGroup() bool {
+func (d *PeerAuth) inGroup() bool {
 	b, err := d.bundle()
 	return err == nil && b.Group() != ""
 }
@@ -169,7 +169,7 @@ func left(err error) error {
 }
 
 // unproved decides on a process that shows no certificate.
-func (d *Door) unproved(c net.Conn) *Peer {
+func (d *PeerAuth) unproved(c net.Conn) *Peer {
 	if d.insecure {
 		return &Peer{believed: true}
 	}
@@ -188,7 +188,7 @@ func (d *Door) unproved(c net.Conn) *Peer {
 }
 
 // Cluster returns the one that this node's certificate is for, empty while it cannot be read.
-func (d *Door) Cluster() string {
+func (d *PeerAuth) Cluster() string {
 	b, err := d.bundle()
 	if err != nil {
 		return ""
@@ -201,7 +201,7 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Dial returns what connects to other nodes and makes sure who they are. Nodes that cannot prove it, of releases before there were
 // certificates and of other data dirs, are believed where Accept would.
-func (d *Door) Dial(dial DialFunc) DialFunc {
+func (d *PeerAuth) Dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := d.connect(ctx, dial, network, addr)
 		if err != nil {
@@ -227,7 +227,7 @@ func (d *Door) Dial(dial DialFunc) DialFunc {
 }
 
 // DialPlain is Dial for a node that is known to have no certificate of this cluster.
-func (d *Door) DialPlain(dial DialFunc) DialFunc {
+func (d *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		switch {
 		case d.Plain(addr):
@@ -251,7 +251,7 @@ func (d *Door) DialPlain(dial DialFunc) DialFunc {
 }
 
 // DialModule is Dial for calls to a module: a node that cannot prove to have it is not spoken to.
-func (d *Door) DialModule(dial DialFunc, module string) DialFunc {
+func (d *PeerAuth) DialModule(dial DialFunc, module string) DialFunc {
 	dial = d.Dial(dial)
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
@@ -267,7 +267,7 @@ func (d *Door) DialModule(dial DialFunc, module string) DialFunc {
 }
 
 // mayBePlain reports whether it makes sense to go on without certificates with a peer that has failed to prove itself.
-func (d *Door) mayBePlain(c net.Conn, why error) bool {
+func (d *PeerAuth) mayBePlain(c net.Conn, why error) bool {
 	if !d.Plain(c.RemoteAddr().String()) {
 		return false
 	}

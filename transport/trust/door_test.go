@@ -40,7 +40,7 @@ type meeting struct {
 }
 
 // meet has one door dial another, and says a word in both directions.
-func meet(t *testing.T, accepts *trust.Door, dial trust.DialFunc) meeting {
+func meet(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) meeting {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -76,9 +76,9 @@ func meet(t *testing.T, accepts *trust.Door, dial trust.DialFunc) meeting {
 	return m
 }
 
-func door(t testing.TB, s trust.Source, insecure bool) *trust.Door {
+func door(t testing.TB, s trust.Source, insecure bool) *trust.PeerAuth {
 	t.Helper()
-	d, err := trust.NewDoor(s, insecure)
+	d, err := trust.NewPeerAuth(s, insecure)
 	require.NoError(t, err)
 	return d
 }
@@ -178,12 +178,12 @@ func careless(t *testing.T, f fixed) trust.DialFunc {
 func TestPlainPeers(t *testing.T) {
 	t.Parallel()
 	here := authority(t, "shop")
-	node := func(a *trust.Authority, insecure bool, owner error) *trust.Door {
+	node := func(a *trust.Authority, insecure bool, owner error) *trust.PeerAuth {
 		return door(t, trust.Issued(a, admin), insecure).OwnedBy(owner)
 	}
 	for _, c := range []struct {
 		name     string
-		acceptor *trust.Door
+		acceptor *trust.PeerAuth
 		dial     trust.DialFunc
 		fine     bool
 	}{

@@ -12,7 +12,7 @@ import (
 )
 
 // OwnedBy has a door believe that all processes of this machine belong to this user, or to another where why says so.
-func (d *Door) OwnedBy(why error) *Door {
+func (d *PeerAuth) OwnedBy(why error) *PeerAuth {
 	d.caller = func(net.Conn) error { return why }
 	d.listener = func(net.Addr) error { return why }
 	d.sender = d.listener
@@ -39,7 +39,7 @@ func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 }
 
 // At has a door go by another clock.
-func (d *Door) At(clock func() time.Time) *Door {
+func (d *PeerAuth) At(clock func() time.Time) *PeerAuth {
 	d.now = clock
 	return d
 }
@@ -68,13 +68,13 @@ func (b *Bundle) RenewAsBefore(ctx context.Context, dial DialFunc, addr string) 
 }
 
 // Known is a node that has shown a good certificate, without a connection.
-func (d *Door) Known(s Subject) *Peer {
+func (d *PeerAuth) Known(s Subject) *Peer {
 	shown := &x509.Certificate{DNSNames: append(s.names(), signsName)}
 	return &Peer{Subject: s, door: d, shown: []*x509.Certificate{shown}, near: func() bool { return false }}
 }
 
 // Checked is by what a word is remembered that was found to be true.
-func Checked(who contract.Principal, w contract.Word) string {
+func Checked(who contract.Principal, w contract.Signature) string {
 	until := int64(binary.BigEndian.Uint64([]byte(w.Text)))
 	return string(appendText(appendText(appendStatement(nil, who, until), w.Text), w.By))
 }
@@ -83,16 +83,16 @@ func Checked(who contract.Principal, w contract.Word) string {
 const MaxWords = maxWords
 
 // Given returns how many words of its own a door remembers.
-func (d *Door) Given() int { return len(d.given.known) }
+func (d *PeerAuth) Given() int { return len(d.given.known) }
 
 // Forget has a door give and check all words anew.
-func (d *Door) Forget() { d.given.known, d.checked.known = nil, nil }
+func (d *PeerAuth) Forget() { d.given.known, d.checked.known = nil, nil }
 
 // NameOf returns the name in the certificate of an authority.
 func NameOf(a *Authority) string { return a.cert.Subject.CommonName }
 
 // Verify checks the certificate of a bundle as a handshake does, whether or not its node would take that of the door.
-func (d *Door) Verify(of *Bundle) (Subject, error) {
+func (d *PeerAuth) Verify(of *Bundle) (Subject, error) {
 	b, err := d.bundle()
 	if err != nil {
 		return Subject{}, err

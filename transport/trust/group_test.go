@@ -53,7 +53,7 @@ func TestTokenIsForOneNode(t *testing.T) {
 	invitations, token := trust.InvitationsIn(t.TempDir()), a.NewToken()
 	require.NoError(t, invitations.Add(token, trust.Invitation{Modules: orders.Modules, Uses: 2, Until: time.Now().Add(time.Hour)}, time.Now()))
 	server := door(t, trust.Issued(a, admin), false)
-	server.Staff(trust.NewPorter(func() (*trust.Authority, error) { return a, nil }, invitations, slog.New(slog.DiscardHandler)))
+	server.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, invitations, slog.New(slog.DiscardHandler)))
 	for _, name := range []string{orders.Node, "order+1"} {
 		key, err := trust.NewKey()
 		require.NoError(t, err)
@@ -69,14 +69,14 @@ func TestTokenIsForOneNode(t *testing.T) {
 func TestGossipKeysFromAFile(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
-	keyed := func(a *trust.Authority, list ...string) (*trust.Door, *secrets) {
+	keyed := func(a *trust.Authority, list ...string) (*trust.PeerAuth, *secrets) {
 		s := new(secrets)
 		s.set(list...)
 		source, err := trust.WithGossipKeys(trust.Issued(a, order), s.read, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		return door(t, source, false), s
 	}
-	common := func(a, b *trust.Door) bool { return slices.ContainsFunc(a.Keys(), b.Has) }
+	common := func(a, b *trust.PeerAuth) bool { return slices.ContainsFunc(a.Keys(), b.Has) }
 	a := authority(t, "shop")
 	one, its := keyed(a, old)
 	other, _ := keyed(authority(t, "shop"), next)

@@ -17,12 +17,12 @@ import (
 func holder(t *testing.T, a *trust.Authority, i trust.Invitations) string {
 	t.Helper()
 	d := door(t, trust.Issued(a, admin), false)
-	d.Staff(trust.NewPorter(func() (*trust.Authority, error) { return a, nil }, i, slog.New(slog.DiscardHandler)))
+	d.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, i, slog.New(slog.DiscardHandler)))
 	return listen(t, d)
 }
 
 // listen has a door answer until the test ends.
-func listen(t *testing.T, d *trust.Door) string {
+func listen(t *testing.T, d *trust.PeerAuth) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -135,7 +135,7 @@ func TestRefusedNode(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
 	porter := door(t, trust.Issued(a, admin), false)
-	porter.Staff(trust.NewPorter(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
+	porter.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	key, err := trust.NewKey()
 	require.NoError(t, err)
 	for _, c := range []struct{ node, why string }{

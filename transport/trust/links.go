@@ -13,7 +13,7 @@ type faultyLinks interface {
 }
 
 // connect opens the connection below TLS.
-func (d *Door) connect(ctx context.Context, dial DialFunc, network, addr string) (net.Conn, error) {
+func (d *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr string) (net.Conn, error) {
 	if links, ok := d.source.(faultyLinks); ok {
 		return links.Connect(ctx, addr, func() (net.Conn, error) { return dial(ctx, network, addr) })
 	}

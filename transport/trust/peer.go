@@ -21,7 +21,7 @@ type Peer struct {
 	shown []*x509.Certificate
 	chain string
 	own   *Bundle
-	door  *Door
+	door  *PeerAuth
 	// near reports whether the process that has dialled could do without certificates.
 	near func() bool
 }

@@ -44,8 +44,8 @@ type joinReply struct {
 	Bundle string `json:"bundle,omitempty"`
 }
 
-// Porter gives certificates to nodes that come with a token, or with the certificate that they had.
-type Porter struct {
+// CertIssuer gives certificates to nodes that come with a token, or with the certificate that they had.
+type CertIssuer struct {
 	authority   func() (*Authority, error)
 	invitations Invitations
 	log         *slog.Logger
@@ -53,18 +53,18 @@ type Porter struct {
 	admitted    func(Subject)
 }
 
-// NewPorter returns the porter of an authority that may be followed by another.
-func NewPorter(present func() (*Authority, error), i Invitations, log *slog.Logger) *Porter {
-	return &Porter{authority: present, invitations: i, log: log, clock: time.Now, admitted: func(Subject) {}}
+// NewCertIssuer returns the porter of an authority that may be followed by another.
+func NewCertIssuer(present func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer {
+	return &CertIssuer{authority: present, invitations: i, log: log, clock: time.Now, admitted: func(Subject) {}}
 }
 
 // OnAdmit sets a function that is called before a node gets a certificate, by token or as a renewal. Set it before the porter is used.
 // It may be called by several goroutines at once.
-func (p *Porter) OnAdmit(f func(Subject)) { p.admitted = f }
+func (p *CertIssuer) OnAdmit(f func(Subject)) { p.admitted = f }
 
 // joining is the config of a door for those who ask for a certificate: they may have none, and get to see the authority's, which
 // their token names.
-func (d *Door) joining() (*tls.Config, error) {
+func (d *PeerAuth) joining() (*tls.Config, error) {
 	b, err := d.bundle()
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (d *Door) joining() (*tls.Config, error) {
 }
 
 // attend answers one question. Its error says why there is no certificate; whoever let the connection in logs it, and not too often.
-func (d *Door) attend(c *tls.Conn) error {
+func (d *PeerAuth) attend(c *tls.Conn) error {
 	var q joinRequest
 	if err := json.NewDecoder(io.LimitReader(c, maxJoin)).Decode(&q); err != nil {
 		return fmt.Errorf("a node that wants to join: %w", err)
@@ -94,7 +94,7 @@ func (d *Door) attend(c *tls.Conn) error {
 	return errors.Join(refused, json.NewEncoder(c).Encode(reply), c.Close())
 }
 
-func (p *Porter) answer(q *joinRequest, shown []*x509.Certificate, from net.Addr) (joinReply, error) {
+func (p *CertIssuer) answer(q *joinRequest, shown []*x509.Certificate, from net.Addr) (joinReply, error) {
 	given, who, err := p.admit(q, shown, p.clock())
 	if err != nil {
 		return joinReply{Refused: err.Error()}, fmt.Errorf("node %.64q gets no certificate: %w", q.Node, err)
@@ -112,7 +112,7 @@ func (p *Porter) answer(q *joinRequest, shown []*x509.Certificate, from net.Addr
 	return joinReply{Bundle: string(text)}, nil
 }
 
-func (p *Porter) admit(q *joinRequest, shown []*x509.Certificate, now time.Time) (given blocks, who Subject, err error) {
+func (p *CertIssuer) admit(q *joinRequest, shown []*x509.Certificate, now time.Time) (given blocks, who Subject, err error) {
 	csr, err := x509.ParseCertificateRequest(q.Request)
 	if err == nil {
 		err = csr.CheckSignature()
@@ -147,7 +147,7 @@ func (p *Porter) admit(q *joinRequest, shown []*x509.Certificate, now time.Time)
 	return given, who, err
 }
 
-func (p *Porter) invited(a *Authority, q *joinRequest, csr *x509.CertificateRequest, now time.Time) (Subject, error) {
+func (p *CertIssuer) invited(a *Authority, q *joinRequest, csr *x509.CertificateRequest, now time.Time) (Subject, error) {
 	who := Subject{Node: q.Node, Modules: q.Modules}
 	if err := who.check(); err != nil {
 		return who, err
@@ -159,7 +159,7 @@ func (p *Porter) invited(a *Authority, q *joinRequest, csr *x509.CertificateRequ
 }
 
 // former reads whom a certificate was for that may have ended.
-func (p *Porter) former(a *Authority, shown []*x509.Certificate, now time.Time) (Subject, error) {
+func (p *CertIssuer) former(a *Authority, shown []*x509.Certificate, now time.Time) (Subject, error) {
 	if len(shown) == 0 {
 		return Subject{}, errors.New("a node needs a token to join: holon token create")
 	}

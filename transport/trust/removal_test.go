@@ -31,15 +31,15 @@ func follow(t *testing.T, a *trust.Authority, now time.Time, ttl time.Duration, 
 }
 
 // holderOf returns a node that has the key of an authority, and the address at which it gives certificates.
-func holderOf(t *testing.T, a *trust.Authority) (*trust.Door, string) {
+func holderOf(t *testing.T, a *trust.Authority) (*trust.PeerAuth, string) {
 	t.Helper()
 	holder := door(t, trust.Issued(a, admin), false).OwnedBy(errOther)
-	holder.Staff(trust.NewPorter(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
+	holder.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	return holder, listen(t, holder)
 }
 
 // requireOut checks that a node refuses the connections and the gossip of another.
-func requireOut(t *testing.T, by *trust.Door, s trust.Source) {
+func requireOut(t *testing.T, by *trust.PeerAuth, s trust.Source) {
 	t.Helper()
 	out := door(t, s, false).OwnedBy(errOther)
 	require.ErrorContains(t, trust.PeerOf(meet(t, by, out.Dial(dialer())).acceptor).Stranger(), "not of this cluster")
@@ -50,7 +50,7 @@ func requireOut(t *testing.T, by *trust.Door, s trust.Source) {
 }
 
 // requireRenews checks that a node notices the new authority and gets a certificate that the holder takes, and returns it with that.
-func requireRenews(t *testing.T, holder *trust.Door, at string, s trust.Source) *trust.Door {
+func requireRenews(t *testing.T, holder *trust.PeerAuth, at string, s trust.Source) *trust.PeerAuth {
 	t.Helper()
 	node := door(t, s, false).OwnedBy(errOther)
 	require.NoError(t, meet(t, holder, node.Dial(dialer())).dialErr)

@@ -30,7 +30,7 @@ type rotation struct {
 }
 
 // bundle returns the node's present one. All of the door asks here, so that it notices a change.
-func (d *Door) bundle() (*Bundle, error) {
+func (d *PeerAuth) bundle() (*Bundle, error) {
 	r := &d.rotation
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +61,7 @@ func (d *Door) bundle() (*Bundle, error) {
 
 // Retired reports whether a packet is sealed with a key that this node has dropped a moment ago. Open still takes it, for the sake of
 // members that have not heard of that yet.
-func (d *Door) Retired(packet []byte) bool {
+func (d *PeerAuth) Retired(packet []byte) bool {
 	if len(packet) < sealedHead || packet[0] != sealedMark {
 		return false
 	}
@@ -85,7 +85,7 @@ func (r *rotation) isConfirmed(c *x509.Certificate) bool {
 }
 
 // Trusts reports whether the other end of a connection would still be let in.
-func (d *Door) Trusts(c net.Conn) bool {
+func (d *PeerAuth) Trusts(c net.Conn) bool {
 	who := PeerOf(c)
 	if who == nil || len(who.shown) == 0 {
 		return true // it has shown nothing that could end
@@ -109,7 +109,7 @@ func (d *Door) Trusts(c net.Conn) bool {
 // A connection shows the certificates that its peer had when it was opened. So greet is called first, to connect to all members anew.
 // Those that have a good certificate by now keep their old connections, with the calls and streams on them. Any other connection ends
 // before it carries another byte.
-func (d *Door) Recheck(greet func()) {
+func (d *PeerAuth) Recheck(greet func()) {
 	before, err := d.bundle()
 	r := &d.rotation
 	r.mu.Lock()

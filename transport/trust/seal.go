@@ -68,7 +68,7 @@ const handOver = 15 * time.Second
 
 // Key returns the number of the key with which packets to this node are to be sealed, 0 for a node that has none. While a former
 // authority still counts it is the key from that time, which all have.
-func (d *Door) Key() uint32 {
+func (d *PeerAuth) Key() uint32 {
 	if keys := d.Keys(); len(keys) > 0 {
 		return keys[0]
 	}
@@ -76,7 +76,7 @@ func (d *Door) Key() uint32 {
 }
 
 // Keys returns Key, and after it the other keys that this node will go on reading, four at most. A sender uses the first one that it has.
-func (d *Door) Keys() (ids []uint32) {
+func (d *PeerAuth) Keys() (ids []uint32) {
 	soon := time.Now().Add(handOver)
 	for _, s := range slices.Backward(d.seals()) {
 		if counts(s.until, soon) && len(ids) < maxSecrets {
@@ -86,7 +86,7 @@ func (d *Door) Keys() (ids []uint32) {
 	return ids
 }
 
-func (d *Door) seals() []*seal {
+func (d *PeerAuth) seals() []*seal {
 	if _, err := d.bundle(); err != nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (d *Door) seals() []*seal {
 }
 
 // seal returns the one with a number, nil for none that counts.
-func (d *Door) seal(id uint32) *seal {
+func (d *PeerAuth) seal(id uint32) *seal {
 	for _, s := range d.seals() {
 		if s.id == id && counts(s.until, time.Now()) {
 			return s
@@ -106,10 +106,10 @@ func (d *Door) seal(id uint32) *seal {
 }
 
 // Has reports whether this node has the key with that number.
-func (d *Door) Has(key uint32) bool { return d.seal(key) != nil }
+func (d *PeerAuth) Has(key uint32) bool { return d.seal(key) != nil }
 
 // Seal returns a packet for a node that has that key, and false where this node has not got it.
-func (d *Door) Seal(packet []byte, key uint32) ([]byte, bool) {
+func (d *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
 	s := d.seal(key)
 	if s == nil {
 		return nil, false
@@ -118,7 +118,7 @@ func (d *Door) Seal(packet []byte, key uint32) ([]byte, bool) {
 }
 
 // Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
-func (d *Door) Open(packet []byte, from net.Addr) ([]byte, error) {
+func (d *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	if links, ok := d.source.(faultyLinks); ok && links.Drops(from) {
 		return nil, net.ErrClosed
 	}
@@ -146,7 +146,7 @@ func (d *Door) Open(packet []byte, from net.Addr) ([]byte, error) {
 
 // Plain reports whether an address may be spoken to without certificates: on this machine, or where everybody is trusted. A node with a
 // cluster secret makes no exception for its machine.
-func (d *Door) Plain(to string) bool {
+func (d *PeerAuth) Plain(to string) bool {
 	host, _, err := net.SplitHostPort(to)
 	return d.insecure || !d.derived && err == nil && net.ParseIP(host).IsLoopback()
 }

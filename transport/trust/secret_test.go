@@ -51,7 +51,7 @@ func fromSecrets(t *testing.T, who trust.Subject, list ...string) (trust.Source,
 }
 
 // secretDoor takes all processes of this machine for its user's.
-func secretDoor(t *testing.T, who trust.Subject, list ...string) (*trust.Door, *secrets) {
+func secretDoor(t *testing.T, who trust.Subject, list ...string) (*trust.PeerAuth, *secrets) {
 	t.Helper()
 	source, s := fromSecrets(t, who, list...)
 	return door(t, source, false).OwnedBy(nil), s
@@ -147,7 +147,7 @@ func TestCertificateOfAnotherKey(t *testing.T) {
 }
 
 // connect returns both ends of a connection that stays open.
-func connect(t *testing.T, server, client *trust.Door) (accepted, dialled net.Conn) {
+func connect(t *testing.T, server, client *trust.PeerAuth) (accepted, dialled net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func (p *Proof) UnmarshalText(text []byte) error {
 }
 
 // Sign proves that this node says a text.
-func (d *Door) Sign(text []byte) (Proof, error) {
+func (d *PeerAuth) Sign(text []byte) (Proof, error) {
 	b, err := d.bundle()
 	if err != nil {
 		return "", err
@@ -75,7 +75,7 @@ const maxChain = 3
 
 // Chain returns the certificates of the intermediate authorities above this node's, one after the other. A node that knows only the
 // root needs them to verify a proof. They are no part of the proof, as earlier releases could not read it then.
-func (d *Door) Chain() Proof {
+func (d *PeerAuth) Chain() Proof {
 	b, err := d.bundle()
 	if err != nil || b.derived {
 		return ""
@@ -85,10 +85,10 @@ func (d *Door) Chain() Proof {
 }
 
 // Said returns who has said a text. That counts for longer than the certificate does: what is told of a node that is gone stays true.
-func (d *Door) Said(text []byte, p Proof) (Subject, error) { return d.SaidUnder(text, p, "") }
+func (d *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return d.SaidUnder(text, p, "") }
 
 // SaidUnder is Said for a proof that has come with the signer's Chain.
-func (d *Door) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
+func (d *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 	errShort := errors.New("its proof cannot be read")
 	if len(p) < 2 {
 		return Subject{}, errShort

@@ -22,7 +22,7 @@ func TestSuccession(t *testing.T) {
 	present.Store(first)
 	now := func() (*trust.Authority, error) { return present.Load(), nil }
 	holder := door(t, trust.IssuedBy(now, admin), false).OwnedBy(errOther)
-	holder.Staff(trust.NewPorter(now, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
+	holder.SetCertIssuer(trust.NewCertIssuer(now, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	at := listen(t, holder)
 	old := issue(t, first, order, time.Now(), time.Hour)
 	gone := issue(t, first, trust.Subject{Node: "gone", Modules: []string{"order"}}, time.Now(), time.Hour)

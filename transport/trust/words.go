@@ -44,9 +44,9 @@ const (
 
 // Vouch returns what a principal takes along to the other end of the connection, with a call that ends by a deadline, or at any time where
 // that is zero: this node's word where its certificate names the gateway, else the one that it has come with.
-func (p *Peer) Vouch(who contract.Principal, deadline time.Time) contract.Word {
-	if p == nil || p.own == nil || who.Nobody() || !slices.Contains(p.own.Modules, gateway) {
-		return who.Word()
+func (p *Peer) Vouch(who contract.Principal, deadline time.Time) contract.Signature {
+	if p == nil || p.own == nil || who.Anonymous() || !slices.Contains(p.own.Modules, gateway) {
+		return who.Signature()
 	}
 	w := p.door.Vouch(who, deadline)
 	if w.By == p.own.shown {
@@ -57,7 +57,7 @@ func (p *Peer) Vouch(who contract.Principal, deadline time.Time) contract.Word {
 
 // Vouch returns the word of this node, which is a gateway, for somebody. It is empty where the node has lost its certificate: who wants
 // one says so.
-func (d *Door) Vouch(who contract.Principal, deadline time.Time) contract.Word {
+func (d *PeerAuth) Vouch(who contract.Principal, deadline time.Time) contract.Signature {
 	now, lasts := d.now(), shortestWord
 	for lasts < longestWord && (deadline.IsZero() || lasts < deadline.Sub(now)+wordKept) {
 		lasts *= 2
@@ -69,14 +69,14 @@ func (d *Door) Vouch(who contract.Principal, deadline time.Time) contract.Word {
 	}
 	b, err := d.bundle()
 	if err != nil {
-		return contract.Word{}
+		return contract.Signature{}
 	}
 	until := now.Add(min(lasts, longestWord)).Unix()
 	signature, err := b.sign(appendStatement(nil, who, until))
 	if err != nil {
-		return contract.Word{}
+		return contract.Signature{}
 	}
-	given := contract.Word{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.brief, b.shown)}
+	given := contract.Signature{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.brief, b.shown)}
 	d.given.put(key, given, now)
 	return given
 }
@@ -89,9 +89,9 @@ func (s Subject) brief() (Subject, bool) {
 
 // Admit decides whether the process may ask for somebody, and returns who that is with the word to pass on. Where the process is no gateway,
 // proved is how that was proved.
-func (p *Peer) Admit(who contract.Principal, w contract.Word) (_ contract.Principal, proved string, err error) {
+func (p *Peer) Admit(who contract.Principal, w contract.Signature) (_ contract.Principal, proved string, err error) {
 	switch {
-	case p == nil || len(p.shown) == 0 || who.Nobody():
+	case p == nil || len(p.shown) == 0 || who.Anonymous():
 	case slices.Contains(p.Modules, gateway):
 		if w.By == "" {
 			w.By = p.chain
@@ -103,11 +103,11 @@ func (p *Peer) Admit(who contract.Principal, w contract.Word) (_ contract.Princi
 	default:
 		err = errors.New("it shows no word of a gateway (one that has gone back to an earlier release needs a new token)")
 	}
-	return who.WithWord(w), proved, err
+	return who.WithSignature(w), proved, err
 }
 
 // heard holds the word that has come with a principal against what it is said to be for.
-func (d *Door) heard(who contract.Principal, w contract.Word) error {
+func (d *PeerAuth) heard(who contract.Principal, w contract.Signature) error {
 	word := []byte(w.Text)
 	if len(word) < 8 {
 		return errors.New("the gateway's word cannot be read")
@@ -132,7 +132,7 @@ func (d *Door) heard(who contract.Principal, w contract.Word) error {
 }
 
 // beforeWords reports whether the certificate that a principal without a word has come with is that of a gateway which gives none.
-func (d *Door) beforeWords(shown string) bool {
+func (d *PeerAuth) beforeWords(shown string) bool {
 	return shown != "" && d.once([]byte("holon gateway\n"+shown), d.now(), func() error {
 		signer, _, err := d.gatewayOf(shown)
 		if err == nil && signs(signer) {
@@ -143,7 +143,7 @@ func (d *Door) beforeWords(shown string) bool {
 }
 
 // gatewayOf returns the certificate of the gateway that has given a word.
-func (d *Door) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
+func (d *PeerAuth) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
 	certs, err := x509.ParseCertificates([]byte(shown))
 	if err != nil || len(certs) == 0 {
 		return nil, Subject{}, errors.New("the certificate of the gateway that gave its word cannot be read")
@@ -160,14 +160,14 @@ func (d *Door) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
 }
 
 // once asks a question whose answer was yes a moment ago no second time. What it is about begins with the kind of question.
-func (d *Door) once(about []byte, now time.Time, ask func() error) error {
+func (d *PeerAuth) once(about []byte, now time.Time, ask func() error) error {
 	key := sha256.Sum256(about)
 	if _, known := d.checked.get(key, now); known {
 		return nil
 	}
 	err := ask()
 	if err == nil {
-		d.checked.put(key, contract.Word{}, now)
+		d.checked.put(key, contract.Signature{}, now)
 	}
 	return err
 }
@@ -197,15 +197,15 @@ type words struct {
 }
 
 type word struct {
-	contract.Word
+	contract.Signature
 	until time.Time
 }
 
-func (w *words) get(key [sha256.Size]byte, now time.Time) (contract.Word, bool) {
+func (w *words) get(key [sha256.Size]byte, now time.Time) (contract.Signature, bool) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	one, ok := w.known[key]
-	return one.Word, ok && now.Before(one.until)
+	return one.Signature, ok && now.Before(one.until)
 }
 
 func (w *words) forget() {
@@ -214,7 +214,7 @@ func (w *words) forget() {
 	w.known = nil
 }
 
-func (w *words) put(key [sha256.Size]byte, p contract.Word, now time.Time) {
+func (w *words) put(key [sha256.Size]byte, p contract.Signature, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.known) >= maxWords {

@@ -30,7 +30,7 @@ func TestWordOfALargeProgram(t *testing.T) {
 		middle := apart(t, source(order))
 		got, _, err := pass(t, apart(t, source(large)), middle, ada)
 		require.NoError(t, err, name)
-		require.Less(t, len(got.Word().By), 1500, name)
+		require.Less(t, len(got.Signature().By), 1500, name)
 		_, proved, err := pass(t, middle, apart(t, source(users)), got)
 		require.NoError(t, err, name)
 		require.Equal(t, trust.Signed, proved, name)

@@ -21,15 +21,15 @@ var (
 )
 
 // pass has one node call another for somebody, over a connection of their own, and returns for whom the other takes it.
-func pass(t *testing.T, from, to *trust.Door, who contract.Principal) (contract.Principal, string, error) {
+func pass(t *testing.T, from, to *trust.PeerAuth, who contract.Principal) (contract.Principal, string, error) {
 	t.Helper()
 	m := meet(t, to, from.Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
-	return trust.PeerOf(m.acceptor).Admit(who.WithWord(contract.Word{}), trust.PeerOf(m.dialer).Vouch(who, time.Now().Add(10*time.Second)))
+	return trust.PeerOf(m.acceptor).Admit(who.WithSignature(contract.Signature{}), trust.PeerOf(m.dialer).Vouch(who, time.Now().Add(10*time.Second)))
 }
 
 // apart returns the door of a node on a machine of its own.
-func apart(t testing.TB, s trust.Source) *trust.Door { return door(t, s, false).OwnedBy(errOther) }
+func apart(t testing.TB, s trust.Source) *trust.PeerAuth { return door(t, s, false).OwnedBy(errOther) }
 
 // TestWordOfAGateway goes with a principal from node to node, and is good for nothing else.
 func TestWordOfAGateway(t *testing.T) {
@@ -39,7 +39,7 @@ func TestWordOfAGateway(t *testing.T) {
 	got, proved, err := pass(t, gw, middle, ada)
 	require.NoError(t, err)
 	require.Empty(t, proved, "a gateway needs no proof")
-	require.Equal(t, ada, got.WithWord(contract.Word{}))
+	require.Equal(t, ada, got.WithSignature(contract.Signature{}))
 	for range 2 { // the second is remembered
 		again, proved, err := pass(t, middle, last, got)
 		require.NoError(t, err)
@@ -54,32 +54,32 @@ func TestWordOfAGateway(t *testing.T) {
 	own := middle.Vouch(ada, time.Time{})
 	foreign := apart(t, trust.Issued(authority(t, "shop"), front)).Vouch(ada, time.Time{})
 	for name, c := range map[string]struct {
-		change func(p *contract.Principal, w *contract.Word)
+		change func(p *contract.Principal, w *contract.Signature)
 		why    string
 	}{
-		"no word":               {func(p *contract.Principal, w *contract.Word) { *w = contract.Word{} }, "it shows no word of a gateway"},
-		"the certificate alone": {func(p *contract.Principal, w *contract.Word) { w.Text = "" }, "it shows no word of a gateway"},
-		"the word as a certificate": {func(p *contract.Principal, w *contract.Word) {
+		"no word":               {func(p *contract.Principal, w *contract.Signature) { *w = contract.Signature{} }, "it shows no word of a gateway"},
+		"the certificate alone": {func(p *contract.Principal, w *contract.Signature) { w.Text = "" }, "it shows no word of a gateway"},
+		"the word as a certificate": {func(p *contract.Principal, w *contract.Signature) {
 			w.Text, w.By = "", trust.Checked(*p, *w)
 			p.Roles = []string{"admin"}
 		}, "it shows no word of a gateway"},
-		"the word alone":            {func(p *contract.Principal, w *contract.Word) { w.By = "" }, "cannot be read"},
-		"a raised role":             {func(p *contract.Principal, w *contract.Word) { p.Roles = []string{"admin"} }, "gateway gw-1 has not said it"},
-		"another role":              {func(p *contract.Principal, w *contract.Word) { p.Roles = append(slices.Clone(p.Roles), "admin") }, "gateway gw-1 has not said it"},
-		"somebody else":             {func(p *contract.Principal, w *contract.Word) { p.Subject = "bob" }, "gateway gw-1 has not said it"},
-		"no key":                    {func(p *contract.Principal, w *contract.Word) { p.Key = "" }, "gateway gw-1 has not said it"},
-		"a scope as a role":         {func(p *contract.Principal, w *contract.Word) { p.Roles, p.Scopes = p.Scopes, p.Roles }, "gateway gw-1 has not said it"},
-		"a later end":               {func(p *contract.Principal, w *contract.Word) { w.Text = "\x00\x00\x00\x01" + w.Text[4:] }, "gateway gw-1 has not said it"},
-		"half a word":               {func(p *contract.Principal, w *contract.Word) { w.Text = w.Text[:5] }, "the gateway's word cannot be read"},
-		"the word of no gateway":    {func(p *contract.Principal, w *contract.Word) { *w = own }, "that of node order-1, whose certificate does not name the module gateway"},
-		"under another certificate": {func(p *contract.Principal, w *contract.Word) { w.Text = own.Text }, "gateway gw-1 has not said it"},
-		"of another cluster":        {func(p *contract.Principal, w *contract.Word) { *w = foreign }, "not of this cluster"},
+		"the word alone":            {func(p *contract.Principal, w *contract.Signature) { w.By = "" }, "cannot be read"},
+		"a raised role":             {func(p *contract.Principal, w *contract.Signature) { p.Roles = []string{"admin"} }, "gateway gw-1 has not said it"},
+		"another role":              {func(p *contract.Principal, w *contract.Signature) { p.Roles = append(slices.Clone(p.Roles), "admin") }, "gateway gw-1 has not said it"},
+		"somebody else":             {func(p *contract.Principal, w *contract.Signature) { p.Subject = "bob" }, "gateway gw-1 has not said it"},
+		"no key":                    {func(p *contract.Principal, w *contract.Signature) { p.Key = "" }, "gateway gw-1 has not said it"},
+		"a scope as a role":         {func(p *contract.Principal, w *contract.Signature) { p.Roles, p.Scopes = p.Scopes, p.Roles }, "gateway gw-1 has not said it"},
+		"a later end":               {func(p *contract.Principal, w *contract.Signature) { w.Text = "\x00\x00\x00\x01" + w.Text[4:] }, "gateway gw-1 has not said it"},
+		"half a word":               {func(p *contract.Principal, w *contract.Signature) { w.Text = w.Text[:5] }, "the gateway's word cannot be read"},
+		"the word of no gateway":    {func(p *contract.Principal, w *contract.Signature) { *w = own }, "that of node order-1, whose certificate does not name the module gateway"},
+		"under another certificate": {func(p *contract.Principal, w *contract.Signature) { w.Text = own.Text }, "gateway gw-1 has not said it"},
+		"of another cluster":        {func(p *contract.Principal, w *contract.Signature) { *w = foreign }, "not of this cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			who, w := got, got.Word()
+			who, w := got, got.Signature()
 			c.change(&who, &w)
-			_, _, err := pass(t, middle, last, who.WithWord(w))
+			_, _, err := pass(t, middle, last, who.WithSignature(w))
 			require.ErrorContains(t, err, c.why)
 		})
 	}
@@ -101,8 +101,8 @@ func TestWordsEnd(t *testing.T) {
 		if c.call > 0 {
 			deadline = now.Add(c.call)
 		}
-		who := ada.WithWord(gw.Vouch(ada, deadline))
-		later := func(by time.Duration) *trust.Door {
+		who := ada.WithSignature(gw.Vouch(ada, deadline))
+		later := func(by time.Duration) *trust.PeerAuth {
 			return apart(t, trust.Issued(a, users)).At(func() time.Time { return now.Add(by) })
 		}
 		for _, fine := range []time.Duration{-time.Hour, 0, c.good} {
@@ -139,7 +139,7 @@ func TestWordsAreGivenAgain(t *testing.T) {
 func TestNodesBeforeWords(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	former := func(s trust.Subject) *trust.Door {
+	former := func(s trust.Subject) *trust.PeerAuth {
 		b, err := trust.IssueFormer(a, s)
 		require.NoError(t, err)
 		return apart(t, fixed{b})
@@ -151,7 +151,7 @@ func TestNodesBeforeWords(t *testing.T) {
 
 	m := meet(t, middle, former(front).Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
-	who, _, err := trust.PeerOf(m.acceptor).Admit(ada, contract.Word{}) // as old gateways send it
+	who, _, err := trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{}) // as old gateways send it
 	require.NoError(t, err)
 	for range 2 {
 		_, proved, err = pass(t, middle, last, who)
@@ -160,7 +160,7 @@ func TestNodesBeforeWords(t *testing.T) {
 	}
 	m = meet(t, middle, former(users).Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
-	who, _, err = trust.PeerOf(m.acceptor).Admit(ada, contract.Word{})
+	who, _, err = trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{})
 	require.NoError(t, err)
 	_, _, err = pass(t, middle, last, who)
 	require.ErrorContains(t, err, "it shows no word of a gateway", "an old node that is no gateway")
@@ -246,7 +246,7 @@ func FuzzWord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, subject, role, text, by string) {
 		who := ada
 		who.Subject, who.Roles = subject, []string{role}
-		_, _, err := peer.Admit(who, contract.Word{Text: text, By: by})
+		_, _, err := peer.Admit(who, contract.Signature{Text: text, By: by})
 		said := subject == "ada" && role == "clerk"
 		require.True(t, said || err != nil, "%q is believed as %q", subject, role)
 		if said && text == good.Text && by == good.By {

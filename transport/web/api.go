@@ -50,7 +50,7 @@ type Params struct {
 	// Guard may be nil.
 	Guard Guard
 	// Doorman may be nil.
-	Doorman Doorman
+	Doorman Admission
 	// Client tells the address of who sent a request; nil for nobody who can.
 	Client func(*http.Request) netip.Addr
 	// Front answers browsers that open / while nothing else takes it; nil leaves them the 404 that everyone else gets.
@@ -79,7 +79,7 @@ type API struct {
 	recorder     *Recorder
 	tracer       trace.Tracer
 	guard        Guard
-	doorman      Doorman
+	doorman      Admission
 	front        http.Handler
 	overloaded   rate.Sometimes
 	denials      *rate.Limiter

@@ -144,7 +144,7 @@ func (c *cookies) foreign(r *http.Request, pages *CORS) bool {
 
 // takeCookies moves the token of a request's cookie into its Authorization header, where everything behind looks for it. It returns a
 // problem for a request that another site has forged. The passage is nil for the routes of modules.
-func (d *dialect) takeCookies(w *answer, r *http.Request, p *Passage) (*http.Request, *Problem) {
+func (d *dialect) takeCookies(w *answer, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
 	c := d.cookies
 	access, refresh := c.take(r.Header)
 	if p != nil && !p.Token && !p.Module {

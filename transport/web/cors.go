@@ -37,7 +37,7 @@ func Preflight(r *http.Request) bool {
 
 // find returns the passage that takes a request, nil where none does or where a module's route does. Before a page of another origin
 // sends something, its browser asks by OPTIONS: that is for the route of what is to be sent.
-func (a *API) find(r *http.Request) *Passage {
+func (a *API) find(r *http.Request) *ProxyRoute {
 	if a.outside == nil || !strings.HasPrefix(r.URL.Path, "/") {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (a *API) has(r *http.Request) bool {
 }
 
 // meet notes what the page may do that asks, if one does: on a passage, or on the routes of modules for nil.
-func (a *API) meet(w *answer, r *http.Request, p *Passage) {
+func (a *API) meet(w *answer, r *http.Request, p *ProxyRoute) {
 	w.origin, w.pages = r.Header.Get("Origin"), a.pages.Load()
 	if p != nil {
 		w.pages = p.CORS

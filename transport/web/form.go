@@ -109,7 +109,7 @@ func (a *API) formError(err error, body io.Reader, limit int64) error {
 	case errors.Is(err, multipart.ErrMessageTooLarge):
 		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", size(maxFormText))
 	case errors.Is(err, syscall.ENOSPC):
-		return status.New(status.StorageFull, "", "the gateway has no disk space for the upload").Because(err)
+		return status.New(status.StorageFull, "", "the gateway has no disk space for the upload").WithCause(err)
 	case onDisk:
 		return status.Wrap(fmt.Errorf("store an upload: %w; set TMPDIR to a writable directory", err))
 	}

@@ -141,7 +141,7 @@ func noGRPCRoute(r *http.Request) *Problem {
 }
 
 // wrongProtocol refuses a gRPC call to a passage that is not for gRPC, and any other request to one that is. It returns nil for the rest.
-func (p *Passage) wrongProtocol(r *http.Request) *Problem {
+func (p *ProxyRoute) wrongProtocol(r *http.Request) *Problem {
 	refusal := func(httpStatus int, code, detail, hint string) *Problem {
 		problem := newProblem(r.Context(), httpStatus, "route "+p.Name+" "+detail)
 		problem.Code, problem.Hint = code, hint

@@ -18,9 +18,9 @@ import (
 )
 
 // outside finds passages by their paths.
-type outside map[string]*web.Passage
+type outside map[string]*web.ProxyRoute
 
-func (o outside) Find(r *http.Request) *web.Passage { return o[r.URL.Path] }
+func (o outside) Find(r *http.Request) *web.ProxyRoute { return o[r.URL.Path] }
 
 // two is an API that is served by HTTP/2 in a bubble.
 type two struct {

@@ -10,9 +10,9 @@ import (
 	"holon/transport/status"
 )
 
-// Doorman knows what this node can do. A request that it has no room for waits before its token is checked and its body
+// Admission knows what this node can do. A request that it has no room for waits before its token is checked and its body
 // is read.
-type Doorman interface {
+type Admission interface {
 	// Busy reports whether a request has to Come. It is asked once about each.
 	Busy() bool
 	// Come waits until a request may begin, and reports whether it may; if so, it ends with Leave, unless at is 0. When leaving is

@@ -105,8 +105,8 @@ func TestVitalRoutesOutside(t *testing.T) {
 // vital is a way out whose payments are critical.
 type vital struct{}
 
-func (vital) Find(r *http.Request) *web.Passage {
-	return &web.Passage{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+func (vital) Find(r *http.Request) *web.ProxyRoute {
+	return &web.ProxyRoute{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	})}
 }

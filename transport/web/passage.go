@@ -15,11 +15,11 @@ import (
 type Outside interface {
 	// Find returns the passage that takes a request, nil where none does or where a module's route does. It is asked for
 	// every request, before the modules' routes are.
-	Find(r *http.Request) *Passage
+	Find(r *http.Request) *ProxyRoute
 }
 
-// Passage is a route to somewhere outside. It is made once and kept while there is such a route.
-type Passage struct {
+// ProxyRoute is a route to somewhere outside. It is made once and kept while there is such a route.
+type ProxyRoute struct {
 	// Name is the route's in metrics, traces and records.
 	Name string
 	// Timeout is how long the service may be silent, and MaxBody what a request's body may have in bytes. Handler sees to both.
@@ -70,7 +70,7 @@ func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
 }
 
 // Forget ends the series of a passage that is no more.
-func (a *API) Forget(p *Passage) {
+func (a *API) Forget(p *ProxyRoute) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for method := range p.methods {
@@ -80,7 +80,7 @@ func (a *API) Forget(p *Passage) {
 }
 
 // pass serves a request to somewhere outside.
-func (a *API) pass(w *answer, r *http.Request, p *Passage) {
+func (a *API) pass(w *answer, r *http.Request, p *ProxyRoute) {
 	w.visit.routed(Route{Method: methodName(r.Method), Path: p.Name})
 	m := p.bound(a.metrics, methodAttribute(r.Method))
 	m.begin()
@@ -119,7 +119,7 @@ func (a *API) pass(w *answer, r *http.Request, p *Passage) {
 }
 
 // bound returns the series of one method.
-func (p *Passage) bound(m *metrics, method string) *routeMetrics {
+func (p *ProxyRoute) bound(m *metrics, method string) *routeMetrics {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if b := p.methods[method]; b != nil {

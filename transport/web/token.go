@@ -75,7 +75,7 @@ func (d *dialect) token(header []string) (string, error) {
 		if d.signIn {
 			hint = "get one from " + signInRoute + " and " + hint
 		}
-		return "", status.New(status.Unauthenticated, "", "this route needs a %s", d.noun()).With(status.DetailHint, hint+d.example()).Because(ErrNoToken)
+		return "", status.New(status.Unauthenticated, "", "this route needs a %s", d.noun()).With(status.DetailHint, hint+d.example()).WithCause(ErrNoToken)
 	}
 	_, token, _ := strings.Cut(header[0], " ")
 	named := d.names(header[0])
@@ -86,7 +86,7 @@ func (d *dialect) token(header []string) (string, error) {
 	if named || token == "" { // who comes with another scheme has not tried
 		return "", err.With(status.DetailTokenFault, faultRequest)
 	}
-	return "", err.Because(ErrNoToken)
+	return "", err.WithCause(ErrNoToken)
 }
 
 // names reports whether an Authorization header has one of the schemes.

@@ -16,7 +16,7 @@ import (
 func tokenFaults(t *testing.T) (*edge, *web.Recorder) {
 	recorder := web.NewRecorder(0)
 	refusals := map[string]*status.Error{
-		"bad":     status.New(status.Unauthenticated, "invalid_token", `the token is "bent" \ ü`).Because(errors.New("issuer shop")),
+		"bad":     status.New(status.Unauthenticated, "invalid_token", `the token is "bent" \ ü`).WithCause(errors.New("issuer shop")),
 		"expired": status.New(status.Unauthenticated, "token_expired", "the token has expired"),
 		"away":    status.New(status.Unavailable, "", "nobody can tell"),
 	}

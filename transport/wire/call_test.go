@@ -73,7 +73,7 @@ func TestErrorsTravelReduced(t *testing.T) {
 		reply.WriteString("half a reply")
 		switch r.Method {
 		case "user.register":
-			return fmt.Errorf("register: %w", answer.Because(errors.New("unique index")))
+			return fmt.Errorf("register: %w", answer.WithCause(errors.New("unique index")))
 		case "user.panic":
 			panic("boom")
 		default:

@@ -43,7 +43,7 @@ func (e *NotSentError) Unwrap() error { return e.Err }
 // As lets status.From see an Unavailable, which promises that trying again is safe.
 func (e *NotSentError) As(target any) bool {
 	return asStatus(target, status.New(status.Unavailable, "peer_unavailable", "the node that should answer could not take the call").
-		With(status.DetailRetryAfter, "1").Because(e.Err))
+		With(status.DetailRetryAfter, "1").WithCause(e.Err))
 }
 
 // LostError says that the connection ended between a call and its answer: the call may have run.
@@ -61,7 +61,7 @@ func (e *LostError) Unwrap() error { return e.Err }
 // As lets status.From see an Unavailable whose reason tells it from one that was never sent.
 func (e *LostError) As(target any) bool {
 	return asStatus(target, status.New(status.Unavailable, "reply_lost",
-		"the connection was lost before the answer; the work may or may not have been done").Because(e.Err))
+		"the connection was lost before the answer; the work may or may not have been done").WithCause(e.Err))
 }
 
 func asStatus(target any, e *status.Error) bool {

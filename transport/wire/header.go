@@ -17,7 +17,7 @@ type Request struct {
 	Caller    string
 	Principal contract.Principal
 	// Word is what shows the receiver that a gateway has said so.
-	Word       contract.Word
+	Word       contract.Signature
 	Trace      trace.SpanContext
 	Idempotent bool
 	Body       []byte

@@ -109,7 +109,7 @@ func DeliveryOf(e events.Entry) DeliveryStatus {
 }
 
 // BacklogOf asks the office how much of what waits where.
-func BacklogOf(ctx context.Context, office *events.Office) ([]BacklogStatus, error) {
+func BacklogOf(ctx context.Context, office *events.Admin) ([]BacklogStatus, error) {
 	backlog, err := office.Backlog(ctx)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ type BrokerReporter struct {
 	Node      string
 	Placement modules.Placement
 	Host      interface {
-		Events() *events.Office
+		Events() *events.Admin
 		Inlets() []modules.InletState
 		Placed() []string
 	}
@@ -22,11 +22,11 @@ type BrokerReporter struct {
 // Report returns them with their present state. It reads no disk, because the map calls it every second.
 func (r *BrokerReporter) Report() admin.Brokers {
 	b := admin.BrokersOf(r.Placement, r.Host.Placed())
-	lines, inlets := r.Host.Events().Lines(), r.Host.Inlets()
+	lines, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
 	for i := range b.Outlets {
 		o := &b.Outlets[i]
 		o.Node = r.Node
-		if at := slices.IndexFunc(lines, func(l events.LineState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
+		if at := slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
 			l := lines[at]
 			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Until, l.Dropped, l.DroppedSince
 		}

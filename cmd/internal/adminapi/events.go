@@ -16,7 +16,7 @@ type EventHandler struct {
 	Node    string
 	Modules []modules.Module
 	// Office is asked for each request, because it changes when a module restarts.
-	Office  func() *events.Office
+	Office  func() *events.Admin
 	Brokers func() admin.Brokers
 	Cluster *cluster.Cluster
 	Fellows admin.Fellows

@@ -21,19 +21,19 @@ import (
 type ModuleReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
-		Events() *events.Office
+		Events() *events.Admin
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
 	Brokers func() admin.Brokers
-	Board   *modules.Board
+	Board   *modules.StatusTable
 	Log     *slog.Logger
 }
 
 // Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
 func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
 	office := r.Host.Events()
-	lines, disks := office.Lines(), office.Disks()
+	lines, disks := office.RelayStates(), office.Disks()
 	out.Events, out.EventsFault = r.waiting(ctx, faults)
 	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
@@ -56,7 +56,7 @@ func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faul
 }
 
 // whyUnwell says what is wrong with a module.
-func whyUnwell(module string, faults map[string]error, lines []events.LineState, disks []events.DiskState, s *admin.NodeStatus) []string {
+func whyUnwell(module string, faults map[string]error, lines []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
 	var why []string
 	if err := faults[module]; err != nil {
 		why = append(why, err.Error())

@@ -87,7 +87,7 @@ func (l *till) module() modules.Module {
 						return none, err
 					}),
 					rpc.Handle(sell, func(ctx context.Context, s sale) (struct{}, error) {
-						return struct{}{}, storage.Transact(ctx, storage.SQL(db), func(ctx context.Context) error { return outbox.Announce(ctx, sold.Fact(s)) })
+						return struct{}{}, storage.Transact(ctx, storage.SQL(db), func(ctx context.Context) error { return outbox.Publish(ctx, sold.Fact(s)) })
 					}),
 				}
 			})),
@@ -114,7 +114,7 @@ func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 		_, err = c.look(ctx, struct{}{})
 		require.NoError(t, err)
 		require.Equal(t, 2, journal.End().Count(), "the meter sees the call and the one inside it, each once")
-		n.Settled(t)
+		n.AwaitEvents(t)
 	})
 	return l.ran
 }

@@ -70,8 +70,8 @@ func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 
 // giveToOwner gives the owner of a data dir what root has written beside the authority. A node that runs as that user could not read it.
 func giveToOwner(dir string) error {
-	heir, err := storage.HeirOf(dir)
-	if err != nil || heir == (storage.Heir{}) {
+	heir, err := storage.FileOwnerOf(dir)
+	if err != nil || heir == (storage.FileOwner{}) {
 		return err
 	}
 	root, err := os.OpenRoot(dir) // no link leads out of it

@@ -108,7 +108,7 @@ func noting(name string, n int) modules.Module {
 				return []schedule.Schedule{{Name: name + ".note", Cron: "@every 876000h", Run: func(ctx context.Context) error {
 					return q.Write(ctx, func(ctx context.Context, _ storage.DBTX) (err error) {
 						for i := 0; i < n && err == nil; i++ {
-							err = outbox.Announce(ctx, noted.Fact(note{uuid.NewString()}))
+							err = outbox.Publish(ctx, noted.Fact(note{uuid.NewString()}))
 						}
 						return err
 					})

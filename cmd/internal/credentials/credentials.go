@@ -28,7 +28,7 @@ const BundleFile = "bundle.pem"
 type Credentials struct {
 	source trust.Source
 	// porter is there where the cluster's authority is.
-	porter *trust.Porter
+	porter *trust.CertIssuer
 	// own is the file of a certificate that this node has renewed by itself, empty for others.
 	own string
 	// Secret says that they come from cluster_secret.
@@ -38,7 +38,7 @@ type Credentials struct {
 }
 
 // Door is what others come in by. links is nil, except in a node of holon chaos.
-func (c Credentials) Door(insecure bool, links program.Links) (*trust.Door, error) {
+func (c Credentials) Door(insecure bool, links program.Links) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
 		source = struct { // the door finds the methods of both
@@ -46,9 +46,9 @@ func (c Credentials) Door(insecure bool, links program.Links) (*trust.Door, erro
 			program.Links
 		}{source, links}
 	}
-	d, err := trust.NewDoor(source, insecure)
+	d, err := trust.NewPeerAuth(source, insecure)
 	if err == nil && c.porter != nil {
-		d.Staff(c.porter)
+		d.SetCertIssuer(c.porter)
 	}
 	return d, err
 }
@@ -121,7 +121,7 @@ func (l *Loader) Load(ctx context.Context, f *folder.Folder) (Credentials, error
 func (l *Loader) signer(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
 	present := presentAuthority(dir, a, l.Log)
-	porter := trust.NewPorter(present, InvitationsOf(dir), l.Log)
+	porter := trust.NewCertIssuer(present, InvitationsOf(dir), l.Log)
 	porter.OnAdmit(func(who trust.Subject) {
 		if err := RecordIssued(dir, Issued{Node: who.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)

@@ -65,7 +65,7 @@ func WriteSynced(path string, content []byte) error {
 
 // ReplaceForOwner replaces a file in one step, durably. A file that root writes belongs to the owner of its folder.
 func ReplaceForOwner(path string, content []byte) error {
-	heir, err := storage.HeirOf(filepath.Dir(path))
+	heir, err := storage.FileOwnerOf(filepath.Dir(path))
 	if err == nil {
 		err = formats.Replace(path, content)
 	}

@@ -21,7 +21,7 @@ import (
 type Local struct {
 	Config    *settings.Settings
 	Host      *modules.Host
-	Board     *modules.Board
+	Board     *modules.StatusTable
 	Cluster   *cluster.Cluster
 	Readiness *readiness.State
 	Runs      *runs.Control

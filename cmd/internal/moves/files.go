@@ -98,7 +98,7 @@ func (d dataDir) mkdir(path string) error {
 	if exists(path) {
 		return nil
 	}
-	heir, err := storage.HeirOf(d.path)
+	heir, err := storage.FileOwnerOf(d.path)
 	if err == nil {
 		err = storage.MkdirAllSynced(path)
 	}
@@ -110,7 +110,7 @@ func (d dataDir) mkdir(path string) error {
 
 // create makes an empty file in the place of any other. It follows no link.
 func (d dataDir) create(path string) (*os.File, error) {
-	heir, err := storage.HeirOf(d.path)
+	heir, err := storage.FileOwnerOf(d.path)
 	if err == nil {
 		err = d.remove(path)
 	}

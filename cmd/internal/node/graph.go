@@ -31,7 +31,7 @@ type graph struct {
 	Gatherer prometheus.Gatherer
 	Metrics  prometheus.Registerer
 	Host     *modules.Host
-	Board    *modules.Board
+	Board    *modules.StatusTable
 	Network  *network
 	Calls    *rpc.Dispatcher
 	Guards   *balance.Guards
@@ -39,7 +39,7 @@ type graph struct {
 	Operator *operator
 	// Cluster and Door are for modules that move here, which get only values that the node has taken.
 	Cluster *cluster.Cluster
-	Door    *trust.Door
+	Door    *trust.PeerAuth
 	// API and Limits exist where the gateway runs.
 	API    *web.API   `optional:"true"`
 	Limits web.Limits `optional:"true"`

@@ -32,7 +32,7 @@ type membership struct {
 	renewer  *credentials.Renewer
 	host     interface {
 		Withdraw(module string)
-		Events() *events.Office
+		Events() *events.Admin
 	}
 	calls *rpc.Dispatcher
 	// fail stops the node.

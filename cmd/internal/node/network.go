@@ -33,7 +33,7 @@ type network struct {
 	mesh    *mesh.Node
 	remote  *rpc.Remote
 	// door proves who is at the other end of connections between nodes.
-	door *trust.Door
+	door *trust.PeerAuth
 
 	node modules.Node
 	// gatewayConns is how many connections of gateways it takes: 0 unless a module of the program is a handler, which may move here.
@@ -44,7 +44,7 @@ type network struct {
 func networked() fx.Option {
 	return fx.Provide(newNetwork, newGuards,
 		func(w *network) *rpc.Remote { return w.remote }, func(w *network) *cluster.Cluster { return w.cluster },
-		func(w *network) *trust.Door { return w.door }, func(w *network) *mesh.Node { return w.mesh })
+		func(w *network) *trust.PeerAuth { return w.door }, func(w *network) *mesh.Node { return w.mesh })
 }
 
 // newGuards returns the canary guards of the node, for its calls and for its gateway.

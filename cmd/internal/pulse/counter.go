@@ -18,7 +18,7 @@ type Counter struct {
 	Node    modules.Node
 	Uptime  func() time.Duration
 	Calls   *rpc.Dispatcher
-	Events  func() *events.Office
+	Events  func() *events.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
 	// Moves returns the moves that have not ended. It may be nil.

@@ -73,7 +73,7 @@ func TestKafkaBlamesOnlyTheBadRecord(t *testing.T) {
 			switch i {
 			case 2, 4:
 				require.ErrorContains(t, err, "too large for Kafka")
-				require.Equal(t, events.Hopeless(errors.New(err.Error())), err)
+				require.Equal(t, events.Permanent(errors.New(err.Error())), err)
 			case 7:
 				require.ErrorContains(t, err, "INVALID_RECORD")
 				require.Equal(t, events.Refused(errors.New(err.Error())), err)

@@ -175,7 +175,7 @@ func (r *recorder) announce(_ http.ResponseWriter, req *http.Request) error {
 			return err
 		}
 		for _, c := range a.Changes {
-			if err := r.outbox.Announce(ctx, tillTopic(a.Topic).Fact(c)); err != nil {
+			if err := r.outbox.Publish(ctx, tillTopic(a.Topic).Fact(c)); err != nil {
 				return err
 			}
 		}

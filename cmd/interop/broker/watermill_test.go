@@ -66,7 +66,7 @@ func TestWatermillReplacesAPublisherThatFails(t *testing.T) {
 			case "e1":
 				return errors.New("no room")
 			case "e2":
-				return events.Hopeless(errors.New("bad"))
+				return events.Permanent(errors.New("bad"))
 			case "e3":
 				panic("bug")
 			}

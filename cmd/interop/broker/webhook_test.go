@@ -105,7 +105,7 @@ func webhookVerdict(err error) string {
 		return "waits"
 	case *refusal == *events.Refused(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "refused"
-	case *refusal == *events.Hopeless(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
+	case *refusal == *events.Permanent(err).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "parked"
 	case *refusal == *events.Throttled(err, 1).(*events.RefusedError), *refusal == *events.Throttled(err, 10).(*events.RefusedError): //nolint:errorlint // it is not wrapped
 		return "slows down"

@@ -102,13 +102,13 @@ func onBoth(t *testing.T, test func(*testing.T, *library)) {
 
 // announce returns a function that announces an author.
 func (l *library) announce(name string) func(context.Context) error {
-	return func(ctx context.Context) error { return l.outbox.Announce(ctx, hasJoined.Fact(name)) }
+	return func(ctx context.Context) error { return l.outbox.Publish(ctx, hasJoined.Fact(name)) }
 }
 
 // requireJoined requires that exactly these authors were stored, announced and greeted.
 func (l *library) requireJoined(t *testing.T, names ...string) {
 	t.Helper()
-	l.node.Settled(t)
+	l.node.AwaitEvents(t)
 	var stored, greeted []string
 	require.NoError(t, l.sqlx.SelectContext(t.Context(), &stored, `SELECT name FROM authors ORDER BY name`))
 	require.NoError(t, l.sqlx.SelectContext(t.Context(), &greeted, `SELECT name FROM authors WHERE greeted ORDER BY name`))

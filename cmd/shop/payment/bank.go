@@ -63,7 +63,7 @@ func (b bank) ask(ctx context.Context, what, id string, body any) (code int, err
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := b.client.Do(r)
 	if err != nil { // Unavailable has all payments wait, and none is given up meanwhile
-		return 0, status.New(status.Unavailable, "", "the bank does not answer").Because(err)
+		return 0, status.New(status.Unavailable, "", "the bank does not answer").WithCause(err)
 	}
 	return resp.StatusCode, resp.Body.Close()
 }

@@ -58,7 +58,7 @@ func (p *payments) refund(ctx context.Context, o order.Order) error {
 
 // setLimit has an order that was placed looked at again later.
 func (p *payments) setLimit(ctx context.Context, o order.Order) error {
-	return p.outbox.Later(ctx, time.Now().Add(p.limit), overdue.Fact(o))
+	return p.outbox.PublishAt(ctx, time.Now().Add(p.limit), overdue.Fact(o))
 }
 
 // endWait cancels an order that has not been paid in time, for example because the bank does not answer.

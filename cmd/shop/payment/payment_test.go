@@ -70,7 +70,7 @@ func TestPaid(t *testing.T) {
 	b := &bank.Bank{Most: 1000}
 	shop(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
 		cheap, dear := place(t, n, token, 999), place(t, n, token, 1001)
-		n.Settled(t)
+		n.AwaitEvents(t)
 		require.Equal(t, "confirmed", stateOf(t, n, token, cheap))
 		require.Equal(t, bank.Payment{Amount: 999, Reserved: true, Captured: true, Charges: 1}, b.Payments()[cheap])
 		require.Equal(t, "cancelled", stateOf(t, n, token, dear))
@@ -97,7 +97,7 @@ func TestConfirmedByHand(t *testing.T) {
 		_, err := modulestest.Client[order.Service](n, "order", contract.Gateway).Confirm(modulestest.As(t, "root", contract.RoleAdmin), order.ChangeRequest{ID: id})
 		close(confirmed(id))
 		require.NoError(t, err)
-		n.Settled(t)
+		n.AwaitEvents(t)
 		require.Equal(t, bank.Payment{Amount: 100, Reserved: true, Captured: true, Charges: 1}, b.Payments()[id])
 	})
 }
@@ -121,7 +121,7 @@ func TestMoodyBank(t *testing.T) {
 				n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/orders/" + id + "/cancel", Token: token})
 			}
 		}
-		n.Settled(t)
+		n.AwaitEvents(t)
 		for _, id := range placed {
 			p := b.Payments()[id]
 			switch state := stateOf(t, n, token, id); state {

@@ -32,7 +32,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 		if e := newEntry(s.bus, event, i); e.size() < maxSize {
 			entries = append(entries, e)
 		} else {
-			errs[i] = events.Hopeless(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxSize))
+			errs[i] = events.Permanent(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxSize))
 		}
 	}
 	calls := pack(entries)

@@ -108,7 +108,7 @@ func (s *sender) sendAlone(ctx context.Context, e broker.Event) error {
 	case err != nil:
 		return err
 	case tooLarge(errs[0]):
-		return events.Hopeless(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: raise the topic's max.message.bytes "+
+		return events.Permanent(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: raise the topic's max.message.bytes "+
 			"and the outlet's max_bytes (%s): %w", len(e.Data), s.settings.MaxBytes, errs[0]))
 	case invalid(errs[0]):
 		return events.Refused(fmt.Errorf("the broker refused the record: %w", errs[0]))

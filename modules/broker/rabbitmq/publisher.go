@@ -91,10 +91,10 @@ func (p *publisher) publish(batch []broker.Event) []error {
 // check refuses a message that AMQP cannot carry. Sending it would end the connection.
 func (p *publisher) check(key string, m amqp.Publishing) error {
 	if len(key) > maxName {
-		return events.Hopeless(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxName))
+		return events.Permanent(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxName))
 	}
 	if size := headerSize(m); size > p.frameSize {
-		return events.Hopeless(fmt.Errorf("the headers have %d bytes, and a frame holds %d: set mode to structured, then retry the event", size, p.frameSize))
+		return events.Permanent(fmt.Errorf("the headers have %d bytes, and a frame holds %d: set mode to structured, then retry the event", size, p.frameSize))
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (p *publisher) interrupted(size int) error {
 		return advise(reason, p.target.Create)
 	}
 	if limit, _ := strconv.Atoi(match[1]); size > limit {
-		return events.Hopeless(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", size, limit))
+		return events.Permanent(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", size, limit))
 	}
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }

@@ -65,7 +65,7 @@ func failure(host string, response *http.Response, excerpt string) (general bool
 
 	switch {
 	case code == http.StatusRequestEntityTooLarge:
-		return false, events.Hopeless(err)
+		return false, events.Permanent(err)
 	case !waits:
 		return false, events.Refused(err)
 	case pause > 0:

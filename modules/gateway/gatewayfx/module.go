@@ -163,7 +163,7 @@ type edgeParams struct {
 	Registry registry.Service     `optional:"true"`
 	Cluster  *cluster.Cluster     `optional:"true"`
 	Mesh     *mesh.Node           `optional:"true"`
-	Trust    *trust.Door          `optional:"true"`
+	Trust    *trust.PeerAuth      `optional:"true"`
 	Guards   *balance.Guards      `optional:"true"`
 }
 

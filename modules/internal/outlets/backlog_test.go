@@ -63,7 +63,7 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 	testenv.SkipIfShort(t)
 	onBoth(t, func(t *testing.T, s *site) {
 		const total, limit = 700, 100 // more than one piece is dropped
-		s.broker.failsFor(map[string]error{"parked": events.Hopeless(errors.New("no"))})
+		s.broker.failsFor(map[string]error{"parked": events.Permanent(errors.New("no"))})
 		n := s.start(t)
 		n.sell("parked", 1, 1)
 		n.settled(far)

@@ -129,7 +129,7 @@ func (s *site) start(t testing.TB, changes ...func(*modules.Placement)) *node {
 func (n *node) announce(facts ...contract.Fact) error {
 	return n.sql.Write(n.t.Context(), func(ctx context.Context, _ storage.DBTX) error {
 		for _, f := range facts {
-			if err := n.outbox.Announce(ctx, f); err != nil {
+			if err := n.outbox.Publish(ctx, f); err != nil {
 				return err
 			}
 		}
@@ -169,9 +169,9 @@ func span(first, last int64) (all []int64) {
 	return all
 }
 
-func (n *node) line() events.LineState {
-	lines := n.Events().Lines()
-	return lines[slices.IndexFunc(lines, func(l events.LineState) bool { return l.Subscriber == far })]
+func (n *node) line() events.RelayState {
+	lines := n.Events().RelayStates()
+	return lines[slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Subscriber == far })]
 }
 
 func (n *node) backlog(subscriber string) events.Backlog {

@@ -66,7 +66,7 @@ func (r *Receiver) Register() error { return r.of.hub.Dispatcher.HandleRaw(r.of.
 func (r *Receiver) receive(_ context.Context, q *wire.Request, _ *bytes.Buffer) error {
 	list, missed, err := decodeBatch(q.Body)
 	if err != nil {
-		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.of.Name).Because(err)
+		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.of.Name).WithCause(err)
 	}
 	allowed := q.Peer.Speaks(q.Caller)
 	for _, e := range list {

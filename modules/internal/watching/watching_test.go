@@ -86,7 +86,7 @@ func (c *cluster) node(name, module string) *node {
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	n := &node{metrics: prometheus.NewRegistry(), instance: balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String(), heard: make(chan int)}
-	door, err := trust.NewDoor(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
+	door, err := trust.NewPeerAuth(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
 	require.NoError(t, err)
 	m, err := mesh.New(mesh.Params{
 		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}}, Trust: door, Log: log, Metrics: n.metrics,

@@ -31,7 +31,7 @@ func Module() modules.Module {
 			modules.Storage(store.Migrations),
 			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
-			modules.Presents(api.Present),
+			modules.ProvideState(api.Present),
 			modules.Run(newForgetter),
 			fx.Provide(fx.Private,
 				store.New,

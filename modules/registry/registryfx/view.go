@@ -19,7 +19,7 @@ import (
 // view is what this node knows: itself, from its own board, and the others as the cluster tells of them.
 type view struct {
 	node    modules.Node
-	board   *modules.Board
+	board   *modules.StatusTable
 	cluster *cluster.Cluster
 	needs   map[string][]string
 	// met is when the start first saw that others are there. Only the start asks.
@@ -30,7 +30,7 @@ type viewParams struct {
 	fx.In
 
 	Node      modules.Node
-	Board     *modules.Board
+	Board     *modules.StatusTable
 	Placement modules.Placement
 	// Cluster is absent where a node is by itself.
 	Cluster *cluster.Cluster `optional:"true"`

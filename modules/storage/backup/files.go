@@ -15,7 +15,7 @@ import (
 const digestSize = sha256.Size
 
 // writeFile makes a file that only its owner reads, on disk when it returns; the entry in its folder is not yet.
-func writeFile(path string, content []byte, heir storage.Heir) error {
+func writeFile(path string, content []byte, heir storage.FileOwner) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (p patient) Read(b []byte) (int, error) {
 
 // copyFile copies a store's file to a new one, on disk when it returns, and fails when what it read is not what the
 // manifest says: whatever was verified before, this is what will be used.
-func copyFile(ctx context.Context, from, to string, s Store, heir storage.Heir) error {
+func copyFile(ctx context.Context, from, to string, s Store, heir storage.FileOwner) error {
 	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -144,7 +144,7 @@ func (s Store) validate() error {
 }
 
 // write puts the manifest into dir, on disk.
-func (m Manifest) write(dir string, heir storage.Heir) error {
+func (m Manifest) write(dir string, heir storage.FileOwner) error {
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return err

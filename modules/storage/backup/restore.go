@@ -40,7 +40,7 @@ type RestoreParams struct {
 	// before is called by tests before each step of the exchange; an error ends the restore as a crash would.
 	before func(step string) error
 	// heir is to whom all belongs that is made in the data dir.
-	heir storage.Heir
+	heir storage.FileOwner
 }
 
 // Restored is what a restore has done.
@@ -90,7 +90,7 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 	if err := storage.MkdirAllSynced(p.DataDir); err != nil {
 		return Restored{}, fmt.Errorf("restore: make data dir: %w", err)
 	}
-	if p.heir, err = storage.HeirOf(p.DataDir); err != nil {
+	if p.heir, err = storage.FileOwnerOf(p.DataDir); err != nil {
 		return Restored{}, fmt.Errorf("restore: %w", err)
 	}
 	if err := p.checkFrom(); err != nil {

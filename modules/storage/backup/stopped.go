@@ -27,7 +27,7 @@ type Stopped struct {
 //
 // Errors: those of Take and of storage.CutStopped. After an error in setting the files aside, the backup is there.
 func TakeStopped(ctx context.Context, p Params, s Stopped) (m Manifest, aside string, err error) {
-	if p.heir, err = storage.HeirOf(s.DataDir); err != nil {
+	if p.heir, err = storage.FileOwnerOf(s.DataDir); err != nil {
 		return Manifest{}, "", fmt.Errorf("take a backup: %w", err)
 	}
 	err = storage.CutStopped(ctx, s.DataDir, s.Modules, func(stores []*storage.DB, cut *storage.Cut) (err error) {
@@ -45,7 +45,7 @@ func TakeStopped(ctx context.Context, p Params, s Stopped) (m Manifest, aside st
 
 // setAside moves the files of a backup's modules to a new folder in the data dir, with a copy of the manifest that tells why. The
 // data dir goes on remembering the stores, so that a node of any release finds them missing and does not make empty ones.
-func setAside(dataDir string, m Manifest, heir storage.Heir) (string, error) {
+func setAside(dataDir string, m Manifest, heir storage.FileOwner) (string, error) {
 	name, err := storage.Aside(dataDir)
 	if err != nil {
 		return "", err
@@ -92,7 +92,7 @@ func MovedAway(dataDir, storeID string) (m Manifest, aside string) {
 }
 
 // give hands the copies and their folder over to the heir.
-func (t *target) give(m Manifest, heir storage.Heir) error {
+func (t *target) give(m Manifest, heir storage.FileOwner) error {
 	for _, s := range m.Stores {
 		f, err := os.OpenFile(filepath.Join(t.partial, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
 		if err != nil {

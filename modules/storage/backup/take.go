@@ -36,7 +36,7 @@ type Params struct {
 	published func(after bool)
 	// stopped is the cut of stores that no node runs, and heir who gets their backup.
 	stopped *storage.Cut
-	heir    storage.Heir
+	heir    storage.FileOwner
 }
 
 // Take makes a backup of running stores in the folder p.To. Writers stand still for a moment at its beginning and reads

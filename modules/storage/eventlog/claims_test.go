@@ -28,7 +28,7 @@ func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h event
 	require.NoError(t, err)
 	settings := events.DefaultSettings()
 	settings.Timeout = time.Second
-	in, err := events.NewIntake(events.IntakeParams{
+	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: s.Module(), Declared: []contract.Subscriber{s}, Subscriptions: []events.Subscription{events.Subscribe(s, h)},
 		Inbox: m.Log, Source: local, Settings: settings, Log: slog.New(slog.DiscardHandler), Metrics: metrics,
 	})

@@ -34,7 +34,7 @@ var (
 type firm struct {
 	order, billing module
 	box            *events.Outbox
-	in             *events.Intake
+	in             *events.Consumer
 	local          *events.Local
 	metrics        *events.Metrics
 }
@@ -76,7 +76,7 @@ func (f *firm) deliver(t *testing.T, p message.Publisher) {
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
 	})
 	require.NoError(t, err)
-	f.box.Presents(func(ctx context.Context, keys []string) (facts []contract.Fact, err error) {
+	f.box.SetStateProvider(func(ctx context.Context, keys []string) (facts []contract.Fact, err error) {
 		have := f.order.parts(t)
 		for _, key := range keys {
 			if version, is := have[key]; is {
@@ -92,7 +92,7 @@ func (f *firm) deliver(t *testing.T, p message.Publisher) {
 func (f *firm) listen(t *testing.T) {
 	t.Helper()
 	var err error
-	f.in, err = events.NewIntake(events.IntakeParams{
+	f.in, err = events.NewConsumer(events.ConsumerParams{
 		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
 		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, f.billing.keep), events.Forget(f.billing.forget))},
@@ -160,7 +160,7 @@ func (f *firm) announce(t *testing.T, version int64, keys ...string) {
 			if err := f.order.keep(ctx, part{key, version}); err != nil {
 				return err
 			}
-			if err := f.box.Announce(ctx, changed.Fact(part{key, version})); err != nil {
+			if err := f.box.Publish(ctx, changed.Fact(part{key, version})); err != nil {
 				return err
 			}
 		}
@@ -204,7 +204,7 @@ func TestNotComparedYet(t *testing.T) {
 		if err := f.order.keep(ctx, part{"new", 1}); err != nil {
 			return err
 		}
-		return f.box.Announce(ctx, changed.Fact(part{"new", 1}))
+		return f.box.Publish(ctx, changed.Fact(part{"new", 1}))
 	}))
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, 10*time.Second, 5*time.Millisecond)
 	require.NotContains(t, f.billing.parts(t), "missed")

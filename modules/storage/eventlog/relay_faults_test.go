@@ -78,7 +78,7 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	})
 	require.NoError(t, err)
 	for range 2 * settings.MaxBacklog {
-		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error { return out.Announce(ctx, wasCounted.Fact(counted{"k"})) }))
+		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error { return out.Publish(ctx, wasCounted.Fact(counted{"k"})) }))
 		require.NoError(t, m.exec(t.Context(), "DELETE FROM deliveries"), "as the node does that delivers")
 	}
 }

@@ -35,7 +35,7 @@ type restarting struct {
 	calls          sync.RWMutex
 	order, billing module
 	box            *events.Outbox
-	in             *events.Intake
+	in             *events.Consumer
 }
 
 func (n *restarting) open(t *testing.T, name string) module {
@@ -58,7 +58,7 @@ func (n *restarting) startOrder(t *testing.T) {
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: n.boot,
 	})
 	require.NoError(t, err)
-	n.box.Presents(func(context.Context, []string) ([]contract.Fact, error) { return nil, nil })
+	n.box.SetStateProvider(func(context.Context, []string) ([]contract.Fact, error) { return nil, nil })
 	require.NoError(t, n.box.Start(t.Context()))
 }
 
@@ -80,7 +80,7 @@ func (n *restarting) startBilling(t *testing.T) {
 		n.forgotten.Add(1)
 		return billing.forget(ctx, keys)
 	}
-	in, err := events.NewIntake(events.IntakeParams{
+	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: billing.Log, Source: n.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock,
 		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, count), events.Forget(forget))},
@@ -88,7 +88,7 @@ func (n *restarting) startBilling(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, in.Start(t.Context()))
 	n.billing, n.in = billing, in
-	events.NewOffice([]*events.Outbox{n.box}, nil).Wake("billing")
+	events.NewAdmin([]*events.Outbox{n.box}, nil).Wake("billing")
 }
 
 func (n *restarting) stopBilling(t *testing.T) {
@@ -104,7 +104,7 @@ func (n *restarting) announce(ctx context.Context, p part) error {
 		if err := n.order.keep(ctx, p); err != nil {
 			return err
 		}
-		return n.box.Announce(ctx, changed.Fact(p))
+		return n.box.Publish(ctx, changed.Fact(p))
 	})
 }
 

@@ -43,7 +43,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 var tallies = contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{changed}}
 
 // openCounting opens a firm whose billing counts the events of each key.
-func openCounting(t *testing.T, order, billing string) (*firm, *events.Office) {
+func openCounting(t *testing.T, order, billing string) (*firm, *events.Admin) {
 	t.Helper()
 	f := openStores(t, order, billing)
 	count := func(ctx context.Context, p part) error {
@@ -51,7 +51,7 @@ func openCounting(t *testing.T, order, billing string) (*firm, *events.Office) {
 	}
 	var err error
 	subscribers, log := []contract.Subscriber{tallies}, slog.New(slog.DiscardHandler)
-	f.in, err = events.NewIntake(events.IntakeParams{
+	f.in, err = events.NewConsumer(events.ConsumerParams{
 		Module: "billing", Declared: subscribers, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(), Log: log,
 		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(tallies, events.On(changed, count))},
 	})
@@ -61,7 +61,7 @@ func openCounting(t *testing.T, order, billing string) (*firm, *events.Office) {
 		Settings: events.DefaultSettings(), Free: f.order.db.Free, Log: log, Metrics: f.metrics,
 	})
 	require.NoError(t, err)
-	office := events.NewOffice([]*events.Outbox{f.box}, subscribers)
+	office := events.NewAdmin([]*events.Outbox{f.box}, subscribers)
 	require.NoError(t, f.in.Start(t.Context()))
 	require.NoError(t, f.box.Start(t.Context()))
 	return f, office
@@ -83,7 +83,7 @@ func TestRestoredTimerHasOneEffect(t *testing.T) {
 			f, office := openCounting(t, order, billing)
 			at := time.Now().Add(time.Hour)
 			set := func() {
-				require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error { return f.box.Later(ctx, at, changed.Fact(part{"a", 1})) }))
+				require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error { return f.box.PublishAt(ctx, at, changed.Fact(part{"a", 1})) }))
 			}
 			fire := func() int64 {
 				require.NoError(t, office.MoveTimer(t.Context(), changed.Name, "a", time.Now()))

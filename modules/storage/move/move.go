@@ -117,7 +117,7 @@ func (m *Mover) makeStage() error {
 	if err := m.clear(); err != nil {
 		return err
 	}
-	heir, err := storage.HeirOf(m.DataDir)
+	heir, err := storage.FileOwnerOf(m.DataDir)
 	if err == nil {
 		err = os.Mkdir(m.stage(), 0o700)
 	}

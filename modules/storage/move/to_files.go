@@ -246,7 +246,7 @@ func (m *Mover) place(path, module, storeID string) error {
 	if err := m.before("place " + module); err != nil {
 		return err
 	}
-	heir, err := storage.HeirOf(m.DataDir)
+	heir, err := storage.FileOwnerOf(m.DataDir)
 	if err != nil {
 		return err
 	}

@@ -52,8 +52,8 @@ const (
 	unwritten = 5 * time.Second
 )
 
-// Book has the schedules of one module.
-type Book struct {
+// Scheduler has the schedules of one module.
+type Scheduler struct {
 	list    []*entry
 	queries *storage.Queries[storage.DBTX]
 	// claims are for reads of who keeps a schedule, which need no transaction.
@@ -75,8 +75,8 @@ type entry struct {
 }
 
 // New returns the book of a module whose database is not open yet. now is the clock.
-func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Book, error) {
-	b := &Book{log: log, now: now}
+func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
+	b := &Scheduler{log: log, now: now}
 	if db.Shared() {
 		b.node = rand.Text()
 	}
@@ -106,7 +106,7 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 }
 
 // Start begins to keep the times.
-func (b *Book) Start(ctx context.Context) error {
+func (b *Scheduler) Start(ctx context.Context) error {
 	ctx, b.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for _, e := range b.list {
 		if b.node != "" {
@@ -119,7 +119,7 @@ func (b *Book) Start(ctx context.Context) error {
 }
 
 // Stop ends runs that are at work, and returns when they have.
-func (b *Book) Stop() {
+func (b *Scheduler) Stop() {
 	if b.cancel != nil {
 		b.cancel()
 		b.running.Wait()
@@ -127,7 +127,7 @@ func (b *Book) Stop() {
 }
 
 // States tells of all schedules, as they were declared.
-func (b *Book) States(ctx context.Context) ([]State, error) {
+func (b *Scheduler) States(ctx context.Context) ([]State, error) {
 	out := make([]State, len(b.list))
 	for i, e := range b.list {
 		var err error
@@ -139,7 +139,7 @@ func (b *Book) States(ctx context.Context) ([]State, error) {
 }
 
 // Run has a schedule run now, or as soon as the run that is at work has ended. It reports whether the book has one of that name.
-func (b *Book) Run(name string) bool {
+func (b *Scheduler) Run(name string) bool {
 	for _, e := range b.list {
 		if e.Name == name {
 			select {
@@ -153,7 +153,7 @@ func (b *Book) Run(name string) bool {
 }
 
 // keep runs a schedule at its times until ctx ends.
-func (b *Book) keep(ctx context.Context, e *entry) {
+func (b *Scheduler) keep(ctx context.Context, e *entry) {
 	for ctx.Err() == nil {
 		wait, err := b.look(ctx, e)
 		if err != nil && ctx.Err() == nil {
@@ -172,7 +172,7 @@ func (b *Book) keep(ctx context.Context, e *entry) {
 }
 
 // look runs what is due, and returns how long there is nothing to do.
-func (b *Book) look(ctx context.Context, e *entry) (time.Duration, error) {
+func (b *Scheduler) look(ctx context.Context, e *entry) (time.Duration, error) {
 	s, spec, err := b.read(ctx, e)
 	if err != nil {
 		return 0, err
@@ -207,7 +207,7 @@ func (e *entry) tooFar(next, now time.Time) bool {
 
 // run does the work and notes what came of it. A run by hand leaves the next one where it is. Times that pass during a run are made up for
 // by the next one.
-func (b *Book) run(ctx context.Context, e *entry) error {
+func (b *Scheduler) run(ctx context.Context, e *entry) error {
 	s, _, err := b.read(ctx, e)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func work(ctx context.Context, e *entry) (err error) {
 
 func (e *entry) spec() string { return e.Zone + " " + e.Cron }
 
-func (b *Book) read(ctx context.Context, e *entry) (s State, spec string, err error) {
+func (b *Scheduler) read(ctx context.Context, e *entry) (s State, spec string, err error) {
 	var next, began, ended int64
 	err = b.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
 		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.Name).
@@ -263,7 +263,7 @@ func (b *Book) read(ctx context.Context, e *entry) (s State, spec string, err er
 	return s, spec, err
 }
 
-func (b *Book) write(ctx context.Context, e *entry, s State) error {
+func (b *Scheduler) write(ctx context.Context, e *entry, s State) error {
 	return b.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q storage.DBTX) error {
 		if err := b.fence(ctx, q, e); err != nil {
 			return err

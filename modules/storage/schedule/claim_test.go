@@ -40,7 +40,7 @@ func sharedDatabase(t *testing.T) (string, *sql.DB) {
 }
 
 // startNode keeps one schedule, with a clock that is ahead by so much.
-func startNode(t *testing.T, address string, ahead time.Duration, run func(context.Context) error) *Book {
+func startNode(t *testing.T, address string, ahead time.Duration, run func(context.Context) error) *Scheduler {
 	t.Helper()
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func (w gatedWriter) Write(p []byte) (int, error) {
 }
 
 // stubborn starts a run that ignores its context until finish is called, and returns that context.
-func stubborn(t *testing.T, address string) (b *Book, run context.Context, finish func()) {
+func stubborn(t *testing.T, address string) (b *Scheduler, run context.Context, finish func()) {
 	t.Helper()
 	began, done := make(chan context.Context, 8), make(chan struct{})
 	b = startNode(t, address, 0, func(ctx context.Context) error {

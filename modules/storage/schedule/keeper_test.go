@@ -28,7 +28,7 @@ func TestNodesShareASchedule(t *testing.T) {
 
 	var working atomic.Int32
 	began, finish := make(chan int, 8), make(chan struct{})
-	books := make([]*Book, 3)
+	books := make([]*Scheduler, 3)
 	for i := range books {
 		db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
 			Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})

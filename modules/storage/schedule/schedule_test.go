@@ -45,7 +45,7 @@ func pass(d time.Duration) {
 }
 
 // open runs the schedules until the returned function is called.
-func (h *house) open(cron string) (b *Book, stop func()) {
+func (h *house) open(cron string) (b *Scheduler, stop func()) {
 	h.t.Helper()
 	db, err := storage.New(storage.Params{Module: "shop", Dir: h.dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")},

@@ -39,7 +39,7 @@ func declare(o Options) modules.Module {
 			modules.Storage(store.Migrations),
 			modules.Methods(api.Methods[methods]),
 			modules.Subscriptions(api.Subscriptions),
-			modules.Presents(api.Present),
+			modules.ProvideState(api.Present),
 			modules.Run(newRunner),
 			mailOffer(o),
 			fx.Provide(fx.Private,

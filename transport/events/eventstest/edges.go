@@ -77,7 +77,7 @@ func (s Setup) beforeCommit(t *testing.T) {
 	w.sellMany(t, someKeys, someVersions)
 	var next *world
 	require.NoError(t, w.shop.Update(t.Context(), func(ctx context.Context) error {
-		if err := w.boxes[0].Announce(ctx, sold.Fact(sale{"late", 1})); err != nil {
+		if err := w.boxes[0].Publish(ctx, sold.Fact(sale{"late", 1})); err != nil {
 			return err
 		}
 		next = w.image(t)

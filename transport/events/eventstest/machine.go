@@ -101,7 +101,7 @@ func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale)
 func (m *machine) announce(topics []contract.Topic[sale], sales []sale, end error) error {
 	return m.w.shop.Update(m.t.Context(), func(ctx context.Context) error {
 		for i, s := range sales {
-			if err := m.w.boxes[0].Announce(ctx, topics[i].Fact(s)); err != nil {
+			if err := m.w.boxes[0].Publish(ctx, topics[i].Fact(s)); err != nil {
 				return err
 			}
 		}

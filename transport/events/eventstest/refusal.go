@@ -41,7 +41,7 @@ func (w *world) undo(t *testing.T, s sale) {
 	t.Helper()
 	undone := errors.New("undone")
 	require.ErrorIs(t, w.shop.Update(t.Context(), func(ctx context.Context) error {
-		require.NoError(t, w.boxes[0].Announce(ctx, sold.Fact(s)))
+		require.NoError(t, w.boxes[0].Publish(ctx, sold.Fact(s)))
 		return undone
 	}), undone)
 }

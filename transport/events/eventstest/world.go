@@ -55,7 +55,7 @@ type world struct {
 
 	boxes   []*events.Outbox
 	postbox *events.Outbox
-	intake  *events.Intake
+	intake  *events.Consumer
 }
 
 // newWorld opens both modules' stores. Nothing runs yet.
@@ -116,7 +116,7 @@ func newMetrics(t *testing.T) *events.Metrics {
 // subscribe has till handle what comes, until stop or the end of the test.
 func (w *world) subscribe(t *testing.T) {
 	t.Helper()
-	in, err := events.NewIntake(events.IntakeParams{
+	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
 		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, w.post), events.On(repaid, w.post))},
 		Inbox:         w.till, Source: w.sub, Settings: w.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
@@ -129,7 +129,7 @@ func (w *world) subscribe(t *testing.T) {
 
 // post is till's handler: it posts, and then may refuse, so that what it did must be undone.
 func (w *world) post(ctx context.Context, s sale) error {
-	if err := w.postbox.Announce(ctx, posted.Fact(s)); err != nil {
+	if err := w.postbox.Publish(ctx, posted.Fact(s)); err != nil {
 		return err
 	}
 	if w.refuse != nil {
@@ -170,7 +170,7 @@ func (w *world) sell(t *testing.T, topic contract.Topic[sale], sales ...sale) {
 	t.Helper()
 	require.NoError(t, w.shop.Update(t.Context(), func(ctx context.Context) error {
 		for _, s := range sales {
-			if err := w.boxes[0].Announce(ctx, topic.Fact(s)); err != nil {
+			if err := w.boxes[0].Publish(ctx, topic.Fact(s)); err != nil {
 				return err
 			}
 		}
@@ -192,7 +192,7 @@ func (w *world) sellMany(t *testing.T, keys, versions int) {
 						topic = repaid
 					}
 					err := w.shop.Update(t.Context(), func(ctx context.Context) error {
-						return w.boxes[0].Announce(ctx, topic.Fact(sale{Key: key(k), Version: v}))
+						return w.boxes[0].Publish(ctx, topic.Fact(sale{Key: key(k), Version: v}))
 					})
 					if err != nil {
 						t.Error(err)

@@ -169,7 +169,7 @@ func startNodes(b *testing.B, all []modules.Module, split bool) (api *web.API) {
 	require.NoError(b, err)
 	for _, placed := range placement {
 		metrics, dir := prometheus.NewRegistry(), b.TempDir()
-		door, err := trust.NewDoor(trust.Issued(authority, trust.Subject{Node: placed[0], Modules: placed}), false)
+		door, err := trust.NewPeerAuth(trust.Issued(authority, trust.Subject{Node: placed[0], Modules: placed}), false)
 		require.NoError(b, err)
 		node, err := mesh.New(mesh.Params{
 			Name: placed[0], Boot: "boot", Contracts: modules.Contracts(all), Log: log, Metrics: metrics, Cluster: func() string { return "test" },

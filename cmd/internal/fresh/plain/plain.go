@@ -78,7 +78,7 @@ func (f follower) added(ctx context.Context, p Plain) error {
 	if err := f.note(ctx, "UPDATE plains SET noticed = true WHERE id = $1", p); err != nil {
 		return err
 	}
-	return f.outbox.Later(ctx, time.Now().Add(24*time.Hour), IsDue.Fact(p))
+	return f.outbox.PublishAt(ctx, time.Now().Add(24*time.Hour), IsDue.Fact(p))
 }
 
 func (f follower) due(ctx context.Context, p Plain) error {
@@ -124,7 +124,7 @@ func newHandler(s store, outbox *events.Outbox, log *slog.Logger) http.Handler {
 			if _, err := sql.ExecContext(ctx, "INSERT INTO plains (id, name, noticed, reminded) VALUES ($1, $2, false, false)", p.ID, p.Name); err != nil {
 				return err
 			}
-			return outbox.Announce(ctx, WasAdded.Fact(p)) // with the row, or not at all
+			return outbox.Publish(ctx, WasAdded.Fact(p)) // with the row, or not at all
 		})
 		answer(w, r, http.StatusCreated, p, err)
 	})

@@ -21,7 +21,7 @@ func TestPlains(t *testing.T) {
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), plain.Module()})
 	made := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/plains/", Body: `{"name":"first"}`})
 	require.Equal(t, http.StatusCreated, made.Status, "%s", made.Body)
-	n.Settled(t) // every event is handled
+	n.AwaitEvents(t) // every event is handled
 	list := func() string {
 		return string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/plains/"}).Body)
 	}

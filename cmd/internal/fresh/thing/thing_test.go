@@ -24,7 +24,7 @@ func TestThings(t *testing.T) {
 			OK(t, http.StatusCreated, "id", "name", "noticed", "reminded", "created_at", "version")
 		require.Equal(t, "first", made["name"])
 
-		n.Settled(t) // every event is handled
+		n.AwaitEvents(t) // every event is handled
 		list := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/things"}).OK(t, http.StatusOK, "items")
 		made["noticed"] = true
 		require.Equal(t, []any{made}, list["items"])
@@ -45,7 +45,7 @@ func TestReminder(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), thingfx.Module()})
 	n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/things", Body: `{"name":"first"}`})
-	n.Settled(t)
+	n.AwaitEvents(t)
 	require.NoError(t, n.Events().MoveTimer(t.Context(), thing.IsDue.Name, "1", time.Now()))
 	require.Eventually(t, func() bool {
 		list := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/things"})

@@ -90,7 +90,7 @@ func newHandler(l *ledger, outbox *events.Outbox) http.Handler {
 		}
 		err := l.store.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error {
 			for _, p := range payments {
-				if err := outbox.Announce(ctx, paid.Fact(p)); err != nil {
+				if err := outbox.Publish(ctx, paid.Fact(p)); err != nil {
 					return err
 				}
 			}

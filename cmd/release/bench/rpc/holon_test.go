@@ -45,12 +45,12 @@ var authority = sync.OnceValues(func() (*trust.Authority, error) {
 })
 
 // door is that of a node with one module.
-func door(node, module string) (*trust.Door, error) {
+func door(node, module string) (*trust.PeerAuth, error) {
 	a, err := authority()
 	if err != nil {
 		return nil, err
 	}
-	return trust.NewDoor(trust.Issued(a, trust.Subject{Node: node, Modules: []string{module}}), false)
+	return trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node, Modules: []string{module}}), false)
 }
 
 func serveHolon(ln net.Listener) error { return serveNode(ln, nil) }

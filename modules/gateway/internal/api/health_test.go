@@ -46,7 +46,7 @@ func TestHealthOfANode(t *testing.T) {
 
 func TestHealthFollowsTheBoard(t *testing.T) {
 	t.Parallel()
-	board := modules.NewBoard()
+	board := modules.NewStatusTable()
 	a, err := web.New(web.Params{
 		Title: "test", Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 		Surfaces: []web.Surface{api.NewSurface(modules.Node{Name: "n1", Version: "1.2.3"}, board)},

@@ -12,7 +12,7 @@ import (
 )
 
 // NewSurface returns the gateway's own route.
-func NewSurface(n modules.Node, b *modules.Board) web.Surface {
+func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &health{node: n, board: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "How the node is",
@@ -24,7 +24,7 @@ func NewSurface(n modules.Node, b *modules.Board) web.Surface {
 
 type health struct {
 	node  modules.Node
-	board *modules.Board
+	board *modules.StatusTable
 }
 
 type moduleHealth struct {

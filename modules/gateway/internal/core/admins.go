@@ -48,7 +48,7 @@ func NewAdmins(a Accounts, now func() time.Time) *Admins {
 // confirmed returns the principal without the admin role, where the account of the token is none any more or is gone. While the user
 // module does not answer, what was known last holds, and before that the token: nobody can be demoted meanwhile either.
 func (a *Admins) confirmed(ctx context.Context, p contract.Principal) contract.Principal {
-	if a == nil || !p.Admin() || p.Outside() {
+	if a == nil || !p.Admin() || p.External() {
 		return p
 	}
 	if a.still(ctx, p.Subject) {

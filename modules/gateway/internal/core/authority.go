@@ -74,7 +74,7 @@ func (a *authority) check(ctx context.Context, token string) (entry, error) {
 			return nil, err
 		}
 		if !e.key.fits(t.Method.Alg()) {
-			return nil, invalid("the token's key is not for its algorithm").Because(fmt.Errorf("key %.40q is not for %s", e.keyID, t.Method.Alg()))
+			return nil, invalid("the token's key is not for its algorithm").WithCause(fmt.Errorf("key %.40q is not for %s", e.keyID, t.Method.Alg()))
 		}
 		return e.key.public, nil
 	})

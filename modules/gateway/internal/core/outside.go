@@ -38,7 +38,7 @@ func (o *outside) takeOver(c *claims, now time.Time) (contract.Principal, error)
 	}
 	if o.elsewhere() {
 		if audiences, err := c.list(o.AudienceClaim); err != nil || !slices.Contains(audiences, o.Audience) {
-			return contract.Principal{}, errElsewhere.Because(otherAudience(o.AudienceClaim, audiences, o.Audience))
+			return contract.Principal{}, errElsewhere.WithCause(otherAudience(o.AudienceClaim, audiences, o.Audience))
 		}
 	}
 	if o.lifetime(c, now) > o.MaxLifetime {

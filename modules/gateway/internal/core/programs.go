@@ -133,5 +133,5 @@ var (
 // keys away.
 func unchecked(why error) error {
 	return status.New(status.Unavailable, "api_keys_unchecked", "API keys cannot be checked: module user does not answer").
-		With(status.DetailRetryAfter, "1").Because(why)
+		With(status.DetailRetryAfter, "1").WithCause(why)
 }

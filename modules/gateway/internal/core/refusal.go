@@ -31,9 +31,9 @@ func (a *authority) because(err error) error {
 		return err
 	}
 	if why := e.Unwrap(); why != nil {
-		return e.Because(fmt.Errorf("issuer %s: %w", a.name, why))
+		return e.WithCause(fmt.Errorf("issuer %s: %w", a.name, why))
 	}
-	return e.Because(fmt.Errorf("issuer %s", a.name))
+	return e.WithCause(fmt.Errorf("issuer %s", a.name))
 }
 
 // refusal says what kind of fault the parser has found, and why. What we said ourselves on the way stays as it is.
@@ -44,22 +44,22 @@ func (a *authority) refusal(err error, t *jwt.Token, c *claims) error {
 	switch {
 	case errors.Is(err, jwt.ErrTokenExpired):
 		return status.New(status.Unauthenticated, "token_expired", "the token has expired").With(status.DetailHint, a.renew).
-			Because(fmt.Errorf("its exp is %s, %s ago by the clock here", moment(c.ExpiresAt), a.until(c.ExpiresAt).Abs()))
+			WithCause(fmt.Errorf("its exp is %s, %s ago by the clock here", moment(c.ExpiresAt), a.until(c.ExpiresAt).Abs()))
 	case errors.Is(err, jwt.ErrTokenUsedBeforeIssued), errors.Is(err, jwt.ErrTokenNotValidYet):
 		claim, begins := "iat", c.IssuedAt
 		if begins == nil || c.NotBefore != nil && c.NotBefore.After(begins.Time) {
 			claim, begins = "nbf", c.NotBefore
 		}
 		return invalid("the token begins in %s: a clock is wrong, here or where it was issued", a.until(begins)).
-			Because(fmt.Errorf("its %s is %s", claim, moment(begins)))
+			WithCause(fmt.Errorf("its %s is %s", claim, moment(begins)))
 	case errors.Is(err, jwt.ErrTokenRequiredClaimMissing) && c.ExpiresAt == nil:
 		return invalid("the token does not say when it expires")
 	case errors.Is(err, jwt.ErrTokenInvalidAudience), errors.Is(err, jwt.ErrTokenRequiredClaimMissing):
-		return errElsewhere.Because(otherAudience(audienceClaim, c.Audience, a.audience))
+		return errElsewhere.WithCause(otherAudience(audienceClaim, c.Audience, a.audience))
 	case t != nil && t.Method != nil && !slices.Contains(a.algorithms, t.Method.Alg()):
 		err = fmt.Errorf("it is signed by %s, and only %s is taken", t.Method.Alg(), strings.Join(a.algorithms, ", "))
 	}
-	return errMalformed.Because(err)
+	return errMalformed.WithCause(err)
 }
 
 func moment(t *jwt.NumericDate) string { return t.UTC().Format(time.RFC3339) }
@@ -81,7 +81,7 @@ func refusedKey(err error, text string) error {
 	}
 	e := status.From(err)
 	if id, _, ok := user.ParseAPIKey(text); ok {
-		return e.Because(fmt.Errorf("key %s", id))
+		return e.WithCause(fmt.Errorf("key %s", id))
 	}
-	return e.Because(errors.New("it is not whole"))
+	return e.WithCause(errors.New("it is not whole"))
 }

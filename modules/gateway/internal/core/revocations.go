@@ -98,7 +98,7 @@ func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *origin
 	if !r.ready.Load() {
 		if err := r.await(ctx); err != nil {
 			return contract.Principal{}, status.New(status.Unavailable, "tokens_unchecked",
-				"tokens cannot be checked yet: this gateway is loading the list of revoked ones").With(status.DetailRetryAfter, "1").Because(err)
+				"tokens cannot be checked yet: this gateway is loading the list of revoked ones").With(status.DetailRetryAfter, "1").WithCause(err)
 		}
 	}
 	r.mu.RLock()

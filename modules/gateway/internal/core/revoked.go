@@ -123,7 +123,7 @@ func (r *revoked) apply(p contract.Principal, o *origin) (contract.Principal, er
 		return ok && v.follows(o) && (v.Except == "" || v.Except != o.session)
 	}
 	if hit(target{}) || hit(target{user: p.Subject}) || hit(target{user: p.Subject, session: o.session}) {
-		return contract.Principal{}, errRevoked.Because(fmt.Errorf("user %s, session %q", p.Subject, o.session))
+		return contract.Principal{}, errRevoked.WithCause(fmt.Errorf("user %s, session %q", p.Subject, o.session))
 	}
 	lost := func(role string) bool { return hit(target{user: p.Subject, role: role}) }
 	if slices.ContainsFunc(p.Roles, lost) {

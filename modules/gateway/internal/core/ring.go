@@ -108,13 +108,13 @@ func (r *ring) key(ctx context.Context, id string) (*key, error) {
 		return k, nil
 	}
 	if len(held) == 0 {
-		return nil, r.empty.Because(err)
+		return nil, r.empty.WithCause(err)
 	}
 	if err != nil {
 		r.log.DebugContext(ctx, "keys not refreshed for an unknown key id", "err", err)
 	}
 	return nil, status.New(status.Unauthenticated, "invalid_token", "the token is signed by an unknown key").
-		Because(fmt.Errorf("its kid is %.40q, and there are %.200q", id, slices.Sorted(maps.Keys(held))))
+		WithCause(fmt.Errorf("its kid is %.40q, and there are %.200q", id, slices.Sorted(maps.Keys(held))))
 }
 
 // askForMore waits for an answer, where one may ask for a key that is not here.
@@ -137,7 +137,7 @@ func (r *ring) only(ctx context.Context, alg string) (string, error) {
 	case len(fitting) == 1:
 		return fitting[0], nil
 	case len(r.held()) == 0:
-		return "", r.empty.Because(err)
+		return "", r.empty.WithCause(err)
 	default:
 		return "", invalid("the token names no key, and its issuer has %d that it may be signed by", len(fitting))
 	}

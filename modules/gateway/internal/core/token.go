@@ -88,12 +88,12 @@ func (g *Gatekeeper) Authenticate(ctx context.Context, token string) (contract.P
 func (g *Gatekeeper) check(ctx context.Context, token string) (entry, error) {
 	iss, err := wellFormed(token)
 	if err != nil {
-		return entry{}, errMalformed.Because(err)
+		return entry{}, errMalformed.WithCause(err)
 	}
 	a, ok := g.authorities[iss]
 	if !ok {
 		return entry{}, invalid("the token is from an unknown issuer").
-			Because(fmt.Errorf("no issuer of gateway.issuers is %.200q", iss))
+			WithCause(fmt.Errorf("no issuer of gateway.issuers is %.200q", iss))
 	}
 	return a.check(ctx, token)
 }

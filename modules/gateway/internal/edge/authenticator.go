@@ -47,11 +47,11 @@ func (c checked) Authenticate(ctx context.Context, token string) (who contract.P
 	case err != nil:
 		return contract.Principal{}, c.refusal(ctx, err)
 	case who.Subject == "":
-		return contract.Principal{}, errInvalidToken.Because(errors.New("the program's authenticator returned a principal without a Subject"))
+		return contract.Principal{}, errInvalidToken.WithCause(errors.New("the program's authenticator returned a principal without a Subject"))
 	case who.Module():
-		return contract.Principal{}, errInvalidToken.Because(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", who.Subject))
+		return contract.Principal{}, errInvalidToken.WithCause(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", who.Subject))
 	}
-	return who.WithWord(contract.Word{}), nil
+	return who.WithSignature(contract.Signature{}), nil
 }
 
 // refusal turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
@@ -62,7 +62,7 @@ func (c checked) refusal(ctx context.Context, err error) error {
 	}
 	switch e.Code {
 	case status.NotFound, status.Invalid, status.Malformed:
-		return errInvalidToken.Because(err)
+		return errInvalidToken.WithCause(err)
 	case status.Internal:
 		return c.failed(ctx, err)
 	default:

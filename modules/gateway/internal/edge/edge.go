@@ -68,7 +68,7 @@ type Params struct {
 	Mesh     *mesh.Node
 	Handlers *adapter.Adapter
 	// Trust proves who other nodes are, nil where there are none.
-	Trust *trust.Door
+	Trust *trust.PeerAuth
 	// Guards are the node's canary guards, nil where it has none.
 	Guards *balance.Guards
 }
@@ -79,7 +79,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var doorman web.Doorman
+	var doorman web.Admission
 	if beat != nil {
 		doorman = g
 	}
@@ -101,7 +101,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	door := proxy.New(proxy.Params{
 		Auth: p.Auth, Guard: g, Trusted: p.Trusted, Log: p.Log, Module: public.ServeModule, Handlers: p.Handlers, Trust: p.Trust,
 		Versions: handlerVersions(p.Modules), Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
-		Forget: func(p *web.Passage) {
+		Forget: func(p *web.ProxyRoute) {
 			public.Forget(p)
 			g.Forget(p.Name)
 		},

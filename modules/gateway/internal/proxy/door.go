@@ -24,12 +24,12 @@ type Params struct {
 	// Module serves a request on the public routes of a module.
 	Module func(w http.ResponseWriter, r *http.Request, module string)
 	// Forget is told of passages that are no more; it may be nil.
-	Forget func(*web.Passage)
+	Forget func(*web.ProxyRoute)
 	// Handlers are those of this node, nil for none; Versions are theirs, by module.
 	Handlers *adapter.Adapter
 	Versions map[string]string
 	// Trust opens connections to other nodes; nil asks them for no proof.
-	Trust *trust.Door
+	Trust *trust.PeerAuth
 	// Control is that of a net.Dialer which refuses this node's own ports; nil refuses none.
 	Control Control
 	// Roots are the authorities whose certificates services may have; nil is those of the system.
@@ -63,7 +63,7 @@ type Door struct {
 // state is one table with what serves it.
 type state struct {
 	table    *routes.Table
-	passages []*web.Passage
+	passages []*web.ProxyRoute
 	services []*Service
 	// index has the place of each route, by its name.
 	index map[string]int
@@ -146,7 +146,7 @@ func (d *Door) Load(table *routes.Table) routes.Diff {
 	return routes.Compare(before.table, table)
 }
 
-func (s *state) add(p *web.Passage, service *Service) {
+func (s *state) add(p *web.ProxyRoute, service *Service) {
 	s.index[p.Name] = len(s.passages)
 	s.passages, s.services = append(s.passages, p), append(s.services, service)
 }
@@ -161,8 +161,8 @@ func (d *Door) ejected(service string, in balance.Instance, lasts Ejection) {
 }
 
 // passage makes what serves a route.
-func (d *Door) passage(c *routes.Compiled, s *Service) *web.Passage {
-	p := &web.Passage{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
+func (d *Door) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
+	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, Owner: c.Service, GRPC: c.GRPC}
 	clean := &hygiene{route: c, table: d.Table, trusted: d.params.Trusted, log: d.params.Log}
 	if s == nil {
@@ -178,7 +178,7 @@ func (d *Door) passage(c *routes.Compiled, s *Service) *web.Passage {
 }
 
 // Find returns what serves a request, nil where no route of the table takes it.
-func (d *Door) Find(r *http.Request) *web.Passage {
+func (d *Door) Find(r *http.Request) *web.ProxyRoute {
 	s := d.now.Load()
 	if c := s.table.Find(r); c != nil {
 		return s.passages[c.Index]

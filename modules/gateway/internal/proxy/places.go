@@ -16,7 +16,7 @@ type adapted struct {
 	module, version string
 	handlers        *adapter.Adapter
 	// trust has other nodes believe who asks; nil where nobody wants proof.
-	trust *trust.Door
+	trust *trust.PeerAuth
 	// leaving is for instances that are chosen last: what meets a connection that is being closed may have run.
 	leaving *http.Transport
 }

@@ -106,7 +106,7 @@ func duplex(dial dialer) dialer {
 }
 
 // nodes speaks to the ports of nodes, which have to prove that they may run the module where proofs is not nil.
-func nodes(proofs *trust.Door, module string) *pool {
+func nodes(proofs *trust.PeerAuth, module string) *pool {
 	connect := (&net.Dialer{Timeout: nodeTimeout, KeepAlive: 15 * time.Second}).DialContext
 	if proofs != nil {
 		connect = proofs.DialModule(connect, module)

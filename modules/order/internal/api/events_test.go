@@ -19,7 +19,7 @@ func TestDeletedAccount(t *testing.T) {
 
 		gone := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: token})
 		require.Equal(t, http.StatusNoContent, gone.Status)
-		n.Settled(t)
+		n.AwaitEvents(t)
 		now := func(o object) object {
 			return get(t, n, "/orders/"+o["id"].(string), admin).OK(t, http.StatusOK, orderNames...)
 		}

@@ -69,7 +69,7 @@ func TestPostOrders(t *testing.T) {
 		t.Run("404 when the account is gone", func(t *testing.T) {
 			gone := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: token})
 			require.Equal(t, http.StatusNoContent, gone.Status)
-			n.Settled(t)
+			n.AwaitEvents(t)
 			post(t, n, "/orders", token, "", book).Problem(t, http.StatusNotFound, "user_not_found")
 		})
 	})

@@ -18,7 +18,7 @@ type notebook struct {
 	facts []contract.Fact
 }
 
-func (n *notebook) Announce(ctx context.Context, f contract.Fact) error {
+func (n *notebook) Publish(ctx context.Context, f contract.Fact) error {
 	if n.fault != nil {
 		if err := n.fault(f); err != nil {
 			return err

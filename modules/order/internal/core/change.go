@@ -75,5 +75,5 @@ func (c *Core) become(ctx context.Context, rows Rows, o order.Order, to order.St
 	if err := rows.SaveStatus(ctx, o); err != nil {
 		return order.Order{}, err
 	}
-	return o, c.facts.Announce(ctx, was.Fact(o))
+	return o, c.facts.Publish(ctx, was.Fact(o))
 }

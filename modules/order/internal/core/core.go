@@ -52,23 +52,23 @@ type Users interface {
 	Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsReply, error)
 }
 
-// Announcer tells others what has happened.
-type Announcer interface {
-	// Announce adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
+// Publisher tells others what has happened.
+type Publisher interface {
+	// Publish adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
 	// undone with it. Whoever gets an error returns it.
-	Announce(ctx context.Context, f contract.Fact) error
+	Publish(ctx context.Context, f contract.Fact) error
 }
 
 // Core is the module.
 type Core struct {
 	store Store
 	users Users
-	facts Announcer
+	facts Publisher
 	now   func() time.Time
 }
 
 // New returns the module's rules over a store. now is the clock, time.Now but in tests.
-func New(store Store, users Users, facts Announcer, now func() time.Time) *Core {
+func New(store Store, users Users, facts Publisher, now func() time.Time) *Core {
 	return &Core{store: store, users: users, facts: facts, now: now}
 }
 

@@ -30,7 +30,7 @@ func (c *Core) Place(ctx context.Context, r order.PlaceRequest) (order.Result, e
 	}
 	draft := order.Order{UserID: p.Subject, Currency: r.Currency, Items: r.Items, Total: total}
 	// Users of outside issuers have no account: who has a token of theirs is a customer.
-	result, err := c.place(ctx, once, draft, p.Outside())
+	result, err := c.place(ctx, once, draft, p.External())
 	if !errors.Is(err, errStranger) {
 		return result, err
 	}
@@ -53,6 +53,6 @@ func (c *Core) place(ctx context.Context, once once, o order.Order, vouched bool
 		if err := admit(ctx, rows, o, vouched); err != nil {
 			return order.Order{}, err
 		}
-		return o, c.facts.Announce(ctx, order.WasCreated.Fact(o))
+		return o, c.facts.Publish(ctx, order.WasCreated.Fact(o))
 	})
 }

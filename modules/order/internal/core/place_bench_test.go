@@ -51,7 +51,7 @@ func BenchmarkPlace(b *testing.B) {
 // silent is an Announcer that costs nothing.
 type silent struct{}
 
-func (silent) Announce(context.Context, contract.Fact) error { return nil }
+func (silent) Publish(context.Context, contract.Fact) error { return nil }
 
 // benchmarked is an order of two lines.
 func benchmarked(key string) order.PlaceRequest {

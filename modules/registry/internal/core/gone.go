@@ -26,7 +26,7 @@ func (c *Core) dismissGone(ctx context.Context) {
 			switch {
 			case l.Key != "":
 				ask.APIKeys = append(ask.APIKeys, l.Key)
-			case l.Owner != "" && !(contract.Principal{Subject: l.Owner}).Outside():
+			case l.Owner != "" && !(contract.Principal{Subject: l.Owner}).External():
 				ask.Users = append(ask.Users, l.Owner)
 			}
 		}

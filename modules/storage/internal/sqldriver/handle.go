@@ -217,7 +217,7 @@ func (h *Handle) inTime(ctx context.Context, work func(ctx context.Context, begu
 	const hint = "inside a transaction, give each statement the transaction's context or its Tx: without, it waits for that transaction"
 	h.log.WarnContext(ctx, "a statement has waited too long for other transactions", "waited", h.Limits.Turn.String(), "hint", hint)
 	return status.New(status.Unavailable, "storage_busy", "the storage of module %s has been busy with other transactions for %s", h.module, h.Limits.Turn).
-		With(status.DetailRetryAfter, "1").Because(errors.New(hint))
+		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
 func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {

@@ -66,7 +66,7 @@ func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	token := web.RefreshTokenOf(ctx)
 	if token == "" {
 		return nil, status.New(status.Unauthenticated, "", "the request has no refresh token").
-			With(status.DetailHint, `send {"refresh_token": "…"}, or sign in again`).Because(web.ErrNoToken)
+			With(status.DetailHint, `send {"refresh_token": "…"}, or sign in again`).WithCause(web.ErrNoToken)
 	}
 	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: token, Client: clientOf(ctx)})
 	if status.CodeOf(err) == status.Unauthenticated {

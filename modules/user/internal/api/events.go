@@ -22,4 +22,4 @@ func Subscriptions(c *core.Core) []events.Subscription {
 }
 
 // Present ties what others have heard of the module to the core.
-func Present(c *core.Core) events.Present { return c.Present }
+func Present(c *core.Core) events.StateProvider { return c.Present }

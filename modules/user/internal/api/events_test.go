@@ -32,7 +32,7 @@ func TestOrdersShowOnTheAccount(t *testing.T) {
 		}
 		shows := func(count int, totals object) {
 			t.Helper()
-			n.Settled(t)
+			n.AwaitEvents(t)
 			reply := get(t, n, "/users/"+ada, token)
 			got := reply.OK(t, http.StatusOK, profileNames...)
 			require.EqualValues(t, count, got["order_count"])

@@ -9,11 +9,11 @@ import (
 	"holon/transport/contract"
 )
 
-// Announcer tells others what has happened.
-type Announcer interface {
-	// Announce adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
+// Publisher tells others what has happened.
+type Publisher interface {
+	// Publish adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
 	// undone with it. Whoever gets an error returns it.
-	Announce(ctx context.Context, f contract.Fact) error
+	Publish(ctx context.Context, f contract.Fact) error
 }
 
 // Present returns what others know of these accounts, as it is now.
@@ -35,5 +35,5 @@ func (c *Core) Present(ctx context.Context, ids []string) (facts []contract.Fact
 
 // announce tells that an account has come to a version.
 func (c *Core) announce(ctx context.Context, t contract.Topic[user.Changed], id string, version int64, at time.Time) error {
-	return c.facts.Announce(ctx, t.Fact(user.Changed{ID: id, Version: version, At: at}))
+	return c.facts.Publish(ctx, t.Fact(user.Changed{ID: id, Version: version, At: at}))
 }

@@ -107,7 +107,7 @@ type Settings struct {
 // Core is the module.
 type Core struct {
 	store    Store
-	facts    Announcer
+	facts    Publisher
 	settings Settings
 	hasher   *hasher
 	guesses  *guesses
@@ -115,7 +115,7 @@ type Core struct {
 }
 
 // New returns the module's rules over a store. now is the clock, time.Now but in tests.
-func New(store Store, facts Announcer, s Settings, now func() time.Time) (*Core, error) {
+func New(store Store, facts Publisher, s Settings, now func() time.Time) (*Core, error) {
 	if err := checkRoles(s.Roles); err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func allow(ctx context.Context, id string) error {
 // allowSignedIn is allow for what controls access to an account. It refuses API keys and the users of other issuers, whatever
 // their scopes and roles are.
 func allowSignedIn(ctx context.Context, id string) error {
-	if p := contract.PrincipalOf(ctx); p.Key != "" || p.Outside() {
+	if p := contract.PrincipalOf(ctx); p.Key != "" || p.External() {
 		return status.New(status.PermissionDenied, "sign_in_required", "an API key or a token of another issuer may not do this").
 			With(status.DetailHint, "sign in with an email address and a password")
 	}

@@ -54,7 +54,7 @@ type announcer struct {
 	announce func(context.Context, contract.Fact) error
 }
 
-func (a announcer) Announce(ctx context.Context, f contract.Fact) error {
+func (a announcer) Publish(ctx context.Context, f contract.Fact) error {
 	if a.announce == nil {
 		return nil
 	}

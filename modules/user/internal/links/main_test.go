@@ -43,7 +43,7 @@ func (w *world) now() time.Time {
 
 func (w *world) pass(d time.Duration) { w.passed.Add(int64(d)) }
 
-func (w *world) Announce(context.Context, contract.Fact) error { return nil }
+func (w *world) Publish(context.Context, contract.Fact) error { return nil }
 
 func (w *world) Send(ctx context.Context, m user.Mail) error {
 	w.mu.Lock()

@@ -42,7 +42,7 @@ func (s *service) Add(ctx context.Context, r note.AddRequest) (note.Note, error)
 		if err := storage.AfterCommit(ctx, s.counter.wake); err != nil {
 			return err
 		}
-		return s.outbox.Announce(ctx, note.WasAdded.Fact(n))
+		return s.outbox.Publish(ctx, note.WasAdded.Fact(n))
 	})
 	if storage.UniqueKey(err) == "notes(title)" {
 		return note.Note{}, status.New(status.Conflict, "title_taken", "a note is already called %q", r.Title).

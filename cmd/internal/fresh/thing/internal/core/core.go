@@ -26,20 +26,20 @@ type Rows interface {
 	Remind(ctx context.Context, id int64) error
 }
 
-// Announcer adds an event to the transaction that ctx belongs to, for now or for a time.
-type Announcer interface {
-	Announce(ctx context.Context, f contract.Fact) error
-	Later(ctx context.Context, at time.Time, f contract.Fact) error
+// Publisher adds an event to the transaction that ctx belongs to, for now or for a time.
+type Publisher interface {
+	Publish(ctx context.Context, f contract.Fact) error
+	PublishAt(ctx context.Context, at time.Time, f contract.Fact) error
 }
 
 // Core is the module.
 type Core struct {
 	store Store
-	facts Announcer
+	facts Publisher
 }
 
 // New returns the rules over a store.
-func New(store Store, facts Announcer) *Core { return &Core{store: store, facts: facts} }
+func New(store Store, facts Publisher) *Core { return &Core{store: store, facts: facts} }
 
 // Add keeps a new thing and announces it, both or neither.
 func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err error) {
@@ -51,7 +51,7 @@ func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err 
 		if t, err = rows.Insert(ctx, name); err != nil {
 			return err
 		}
-		return c.facts.Announce(ctx, thing.WasAdded.Fact(t))
+		return c.facts.Publish(ctx, thing.WasAdded.Fact(t))
 	})
 	return t, err
 }
@@ -75,7 +75,7 @@ func (c *Core) Added(ctx context.Context, t thing.Thing) error {
 		if err := rows.Notice(ctx, t.ID); err != nil {
 			return err
 		}
-		return c.facts.Later(ctx, time.Now().Add(24*time.Hour), thing.IsDue.Fact(t))
+		return c.facts.PublishAt(ctx, time.Now().Add(24*time.Hour), thing.IsDue.Fact(t))
 	})
 }
 

@@ -1,0 +1,6 @@
+package schedule
+
+// Deprecated: Use [Scheduler].
+//
+//go:fix inline
+type Book = Scheduler

@@ -1,0 +1,6 @@
+package status
+
+// Deprecated: Use [Error.WithCause].
+//
+//go:fix inline
+func (e *Error) Because(cause error) *Error { return e.WithCause(cause) }
