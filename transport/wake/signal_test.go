@@ -11,11 +11,11 @@ import (
 func TestSignal(t *testing.T) {
 	t.Parallel()
 	var s wake.Signal
-	s.Send() // to nobody
+	s.Send() // no goroutine waits yet
 	one, other := s.Next(), s.Next()
 	select {
 	case <-one:
-		require.Fail(t, "nothing has happened since")
+		require.Fail(t, "woken before a Send")
 	default:
 	}
 	s.Send()
@@ -23,7 +23,15 @@ func TestSignal(t *testing.T) {
 	<-other
 	select {
 	case <-s.Next():
-		require.Fail(t, "what has happened is no news any more")
+		require.Fail(t, "woken by an earlier Send")
 	default:
 	}
+}
+
+func TestNotifyMergesNotifications(t *testing.T) {
+	t.Parallel()
+	ch := make(chan struct{}, 1)
+	wake.Notify(ch)
+	wake.Notify(ch)
+	require.Len(t, ch, 1)
 }

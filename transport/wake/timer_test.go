@@ -26,3 +26,15 @@ func TestEvery(t *testing.T) {
 		require.Equal(t, []time.Duration{time.Second, 2 * time.Second, 3 * time.Second}, at)
 	})
 }
+
+func TestSleep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		require.NoError(t, wake.Sleep(ctx, 2*time.Second))
+		require.ErrorIs(t, wake.Sleep(ctx, 2*time.Second), context.DeadlineExceeded)
+		require.Equal(t, 3*time.Second, time.Since(began))
+	})
+}
