@@ -3,7 +3,7 @@ kind: ScaledObject
 metadata:
   name: holon-invoice
 spec:
-  # The subscriber's module does the work. The backlog is in the log of the module that announces, whose pods report it.
+  # The subscriber's module does the work. The backlog is in the log of the module that publishes, whose pods report it.
   scaleTargetRef: {name: holon-invoice}
   minReplicaCount: 1
   maxReplicaCount: 8 # each takes database connections: count them before you raise it
@@ -19,7 +19,7 @@ spec:
       metricType: AverageValue
       metadata:
         serverAddress: http://prometheus-operated.monitoring.svc:9090 # the Service that the Prometheus Operator makes
-        # Each pod of an announcing module reports the whole backlog: max counts it once, and sum adds the modules.
+        # Each pod of an publishing module reports the whole backlog: max counts it once, and sum adds the modules.
         # Parked events are not in it.
         query: sum(max by (module) (holon_event_backlog{namespace="holon",subscriber="invoice.orders"}))
         # Events for each replica: five rounds of the subscriber's Concurrency of 4.
