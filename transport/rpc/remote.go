@@ -77,7 +77,7 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 		return nil, fmt.Errorf("register metrics of calls to other nodes: %w", err)
 	}
 	if p.Patience == 0 {
-		p.Patience = longestPatience
+		p.Patience = balance.MaxWait
 	}
 	r := &Remote{params: p, modules: make(map[string]*elsewhere), metrics: m, peers: make(map[string]*peer), stopping: make(chan struct{})}
 	for _, c := range p.Modules {

@@ -46,13 +46,6 @@ type home interface {
 	turned() <-chan struct{}
 }
 
-const (
-	// longestPatience is how long a call waits for an instance to be reached, whatever its deadline, unless told otherwise.
-	longestPatience = 4 * time.Second
-	// knockEvery is how often a call that waits looks whether the instances it knows can be reached again.
-	knockEvery = 50 * time.Millisecond
-)
-
 // ErrUnknownMethod is in the chain of the error of a call that every instance was spared, because none offers the method in
 // this major version: they may be of another release.
 var ErrUnknownMethod = errors.New("the instance does not have this method in this major version")
@@ -94,7 +87,7 @@ func (r *Remote) do(ctx context.Context, q *outgoing) error {
 		e := q.module.pick(q, tried)
 		if e.Entry == nil {
 			if q.impatient {
-				return wire.NotBegun(unreached(q.module.name, last, errImpatient))
+				return wire.NotBegun(unreached(q.module.name, last, balance.ErrWaitTimeout))
 			}
 			if others > 0 && others == len(tried) {
 				return nowhere(last, errVersions) // that does not change within a call's patience
@@ -161,14 +154,11 @@ func unbegun(e *wire.NotSentError) balance.Outcome {
 	}
 }
 
-// hanging is how long an instance must have had for an answer before its silence counts against it.
-const hanging = time.Second
-
 // outcomeOf is what an answer tells of its instance after that time: one that never came tells of a node that hangs, unless
 // its caller had no time or went away.
 func outcomeOf(answer error, took time.Duration) balance.Outcome {
 	switch code := status.CodeOf(answer); {
-	case code == status.DeadlineExceeded && took >= hanging:
+	case code == status.DeadlineExceeded && took >= balance.HangThreshold:
 		return balance.Failed
 	case code == status.DeadlineExceeded:
 		return balance.Late
@@ -191,10 +181,7 @@ func (r *Remote) patienceOf(ctx context.Context) time.Time {
 	return now.Add(min(r.params.Patience, deadline.Sub(now)/2))
 }
 
-var (
-	errImpatient = errors.New("none could be reached in time")
-	errVersions  = errors.New("all of them were asked")
-)
+var errVersions = errors.New("all of them were asked")
 
 // wait has a call wait, and has it counted meanwhile.
 func (r *Remote) wait(ctx context.Context, q *outgoing, changed, turned <-chan struct{}, known bool) error {
@@ -204,28 +191,11 @@ func (r *Remote) wait(ctx context.Context, q *outgoing, changed, turned <-chan s
 		q.waiting.Add(1)
 		defer q.waiting.Add(-1)
 	}
-	return wait(ctx, changed, turned, q.until, known)
-}
-
-// wait returns when there may be an instance to choose, or with the reason not to wait any longer.
-func wait(ctx context.Context, changed, turned <-chan struct{}, until time.Time, known bool) error {
-	left := time.Until(until)
-	if left <= 0 {
-		return errImpatient
-	}
+	var retryAfter time.Duration
 	if known {
-		left = min(left, knockEvery)
+		retryAfter = balance.RetryInterval
 	}
-	timer := time.NewTimer(left)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-turned:
-	case <-timer.C:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return nil
+	return balance.Wait(ctx, q.until, retryAfter, changed, turned)
 }
 
 // send makes the call over the connection to the peer. It is a go-kit endpoint: the request is an *outgoing.

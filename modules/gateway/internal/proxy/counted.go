@@ -51,7 +51,7 @@ func (c *counted) Close() error {
 	if !c.over {
 		c.over = true
 		switch {
-		case c.clock.lasts >= hanging && errors.Is(context.Cause(c.client), errLate):
+		case c.clock.lasts >= balance.HangThreshold && errors.Is(context.Cause(c.client), errLate):
 			c.entry.Done(balance.Failed)
 		case errors.Is(context.Cause(c.client), errLate):
 			c.entry.Done(balance.Late)

@@ -111,7 +111,7 @@ const mostRefusals = 3
 func (c *call) carry(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.sent.Store(true) }}))
 	at := c.trip.at
-	slow := time.AfterFunc(hanging, func() { c.service.checkFrozen(at) })
+	slow := time.AfterFunc(balance.HangThreshold, func() { c.service.checkFrozen(at) })
 	defer func() {
 		if slow.Stop() && err != nil && c.ctx.Err() != nil {
 			c.service.checkFrozen(at)

@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
+	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -184,7 +185,7 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	e.id, e.began = w.Header().Get(web.RequestIDHeader), func() {}
 	e.trip = &trip{service: h.service, repeatable: h.repeatable(r), body: body, client: r.Context(), streams: h.streams(r), from: r.RemoteAddr}
 	if h.route.Adapted {
-		e.trip.patience = min(longestPatience, h.route.Timeout/2)
+		e.trip.patience = min(balance.MaxWait, h.route.Timeout/2)
 		e.measured = adapter.Measure(r, h.route.Service)
 	}
 	h.service.budget.Earn()

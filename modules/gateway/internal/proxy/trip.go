@@ -182,35 +182,17 @@ func (t *trip) answered(e balance.Attempt, resp *http.Response) (again bool) {
 	return true
 }
 
-// longestPatience is how long a module is waited for that runs nowhere: it may be about to start again.
-const longestPatience = 4 * time.Second
-
-// knockEvery is how often a request that waits looks whether the module is back, in this process or on the instances it knows.
-// One that is chosen last costs a new connection each time, and is asked every knockLast.
-const (
-	knockEvery = 50 * time.Millisecond
-	knockLast  = 250 * time.Millisecond
-)
+// drainingRetryInterval replaces balance.RetryInterval for a request that has tried a draining instance, because each such attempt
+// opens a new connection.
+const drainingRetryInterval = 250 * time.Millisecond
 
 // await returns true when there may be an instance to choose, false when nobody is waited for any longer.
 func (t *trip) await(ctx context.Context, changed <-chan struct{}, until time.Time) bool {
-	left := time.Until(until)
-	if t.patience == 0 || left <= 0 || ctx.Err() != nil {
-		return false
-	}
-	pause := knockEvery
+	retryAfter := balance.RetryInterval
 	if slices.ContainsFunc(t.tried, func(e *balance.Entry) bool { return e.Instance().Draining }) {
-		pause = knockLast
+		retryAfter = drainingRetryInterval
 	}
-	timer := time.NewTimer(min(left, pause))
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-ctx.Done():
-		return false
-	}
-	return true
+	return ctx.Err() == nil && balance.Wait(ctx, until, retryAfter, changed, nil) == nil
 }
 
 // address has a request find a handler of ours on another node. Of a body that can be sent only once, nothing is sent before
@@ -272,18 +254,15 @@ func (t *trip) mayRepeat(ctx context.Context) bool {
 	return true
 }
 
-// hanging is how long an instance must have had before its silence counts against it.
-const hanging = time.Second
-
 // outcome is what an attempt that got no response tells of its instance.
 func (t *trip) outcome(ctx context.Context, err error, took time.Duration) balance.Outcome {
 	if t.call != nil {
 		return t.call.outcome(codes.Unknown, err)
 	}
-	if took < hanging && !unreached(err) && errors.Is(context.Cause(ctx), errLate) {
+	if took < balance.HangThreshold && !unreached(err) && errors.Is(context.Cause(ctx), errLate) {
 		return balance.Late
 	}
-	if t.client.Err() != nil || ctx.Err() != nil && (took < hanging || dismissed(ctx) != nil) {
+	if t.client.Err() != nil || ctx.Err() != nil && (took < balance.HangThreshold || dismissed(ctx) != nil) {
 		return balance.Unknown
 	}
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
