@@ -51,7 +51,7 @@ func prefixes(all []modules.Module) (out []string) {
 
 // collisions says which routes of modules lie below a handler's prefix: half of its requests would go astray in silence. A
 // handler of everything has what is left.
-func collisions(handlers []routes.Route, own []routes.Builtin) error {
+func collisions(handlers []routes.Route, own []routes.ModuleRoute) error {
 	for _, h := range handlers {
 		prefix := strings.TrimSuffix(h.Path, "{rest...}")
 		for _, b := range own {

@@ -24,7 +24,7 @@ func checkPorts(ctx context.Context, ports *modules.Ports, table *routes.Table) 
 			own++ // the configuration has them not
 			continue
 		}
-		for _, t := range c.Fixed() {
+		for _, t := range c.StaticTargets() {
 			if err := ports.Check(ctx, t.At.Host); err != nil {
 				errs = append(errs, fmt.Errorf("gateway.%s.upstreams must not go there: %w. Name a port of the service, or a module with service: NAME",
 					configs.Item("routes", c.Index-own), err))

@@ -53,7 +53,7 @@ func (r Routing) Validate() error {
 }
 
 // table checks the routes, beside those of modules where these are given.
-func (r Routing) table(beside *routes.Beside) (*routes.Table, error) {
+func (r Routing) table(beside *routes.ProgramRoutes) (*routes.Table, error) {
 	var policies []string
 	for _, l := range r.Limits {
 		policies = append(policies, l.Policy.Name)
@@ -66,7 +66,7 @@ type Diff = routes.Diff
 
 // Reload exchanges routes and rate limits: all of them, or none and an error. Requests under way go on as they began.
 func (r *Routes) Reload(to Routing) (Diff, error) {
-	table, err := to.table(&routes.Beside{Builtins: r.builtins(), Handlers: r.handlers, CORS: to.CORS})
+	table, err := to.table(&routes.ProgramRoutes{Builtins: r.builtins(), Handlers: r.handlers, CORS: to.CORS})
 	if err != nil {
 		return Diff{}, err
 	}
@@ -105,12 +105,12 @@ func (r *Routes) checkWords(limits []guard.Rule, table *routes.Table) error {
 }
 
 // builtins are the routes of modules beside which others stand.
-func (r *Routes) builtins() (own []routes.Builtin) {
+func (r *Routes) builtins() (own []routes.ModuleRoute) {
 	for _, of := range r.api.Routes() {
-		own = append(own, routes.Builtin{Method: of.Method, Path: of.Path, Module: of.Module, Version: strconv.Itoa(r.majors[of.Module]) + ".0.0", Yields: of.Yields})
+		own = append(own, routes.ModuleRoute{Method: of.Method, Path: of.Path, Module: of.Module, Version: strconv.Itoa(r.majors[of.Module]) + ".0.0", Yields: of.Yields})
 	}
-	return append(own, routes.Builtin{Method: http.MethodGet, Path: "/openapi.json", Module: "gateway"},
-		routes.Builtin{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.Builtin{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})
+	return append(own, routes.ModuleRoute{Method: http.MethodGet, Path: "/openapi.json", Module: "gateway"},
+		routes.ModuleRoute{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.ModuleRoute{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})
 }
 
 // Find returns the route that takes a request, nil for none and for one that goes to a module's own. Path is as in a request.

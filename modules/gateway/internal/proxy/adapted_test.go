@@ -342,7 +342,7 @@ func TestAdaptedVersions(t *testing.T) {
 		require.Equal(t, want, [2]int{own.count("/shop/empty") - before, other.count("/shop/empty") - beside}, version)
 	}
 	_, err := routes.New([]routes.Route{with(on(""), func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "1.0.0", Weight: 1}} })}, nil,
-		&routes.Beside{Handlers: f.handlers})
+		&routes.ProgramRoutes{Handlers: f.handlers})
 	require.ErrorContains(t, err, "are not for a module")
 }
 

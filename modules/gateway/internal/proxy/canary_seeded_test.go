@@ -45,7 +45,7 @@ func newSimulated(t *testing.T, percent int, fails failing) (_ *balance.Guard, s
 		Upstreams: []routes.Upstream{{URL: "http://127.0.0.1:1", Version: "1.0.0"}, {URL: "http://127.0.0.1:2", Version: "1.0.0"}, {URL: "http://127.0.0.1:3", Version: "2.0.0"}},
 		Weights:   []routes.Weight{{Version: "1.0.0", Weight: 100 - percent}, {Version: "2.0.0", Weight: percent}},
 	}}
-	s.update(c, c.Fixed())
+	s.update(c, c.StaticTargets())
 	ctx := context.WithValue(t.Context(), errandKey{}, &errand{clock: new(clock)})
 	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
 	return guard, func() {

@@ -37,7 +37,7 @@ func newChecks(d *Door, control Control, roots *x509.CertPool) checks {
 func (c *checks) ask(table *routes.Table) {
 	c.routes = make(map[question][]*routes.Compiled)
 	for _, r := range table.Routes() {
-		for _, t := range r.Fixed() {
+		for _, t := range r.StaticTargets() {
 			q := questionOf(t)
 			if q.Check == (routes.Check{}) {
 				continue
@@ -61,7 +61,7 @@ func (c *checks) ask(table *routes.Table) {
 
 // fixed are the upstreams that a route names. Those that fail their check are asked last: they may do more than nobody.
 func (c *checks) fixed(r *routes.Compiled) []routes.Target {
-	all := r.Fixed()
+	all := r.StaticTargets()
 	for i, t := range all {
 		all[i].Last = c.health[questionOf(t)].Status == check.Failing
 	}

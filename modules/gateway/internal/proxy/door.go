@@ -91,7 +91,7 @@ func (d *Door) Load(table *routes.Table) routes.Diff {
 	before := d.now.Load()
 	next := &state{table: table, index: make(map[string]int)}
 	d.checks.ask(table)
-	guards := d.params.Guards.Routes(table.Guarded())
+	guards := d.params.Guards.Routes(table.GuardedRoutes())
 	for _, c := range table.Routes() {
 		old, known := before.index[c.Name]
 		if known && reflect.DeepEqual(before.table.Routes()[old].Route, c.Route) {

@@ -45,13 +45,13 @@ func (h *hygiene) clean(r *http.Request) error {
 	if r.Method == http.MethodConnect || r.Method == http.MethodTrace {
 		return status.New(status.Malformed, "", "%s is not passed on", r.Method)
 	}
-	if err := unclear(routes.PathOf(r.URL), h.route); err != nil {
+	if err := unclear(routes.RequestPath(r.URL), h.route); err != nil {
 		return err
 	}
 	for _, line := range r.Header["Connection"] {
 		for token := range strings.SplitSeq(line, ",") {
 			name := http.CanonicalHeaderKey(strings.TrimSpace(token))
-			if guarded[name] || strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, ours) || routes.KindOf(name) == routes.Override {
+			if guarded[name] || strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, ours) || routes.ClassifyHeader(name) == routes.MethodOverrideHeader {
 				return status.New(status.Malformed, "", "the Connection header names %s, which is not for one connection only", name)
 			}
 		}
@@ -60,7 +60,7 @@ func (h *hygiene) clean(r *http.Request) error {
 		return err
 	}
 	for name := range r.Header {
-		if kind := h.kindOf(r, name); kind != routes.Ordinary {
+		if kind := h.kindOf(r, name); kind != routes.OrdinaryHeader {
 			if err := h.header(r, name, kind); err != nil {
 				return err
 			}
@@ -74,9 +74,9 @@ func (h *hygiene) clean(r *http.Request) error {
 // kindOf is routes.KindOf within one request. A trusted proxy may set a header of any name, such as Remote-Groups, and leave the
 // client's Remote_Groups beside it.
 func (h *hygiene) kindOf(r *http.Request, name string) routes.HeaderKind {
-	kind := routes.KindOf(name)
-	if kind == routes.Ordinary && len(h.trusted) > 0 && r.Header[routes.Resembles(name)] != nil && h.trusted.has(addrOf(r.RemoteAddr)) {
-		return routes.Proxied
+	kind := routes.ClassifyHeader(name)
+	if kind == routes.OrdinaryHeader && len(h.trusted) > 0 && r.Header[routes.ResembledHeader(name)] != nil && h.trusted.has(addrOf(r.RemoteAddr)) {
+		return routes.ProxyHeader
 	}
 	return kind
 }
@@ -85,12 +85,12 @@ func (h *hygiene) kindOf(r *http.Request, name string) routes.HeaderKind {
 // unnoticed. What proxies add is removed, so that their requests work.
 func (h *hygiene) header(r *http.Request, name string, kind routes.HeaderKind) error {
 	switch c := h.route; {
-	case kind == routes.Reserved, c.Module: // a module's typed routes ignore these headers
+	case kind == routes.ReservedHeader, c.Module: // a module's typed routes ignore these headers
 		delete(r.Header, name)
-	case kind == routes.Override:
+	case kind == routes.MethodOverrideHeader:
 		return h.override(r, name)
 	case c.Passes(name):
-	case kind == routes.User && !h.trusted.has(addrOf(r.RemoteAddr)):
+	case kind == routes.UserHeader && !h.trusted.has(addrOf(r.RemoteAddr)):
 		return h.refuse(name, "a service may take it for the user's identity")
 	default:
 		delete(r.Header, name)
@@ -113,7 +113,7 @@ func (h *hygiene) override(r *http.Request, name string) error {
 		if r.Method != http.MethodPost || !httpguts.ValidHeaderFieldName(method) || method == http.MethodConnect || method == http.MethodTrace || several {
 			return status.New(status.Malformed, "header_refused", "%s can only replace POST, by one method other than CONNECT and TRACE", name)
 		}
-		if c := h.table().Match(method, r.Host, routes.PathOf(r.URL)); c == nil || c.Name != h.route.Name {
+		if c := h.table().Match(method, r.Host, routes.RequestPath(r.URL)); c == nil || c.Name != h.route.Name {
 			return status.New(status.Malformed, "header_refused", "%s asks for a method that route %s does not take for this path", name, h.route.Name).
 				With(status.DetailHint, "send the request with that method itself, or add it to the methods of the route")
 		}
@@ -125,7 +125,7 @@ func (h *hygiene) override(r *http.Request, name string) error {
 func methodsOf(r *http.Request) []string {
 	methods := []string{r.Method}
 	for name, values := range r.Header {
-		if routes.KindOf(name) != routes.Override {
+		if routes.ClassifyHeader(name) != routes.MethodOverrideHeader {
 			continue
 		}
 		for _, value := range values {

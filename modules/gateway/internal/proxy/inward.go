@@ -21,7 +21,7 @@ func (i *inward) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	to := r.Clone(routes.WithVia(r.Context(), i.route.Name))
-	routes.SetPath(to.URL, i.route.SentPath(r.URL))
+	routes.SetPath(to.URL, i.route.UpstreamPath(r.URL))
 	to.URL.Opaque = "" // it is not sent anywhere
 	i.serve(w, to, i.route.Service)
 }

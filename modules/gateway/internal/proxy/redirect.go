@@ -107,11 +107,13 @@ func (h *handler) isRouted(e *errand, path string) bool {
 		return false
 	}
 	table := h.hygiene.table()
-	return table.Takes(http.MethodGet, e.in.Host, path) || table.Takes(e.in.Method, e.in.Host, path)
+	return table.HasMatch(http.MethodGet, e.in.Host, path) || table.HasMatch(e.in.Method, e.in.Host, path)
 }
 
 // sentPath returns the path that the service was asked for.
-func (h *handler) sentPath(e *errand) string { return basePath(e.trip.at) + h.route.SentPath(e.in.URL) }
+func (h *handler) sentPath(e *errand) string {
+	return basePath(e.trip.at) + h.route.UpstreamPath(e.in.URL)
+}
 
 // prefixes returns how the paths of the route begin for the client, and for the service.
 func (h *handler) prefixes(e *errand) (outer, inner string) {

@@ -20,7 +20,7 @@ import (
 func (h *handler) rewrite(p *httputil.ProxyRequest) {
 	c, out := h.route, p.Out
 	e := errandOf(p.In.Context())
-	routes.SetPath(out.URL, c.SentPath(p.In.URL))
+	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
 	out.URL.RawQuery = p.In.URL.RawQuery // as it is: its upstream knows what it means
 	out.Host = ""
 	if c.KeepHost || c.Adapted {

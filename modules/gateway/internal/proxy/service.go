@@ -94,11 +94,11 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	before, next := s.members.Load(), &members{at: make(map[string]*url.URL), guard: s.guard}
 	if s.adapted != nil {
 		own := routes.Target{ID: hereID, Version: s.adapted.version}
-		with, _ := r.Choose(append(slices.Clone(all), own))
+		with, _ := r.ChooseTargets(append(slices.Clone(all), own))
 		next.here = slices.Contains(with, own)
 		all = slices.DeleteFunc(with, func(t routes.Target) bool { return t.ID == hereID })
 	}
-	chosen, shares := r.Choose(all)
+	chosen, shares := r.ChooseTargets(all)
 	switch {
 	case len(chosen) > 0 || next.here:
 	case s.adapted != nil && r.Version != "":

@@ -33,11 +33,11 @@ func unclear(path string, c *routes.Compiled) error {
 	if oneReading(path) {
 		return nil
 	}
-	readings, complete := routes.Readings(path)
+	readings, complete := routes.PathInterpretations(path)
 	switch {
 	case !complete:
 		return status.New(status.Malformed, "unclear_path", "the path is encoded too many times")
-	case slices.ContainsFunc(readings, routes.HasDots):
+	case slices.ContainsFunc(readings, routes.HasDotSegment):
 		return status.New(status.Malformed, "unclear_path", "the path has a segment that some servers read as . or ..")
 	case c.RawPaths:
 		return nil
@@ -72,11 +72,11 @@ func unclearPart(part, setting string, c *routes.Compiled) error {
 
 // detour refuses a path that the service may read as one of another route, if that route would not admit the client.
 func (h *hygiene) detour(r *http.Request, who contract.Principal) error {
-	path, c := routes.PathOf(r.URL), h.route
+	path, c := routes.RequestPath(r.URL), h.route
 	if oneReading(path) {
 		return nil
 	}
-	readings, _ := routes.Readings(path) // clean has refused a path with too many
+	readings, _ := routes.PathInterpretations(path) // clean has refused a path with too many
 	methods := methodsOf(r)
 	for _, reading := range readings {
 		for _, method := range methods {
@@ -94,7 +94,7 @@ func (h *hygiene) detour(r *http.Request, who contract.Principal) error {
 
 // sameService reports whether two routes are known to reach one service.
 func sameService(a, b *routes.Compiled) bool {
-	return a.Service != "" && a.Service == b.Service || slices.ContainsFunc(a.Fixed(), func(x routes.Target) bool {
-		return slices.ContainsFunc(b.Fixed(), func(y routes.Target) bool { return x.At.Host == y.At.Host })
+	return a.Service != "" && a.Service == b.Service || slices.ContainsFunc(a.StaticTargets(), func(x routes.Target) bool {
+		return slices.ContainsFunc(b.StaticTargets(), func(y routes.Target) bool { return x.At.Host == y.At.Host })
 	})
 }

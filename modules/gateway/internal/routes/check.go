@@ -179,7 +179,7 @@ func (r *Route) versions() (all []string) {
 }
 
 // checkService looks at a route whose service is a module. What is no module leases, sooner or later.
-func (r *Route) checkService(at string, beside *Beside) error {
+func (r *Route) checkService(at string, beside *ProgramRoutes) error {
 	i := beside.module(r.Service)
 	switch {
 	case r.GRPC && r.Service != "" && (i >= 0 || beside.handler(r.Service)):
@@ -194,14 +194,14 @@ func (r *Route) checkService(at string, beside *Beside) error {
 		return configs.Invalid(at+".service", "is a module: its routes neither stream nor upgrade nor take encoded slashes or raw paths, and there is one version of it")
 	case len(r.Roles)+len(r.Scopes) > 0 || r.RateLimit != "" || r.Priority != PriorityAuto || r.Auth != AuthAny:
 		return configs.Invalid(at+".service", "is a module: who may ask it and how often is said by its own routes (gateway.rate_limits with module:%s), not here", r.Service)
-	case !Admits(r.Version, beside.Builtins[i].Version):
+	case !VersionMatches(r.Version, beside.Builtins[i].Version):
 		return configs.Invalid(at+".version", "is %q, and module %s is version %s", r.Version, r.Service, beside.Builtins[i].Version)
 	}
 	return nil
 }
 
-// Admits reports whether a version is one that the text chooses, as far as one version alone can say.
-func Admits(text, version string) bool {
+// VersionMatches reports whether a version is one that the text chooses, as far as one version alone can say.
+func VersionMatches(text, version string) bool {
 	choice, err := versions.Parse(text)
 	return err == nil && len(choice.Of([]string{version})) == 1
 }

@@ -15,69 +15,69 @@ import (
 type HeaderKind uint8
 
 const (
-	// Ordinary headers are passed on.
-	Ordinary HeaderKind = iota
-	// Reserved headers are never passed on: the gateway writes them, or they look like one that frames the request.
-	Reserved
-	// Proxied headers are those in which a proxy names the client, or the address that the client asked for.
-	Proxied
-	// User headers name a user. Clients send them as well as proxies.
-	User
-	// Override headers replace the method.
-	Override
+	// OrdinaryHeader headers are passed on.
+	OrdinaryHeader HeaderKind = iota
+	// ReservedHeader headers are never passed on: the gateway writes them, or they look like one that frames the request.
+	ReservedHeader
+	// ProxyHeader headers are those in which a proxy names the client, or the address that the client asked for.
+	ProxyHeader
+	// UserHeader headers name a user. Clients send them as well as proxies.
+	UserHeader
+	// MethodOverrideHeader headers replace the method.
+	MethodOverrideHeader
 )
 
 // kinds are by the names as net/http spells them.
 var kinds = map[string]HeaderKind{
-	"X-Holon": Reserved,
+	"X-Holon": ReservedHeader,
 
-	"Forwarded": Proxied, "X-Real-Ip": Proxied, "X-Client-Ip": Proxied, "X-Cluster-Client-Ip": Proxied, "True-Client-Ip": Proxied,
-	"Cf-Connecting-Ip": Proxied, "Client-Ip": Proxied, "Fastly-Client-Ip": Proxied, "X-Envoy-External-Address": Proxied,
-	"X-Original-Url": Proxied, "X-Original-Uri": Proxied, "X-Rewrite-Url": Proxied, "X-Original-Host": Proxied, "X-Host": Proxied,
-	"X-Auth-Request-User": Proxied, "X-Auth-Request-Email": Proxied, "X-Auth-Request-Groups": Proxied,
-	"Client-Cert": Proxied, "X-Client-Cert": Proxied, "Proxy": Proxied,
+	"Forwarded": ProxyHeader, "X-Real-Ip": ProxyHeader, "X-Client-Ip": ProxyHeader, "X-Cluster-Client-Ip": ProxyHeader, "True-Client-Ip": ProxyHeader,
+	"Cf-Connecting-Ip": ProxyHeader, "Client-Ip": ProxyHeader, "Fastly-Client-Ip": ProxyHeader, "X-Envoy-External-Address": ProxyHeader,
+	"X-Original-Url": ProxyHeader, "X-Original-Uri": ProxyHeader, "X-Rewrite-Url": ProxyHeader, "X-Original-Host": ProxyHeader, "X-Host": ProxyHeader,
+	"X-Auth-Request-User": ProxyHeader, "X-Auth-Request-Email": ProxyHeader, "X-Auth-Request-Groups": ProxyHeader,
+	"Client-Cert": ProxyHeader, "X-Client-Cert": ProxyHeader, "Proxy": ProxyHeader,
 
-	"X-User": User, "X-Remote-User": User, "Remote-User": User, "X-Webauth-User": User,
+	"X-User": UserHeader, "X-Remote-User": UserHeader, "Remote-User": UserHeader, "X-Webauth-User": UserHeader,
 
-	"X-Http-Method-Override": Override, "X-Http-Method": Override, "X-Method-Override": Override,
+	"X-Http-Method-Override": MethodOverrideHeader, "X-Http-Method": MethodOverrideHeader, "X-Method-Override": MethodOverrideHeader,
 }
 
 // handled are names whose look-alikes have another kind than they have themselves.
 var handled = map[string]HeaderKind{
-	"X-Forwarded-For": Reserved, "X-Forwarded-Proto": Reserved, "X-Forwarded-Host": Reserved, "X-Forwarded-Prefix": Reserved,
-	"Content-Length": Reserved, "Transfer-Encoding": Reserved, "Keep-Alive": Reserved, "Proxy-Connection": Reserved,
-	"Proxy-Authorization": Reserved, "Http2-Settings": Reserved,
-	"Content-Type": Proxied, "Idempotency-Key": Proxied, "X-Request-Id": Proxied,
+	"X-Forwarded-For": ReservedHeader, "X-Forwarded-Proto": ReservedHeader, "X-Forwarded-Host": ReservedHeader, "X-Forwarded-Prefix": ReservedHeader,
+	"Content-Length": ReservedHeader, "Transfer-Encoding": ReservedHeader, "Keep-Alive": ReservedHeader, "Proxy-Connection": ReservedHeader,
+	"Proxy-Authorization": ReservedHeader, "Http2-Settings": ReservedHeader,
+	"Content-Type": ProxyHeader, "Idempotency-Key": ProxyHeader, "X-Request-Id": ProxyHeader,
 	// With _, these are variables that servers take from their proxy. By SCRIPT_NAME, gunicorn cuts the beginning off the path.
-	"Script-Name": Proxied, "Path-Info": Proxied, "Remote-Addr": Proxied, "Auth-User": Proxied, "Sm-User": Proxied,
+	"Script-Name": ProxyHeader, "Path-Info": ProxyHeader, "Remote-Addr": ProxyHeader, "Auth-User": ProxyHeader, "Sm-User": ProxyHeader,
 }
 
 // variables begin the names in which a proxy describes a client's certificate or login. They are written with _.
 var variables = []string{"Ssl-", "Oidc-"}
 
-// KindOf returns the kind of a header, whose name is canonical. CGI and its heirs read X_User and X.User as X-User, so a look-alike
+// ClassifyHeader returns the kind of a header, whose name is canonical. CGI and its heirs read X_User and X.User as X-User, so a look-alike
 // has the kind of the name that it resembles.
-func KindOf(name string) HeaderKind {
-	if like := Resembles(name); like != "" {
+func ClassifyHeader(name string) HeaderKind {
+	if like := ResembledHeader(name); like != "" {
 		name = like
 		if kind, ok := handled[name]; ok {
 			return kind
 		}
 		if slices.ContainsFunc(variables, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
-			return Proxied
+			return ProxyHeader
 		}
 	}
 	switch {
 	case strings.HasPrefix(name, adapter.Ours):
-		return Reserved
-	case strings.HasPrefix(name, "X-Forwarded") && handled[name] == Ordinary:
-		return Proxied
+		return ReservedHeader
+	case strings.HasPrefix(name, "X-Forwarded") && handled[name] == OrdinaryHeader:
+		return ProxyHeader
 	}
 	return kinds[name]
 }
 
-// Resembles returns the canonical name that a look-alike may be read as, and "" for a name of only letters, digits and dashes.
-func Resembles(name string) string {
+// ResembledHeader returns the canonical name that a look-alike may be read as, and "" for a name of only letters, digits and dashes.
+func ResembledHeader(name string) string {
 	if !strings.ContainsFunc(name, unusual) {
 		return ""
 	}
@@ -105,7 +105,7 @@ func checkPassed(name string) error {
 	switch canonical := http.CanonicalHeaderKey(name); {
 	case !httpguts.ValidHeaderFieldName(name) || strings.Contains(name, "*"):
 		return fmt.Errorf("must be whole names of headers, such as X-Real-IP, not %s", quote(name))
-	case KindOf(canonical) == Reserved || handled[canonical] == Reserved || canonical == "X-Request-Id":
+	case ClassifyHeader(canonical) == ReservedHeader || handled[canonical] == ReservedHeader || canonical == "X-Request-Id":
 		return fmt.Errorf("cannot pass %s, because the gateway sets or removes this header itself: leave it out", name)
 	}
 	return nil

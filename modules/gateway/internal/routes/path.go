@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// PathOf returns the path of a request as its client sent it. Only spaces, # and bytes outside ASCII are escaped: at those, a server may
+// RequestPath returns the path of a request as its client sent it. Only spaces, # and bytes outside ASCII are escaped: at those, a server may
 // see the end of the path. URL.EscapedPath encodes the whole path anew if it has a sign such as {, and then %2F is lost.
-func PathOf(u *url.URL) string {
+func RequestPath(u *url.URL) string {
 	if u.RawPath == "" || unescaped(u.RawPath) != u.Path { // a middleware may have changed Path alone
 		return u.EscapedPath()
 	}
@@ -45,8 +45,8 @@ func escape(path, signs string) string {
 	return string(out)
 }
 
-// HasDots reports whether a path has a segment . or .., as it is spelled.
-func HasDots(path string) bool {
+// HasDotSegment reports whether a path has a segment . or .., as it is spelled.
+func HasDotSegment(path string) bool {
 	return strings.Contains(path, "/.") && slices.ContainsFunc(strings.Split(path, "/"), func(s string) bool { return s == "." || s == ".." })
 }
 
@@ -100,9 +100,9 @@ func decodeAgain(path string) string {
 	return string(out)
 }
 
-// Readings returns the paths that servers may take an escaped path for, with only % and / escaped in their segments. The first is the
+// PathInterpretations returns the paths that servers may take an escaped path for, with only % and / escaped in their segments. The first is the
 // gateway's own reading. Complete is false if there are too many.
-func Readings(path string) (all []string, complete bool) {
+func PathInterpretations(path string) (all []string, complete bool) {
 	segments := strings.Split(path, "/")
 	for i, s := range segments {
 		segments[i] = minimal.Replace(unescaped(s))

@@ -21,11 +21,11 @@ func FuzzPaths(f *testing.F) {
 			return
 		}
 		var out url.URL
-		routes.SetPath(&out, routes.PathOf(in))
+		routes.SetPath(&out, routes.RequestPath(in))
 		require.NotRegexp(t, `[^!-~]|[#?]`, out.RequestURI())
 		sent, _, _ := strings.Cut(target, "?")
-		before, _ := routes.Readings(sent)
-		after, _ := routes.Readings(out.RequestURI())
+		before, _ := routes.PathInterpretations(sent)
+		after, _ := routes.PathInterpretations(out.RequestURI())
 		require.Equal(t, before, after)
 	})
 }
@@ -34,7 +34,7 @@ func TestDefaultPorts(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]string{"https://api.example.com": "api.example.com:443", "http://[::1]/v1": "[::1]:80", "http://a:": "a:80", "https://a:80": "a:80"} {
 		made := table(t, route("a", "/a", func(r *routes.Route) { r.Upstreams[0].URL = address }))
-		require.Equal(t, want, made.Routes()[0].Fixed()[0].At.Host)
+		require.Equal(t, want, made.Routes()[0].StaticTargets()[0].At.Host)
 	}
 }
 

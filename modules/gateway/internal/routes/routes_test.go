@@ -29,13 +29,13 @@ func check(edit func(*routes.Check)) func(*routes.Route) {
 
 func hosts(h ...string) func(*routes.Route) { return func(r *routes.Route) { r.Hosts = h } }
 
-var modulesOwn = []routes.Builtin{
+var modulesOwn = []routes.ModuleRoute{
 	{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}, {Method: "POST", Path: "/users", Module: "user", Version: "1.0.0"},
 }
 
 func table(t *testing.T, all ...routes.Route) *routes.Table {
 	t.Helper()
-	made, err := routes.New(all, []string{"slow"}, &routes.Beside{Builtins: modulesOwn})
+	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{Builtins: modulesOwn})
 	require.NoError(t, err)
 	return made
 }
@@ -99,7 +99,7 @@ func TestTarget(t *testing.T) {
 	} {
 		all := table(t, route("x", row.path, func(r *routes.Route) { r.Strip, r.Rewrite = row.strip, row.rewrite }))
 		r := httptest.NewRequest(http.MethodGet, row.request, nil)
-		require.Equal(t, row.want, all.Find(r).SentPath(r.URL), "%+v", row)
+		require.Equal(t, row.want, all.Find(r).UpstreamPath(r.URL), "%+v", row)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestRefusals(t *testing.T) {
 		{`routes[0].version is "^2", and module user is version 1.0.0`, edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Version = "user", nil, "^2" })},
 		{"is a module", edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Upgrade = "user", nil, true })},
 	} {
-		_, err := routes.New(row.all, []string{"slow"}, &routes.Beside{Builtins: modulesOwn})
+		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{Builtins: modulesOwn})
 		require.ErrorContains(t, err, row.want)
 	}
 	_, err := routes.New([]routes.Route{route("", "/a"), route("b", "b")}, nil, nil)
@@ -200,7 +200,7 @@ func TestChoose(t *testing.T) {
 			r.Service, r.Upstreams, r.Version, r.Weights = "shop", nil, row.version, row.weights
 		})).Routes()[0]
 		require.True(t, c.Leased(), what)
-		chosen, shares := c.Choose(row.all)
+		chosen, shares := c.ChooseTargets(row.all)
 		ids := ""
 		for _, target := range chosen {
 			ids += target.ID
@@ -216,7 +216,7 @@ func TestSpellingsOfAVersion(t *testing.T) {
 		r.Upstreams = []routes.Upstream{{URL: "http://a:1", Version: "v1.2"}, {URL: "http://b:1", Version: "1.2.0"}, {URL: "http://c:1", Version: "2026.1.5"}}
 		r.Weights = []routes.Weight{{Version: "1.2", Weight: 9}, {Version: "2026.01.05", Weight: 1}}
 	})).Routes()[0]
-	_, shares := c.Choose(c.Fixed())
+	_, shares := c.ChooseTargets(c.StaticTargets())
 	require.Equal(t, []routes.Weight{{Version: "1.2.0", Weight: 9}, {Version: "2026.1.5", Weight: 1}}, shares)
 }
 
@@ -236,14 +236,14 @@ func TestVersions(t *testing.T) {
 		{"", "", true}, {"", "1.0.0", true}, {"latest", "1.0.0", true}, {"latest", "", false}, {"^1.2", "1.2.0", true}, {"^1.2", "1.10.0", true},
 		{"^1.2", "2.0.0", false}, {"1.2.0", "1.2.0", true}, {"1.2.0", "1.2.1", false}, {">=1 <3", "2.5.0", true}, {"^1.2", "1.3.0-rc.1", false}, {"!", "1.0.0", false},
 	} {
-		require.Equal(t, row.want, routes.Admits(row.text, row.version), "%+v", row)
+		require.Equal(t, row.want, routes.VersionMatches(row.text, row.version), "%+v", row)
 	}
 }
 
 // TestYieldingBuiltins leave a configuration that is older than they are as it was, but go before a route for all paths.
 func TestYieldingBuiltins(t *testing.T) {
 	t.Parallel()
-	beside := &routes.Beside{Builtins: []routes.Builtin{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
+	beside := &routes.ProgramRoutes{Builtins: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
 	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false, "/": false} {
 		own := route("own", path)
 		own.Methods = []string{"POST"}

@@ -13,8 +13,8 @@ import (
 	"holon/configs"
 )
 
-// Builtin is a route of a module, which stands beside those of a table. Version is the module's.
-type Builtin struct {
+// ModuleRoute is a route of a module, which stands beside those of a table. Version is the module's.
+type ModuleRoute struct {
 	Method, Path, Module, Version string
 	// Yields says that a route of the table goes first, unless it is one for all paths.
 	Yields bool
@@ -51,30 +51,30 @@ func (c *Compiled) Scope() string {
 	return "service:" + c.Name
 }
 
-// Beside is what the binary has of itself, beside which routes stand.
-type Beside struct {
+// ProgramRoutes is what the binary has of itself, beside which routes stand.
+type ProgramRoutes struct {
 	// Builtins are the routes of modules.
-	Builtins []Builtin
+	Builtins []ModuleRoute
 	// Handlers are the routes of handlers that have become modules; their Service is the module.
 	Handlers []Route
 	// CORS is that of routes to modules which say nothing of it.
 	CORS CORS
 }
 
-func (b *Beside) module(name string) int {
-	return slices.IndexFunc(b.Builtins, func(own Builtin) bool { return own.Module == name })
+func (b *ProgramRoutes) module(name string) int {
+	return slices.IndexFunc(b.Builtins, func(own ModuleRoute) bool { return own.Module == name })
 }
 
-func (b *Beside) handler(name string) bool {
+func (b *ProgramRoutes) handler(name string) bool {
 	return slices.ContainsFunc(b.Handlers, func(own Route) bool { return own.Service == name })
 }
 
 // New checks routes by themselves and beside each other and the binary's own, which may be nil for not known. All that is wrong comes back in one error, made
 // of configs.Invalid with keys below "routes".
-func New(all []Route, policies []string, beside *Beside) (*Table, error) {
+func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) {
 	t := &Table{hosts: map[string]*tree{"": new(tree)}}
 	if beside == nil {
-		beside = new(Beside)
+		beside = new(ProgramRoutes)
 	}
 	for _, b := range beside.Builtins {
 		if !b.Yields {
@@ -126,7 +126,7 @@ func New(all []Route, policies []string, beside *Beside) (*Table, error) {
 }
 
 // addYielding adds the modules' routes that yield, where they take no requests from a route of the table.
-func (t *Table) addYielding(builtins []Builtin) {
+func (t *Table) addYielding(builtins []ModuleRoute) {
 	for _, b := range builtins {
 		if !b.Yields {
 			continue
@@ -138,7 +138,7 @@ func (t *Table) addYielding(builtins []Builtin) {
 	}
 }
 
-func (t *Table) addBuiltin(b Builtin) {
+func (t *Table) addBuiltin(b ModuleRoute) {
 	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, builtin: b}) // only one that yields can collide, and then it yields too
 }
 
@@ -193,8 +193,8 @@ func (t *Table) Find(r *http.Request) *Compiled {
 	if len(t.routes) == 0 {
 		return nil
 	}
-	path := PathOf(r.URL)
-	if !strings.HasPrefix(path, "/") || HasDots(path) {
+	path := RequestPath(r.URL)
+	if !strings.HasPrefix(path, "/") || HasDotSegment(path) {
 		return nil
 	}
 	if c := t.Match(r.Method, r.Host, path); c != nil && (c.RawPaths || !strings.Contains(path, "//")) {
@@ -221,8 +221,8 @@ func (t *Table) Match(method, host, path string) *Compiled {
 	return t.hosts[""].find(method, path)
 }
 
-// Takes reports whether a route or a module takes an escaped path.
-func (t *Table) Takes(method, host, path string) bool {
+// HasMatch reports whether a route or a module takes an escaped path.
+func (t *Table) HasMatch(method, host, path string) bool {
 	l, _ := t.hosts[""].match(method, path)
 	return l != nil || t.Match(method, host, path) != nil
 }
@@ -238,9 +238,9 @@ func hostOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// SentPath is the escaped path that an upstream gets for a request that the route takes.
-func (c *Compiled) SentPath(u *url.URL) string {
-	return c.pattern.changed(PathOf(u), c.Strip, c.Rewrite)
+// UpstreamPath is the escaped path that an upstream gets for a request that the route takes.
+func (c *Compiled) UpstreamPath(u *url.URL) string {
+	return c.pattern.changed(RequestPath(u), c.Strip, c.Rewrite)
 }
 
 // Prefixes returns the beginning of a request's path that the route replaces, and what it puts there. Both are "" for a rewrite that
@@ -251,7 +251,7 @@ func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	if !same || !strings.HasSuffix(c.Rewrite, "...}") {
 		return escape(c.Strip, ""), ""
 	}
-	path := PathOf(u)
+	path := RequestPath(u)
 	outer = strings.Join(strings.Split(path, "/")[:last+1], "/")
 	return outer, strings.TrimSuffix(c.pattern.changed(path, "", before+"/"), "/")
 }

@@ -19,8 +19,8 @@ type Target struct {
 	Last bool
 }
 
-// Fixed are the upstreams of a route that names them.
-func (c *Compiled) Fixed() (targets []Target) {
+// StaticTargets are the upstreams of a route that names them.
+func (c *Compiled) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
 		if at, err := u.parse(); err == nil {
 			version := canonical(u.Version)
@@ -34,9 +34,9 @@ func (c *Compiled) Fixed() (targets []Target) {
 	return targets
 }
 
-// Choose returns the targets whose versions serve the route, and the share of each version, each once. Without weights a
+// ChooseTargets returns the targets whose versions serve the route, and the share of each version, each once. Without weights a
 // version has as many as it has targets that are not last, unless all are.
-func (c *Compiled) Choose(all []Target) (chosen []Target, shares []Weight) {
+func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight) {
 	choice, err := versions.Parse(c.Version)
 	if err != nil {
 		return nil, nil // New has refused it
@@ -85,8 +85,8 @@ func canonical(version string) string {
 	return version
 }
 
-// Guarded returns the names of the routes that have a guard.
-func (t *Table) Guarded() (names []string) {
+// GuardedRoutes returns the names of the routes that have a guard.
+func (t *Table) GuardedRoutes() (names []string) {
 	for _, c := range t.Routes() {
 		if c.Guard {
 			names = append(names, c.Name)

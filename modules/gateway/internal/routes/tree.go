@@ -23,7 +23,7 @@ type tree struct {
 type leaf struct {
 	method, path string
 	route        *Compiled
-	builtin      Builtin
+	builtin      ModuleRoute
 }
 
 // collision is the error for a pattern that takes some requests of another, while neither is the more specific.

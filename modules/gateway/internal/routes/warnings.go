@@ -27,7 +27,7 @@ func (r *Route) guardWarning() string {
 		return ""
 	}
 	c := &Compiled{Route: *r}
-	targets := c.Fixed()
+	targets := c.StaticTargets()
 	if r.Service != "" { // any version may take a lease
 		if _, exact := versions.Canonical(r.Version); len(r.Weights) == 0 && !exact && r.Version != "latest" {
 			return ""
@@ -36,7 +36,7 @@ func (r *Route) guardWarning() string {
 			targets = append(targets, Target{Version: canonical(w.Version)})
 		}
 	}
-	_, shares := c.Choose(targets)
+	_, shares := c.ChooseTargets(targets)
 	if len(slices.DeleteFunc(shares, func(w Weight) bool { return w.Weight == 0 })) > 1 {
 		return ""
 	}
