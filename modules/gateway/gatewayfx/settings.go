@@ -140,7 +140,7 @@ func (s *Settings) routing() edge.Routing {
 }
 
 // trusted are the networks of TrustedProxies; Validate has seen to it that they can be.
-func (s *Settings) trusted() (networks proxy.Trusted) {
+func (s *Settings) trusted() (networks proxy.TrustedProxies) {
 	for _, text := range s.TrustedProxies {
 		if p, err := proxy.ParseNetwork(text); err == nil {
 			networks = append(networks, p)

@@ -53,7 +53,7 @@ func Others(c *cluster.Cluster) func() ([]string, bool) {
 type placing struct {
 	// mesh is nil where a node is by itself.
 	mesh  *mesh.Node
-	door  *proxy.Door
+	door  *proxy.Router
 	names []string
 	stops []func()
 }
@@ -68,7 +68,7 @@ func (p *placing) start() {
 			for _, in := range instances {
 				at = append(at, routes.Target{ID: in.ID, At: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, Last: in.Draining})
 			}
-			p.door.Place(name, at)
+			p.door.SetModuleInstances(name, at)
 		}))
 	}
 }

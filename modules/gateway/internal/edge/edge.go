@@ -53,7 +53,7 @@ type Params struct {
 	Limits   web.Limits
 	// MaxUpload is the size of a request's body to a module that is a handler and has no MaxBody.
 	MaxUpload configs.Bytes
-	Trusted   proxy.Trusted
+	Trusted   proxy.TrustedProxies
 	// MaxClients is how many clients the rate limits count.
 	MaxClients int
 	// Shed is whose overload is answered with 503.
@@ -93,7 +93,7 @@ func New(p Params) (*web.API, *Routes, error) {
 		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, about), License: s.License,
 		Schemes: s.Schemes, Cookie: s.Cookie, Errors: s.Errors, Lenient: s.Lenient, Middleware: s.Middleware,
 		Auth: p.Auth, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
-		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.Client, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes(p.Modules),
+		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes(p.Modules),
 	})
 	if err != nil {
 		return nil, nil, err

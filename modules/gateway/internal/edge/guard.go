@@ -23,7 +23,7 @@ func newGuard(p Params) (*guard.Guard, *pulse.Pulse, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
-	in := guard.Params{Keys: p.MaxClients, Gateways: gateways(p.Cluster), Client: p.Trusted.Client, Metrics: counts}
+	in := guard.Params{Keys: p.MaxClients, Gateways: gateways(p.Cluster), Client: p.Trusted.ClientAddr, Metrics: counts}
 	var beat *pulse.Pulse
 	if p.Shed != ShedNone {
 		in.Crowd, in.Modules = crowd(), p.Shed == ShedAll

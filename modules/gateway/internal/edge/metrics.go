@@ -9,7 +9,7 @@ import (
 
 // collector shows Prometheus what the door knows of its services, and when certificates end.
 type collector struct {
-	door         *proxy.Door
+	door         *proxy.Router
 	certificates *Certificates
 }
 

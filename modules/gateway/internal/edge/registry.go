@@ -13,7 +13,7 @@ import (
 // answers, requests go where they went last.
 type following struct {
 	service registry.Service
-	door    *proxy.Door
+	door    *proxy.Router
 	log     *slog.Logger
 
 	mu sync.Mutex
@@ -28,7 +28,7 @@ type following struct {
 func (f *following) need() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ctx == nil || f.running || f.service == nil || !f.door.Leases() {
+	if f.ctx == nil || f.running || f.service == nil || !f.door.HasLeasedRoutes() {
 		return
 	}
 	f.running = true
@@ -40,7 +40,7 @@ func (f *following) need() {
 				silent = false
 				f.log.Info("the registry responds again")
 			}
-			f.door.Follow(changes)
+			f.door.ApplyLeaseChanges(changes)
 		},
 		Failed: func(err error) {
 			if !silent {

@@ -23,7 +23,7 @@ import (
 // Routes are a gateway's routes to services outside, for those who operate it.
 type Routes struct {
 	api   *web.API
-	door  *proxy.Door
+	door  *proxy.Router
 	guard *guard.Guard
 	// issuers are those outside.
 	issuers      *core.Issuers

@@ -225,7 +225,7 @@ func outcomeOf(ctx context.Context, code int) limit.Outcome {
 }
 
 var (
-	_ web.Guard     = (*Guard)(nil)
-	_ web.Admission = (*Guard)(nil)
-	_ proxy.Guard   = (*Guard)(nil)
+	_ web.Guard       = (*Guard)(nil)
+	_ web.Admission   = (*Guard)(nil)
+	_ proxy.Admission = (*Guard)(nil)
 )

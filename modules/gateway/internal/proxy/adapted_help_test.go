@@ -293,7 +293,7 @@ func remote(t testing.TB, s http.Handler, edit ...func(*routes.Route)) *front {
 	t.Helper()
 	n := startShopNode(t, "other", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(edit...)})
-	f.door.Place("shop", []routes.Target{n.at})
+	f.door.SetModuleInstances("shop", []routes.Target{n.at})
 	return f
 }
 

@@ -239,7 +239,7 @@ func TestAdaptedStreamsEnd(t *testing.T) {
 	s := newShop()
 	n := startShopNode(t, "n", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Streams = true })})
-	f.door.Place("shop", []routes.Target{n.at})
+	f.door.SetModuleInstances("shop", []routes.Target{n.at})
 	answered := make(chan int)
 	go func() { answered <- f.ask("GET", "/shop/wait", "").code }()
 	require.Eventually(t, func() bool { return s.count("/shop/wait") == 1 }, 5*time.Second, time.Millisecond) // the handler has begun
@@ -273,7 +273,7 @@ func TestAdaptedGoesElsewhere(t *testing.T) {
 	require.NoError(t, going.port.Drain(t.Context()))
 	gone.at.ID = "gone~before"
 	f := newFrontFor(t, nil, []routes.Route{shopRoute()})
-	f.door.Place("shop", []routes.Target{withdrawn.at, going.at, gone.at, well.at})
+	f.door.SetModuleInstances("shop", []routes.Target{withdrawn.at, going.at, gone.at, well.at})
 	for i := range 20 {
 		body := "short"
 		if i%2 == 0 {
@@ -293,7 +293,7 @@ func TestAdaptedIsWaitedFor(t *testing.T) {
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Timeout = time.Minute })})
 	answered := make(chan answer)
 	go func() { answered <- f.ask("POST", "/shop/echo", "hello") }()
-	f.door.Place("shop", []routes.Target{startShopNode(t, "n", s).at})
+	f.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", s).at})
 	require.Equal(t, "hello", (<-answered).body)
 
 	nowhere := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Timeout = time.Second })})
@@ -308,7 +308,7 @@ func TestAdaptedDrains(t *testing.T) {
 	s := newShop()
 	n := startShopNode(t, "n", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute()})
-	f.door.Place("shop", []routes.Target{n.at})
+	f.door.SetModuleInstances("shop", []routes.Target{n.at})
 	answered := make(chan answer)
 	go func() { answered <- f.ask("POST", "/shop/deaf", "x") }()
 	// The port counts what a node greets another with, too.
@@ -330,7 +330,7 @@ func TestAdaptedVersions(t *testing.T) {
 	f := newFrontFor(t, a, []routes.Route{shopRoute()})
 	n := startShopNode(t, "n", other)
 	n.at.Version = "2.0.0"
-	f.door.Place("shop", []routes.Target{n.at})
+	f.door.SetModuleInstances("shop", []routes.Target{n.at})
 	on := func(version string) routes.Route {
 		return with(to("r", "/r"), func(r *routes.Route) { r.Service, r.Version, r.Rewrite = "shop", version, "/shop/empty" })
 	}
@@ -354,7 +354,7 @@ func TestAdaptedPrefersWell(t *testing.T) {
 	a := newChecked(t, own)
 	f := newFrontFor(t, a, []routes.Route{shopRoute()})
 	require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code, "an instance that may work is better than none")
-	f.door.Place("shop", []routes.Target{startShopNode(t, "n", others).at})
+	f.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", others).at})
 	before := own.count("/shop/empty")
 	require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code)
 	require.Equal(t, 1, others.count("/shop/empty"))

@@ -143,7 +143,7 @@ func TestCanaryOfAHandlerModule(t *testing.T) {
 		good, bad := startShopNode(t, "good", answersWith(200)), startShopNode(t, "bad", serve)
 		bad.at.Version = "2.0.0"
 		f := newCanaryFront(t, []routes.Route{shopRoute()})
-		f.door.Place("shop", []routes.Target{good.at, bad.at})
+		f.door.SetModuleInstances("shop", []routes.Target{good.at, bad.at})
 		require.True(t, f.pulls("shop", func() { f.ask("POST", "/shop/x", "") }))
 		for range 10 {
 			require.Equal(t, 200, f.ask("POST", "/shop/x", "").code)

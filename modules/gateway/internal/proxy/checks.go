@@ -24,7 +24,7 @@ type checks struct {
 	routes map[question][]*routes.Compiled
 }
 
-func newChecks(d *Door, control Control, roots *x509.CertPool) checks {
+func newChecks(d *Router, control Control, roots *x509.CertPool) checks {
 	return checks{
 		checker: check.New(check.Params[question, struct{}]{
 			Control: control.refuse, Roots: roots, Found: func(q question, _ struct{}, h check.Health) { d.checked(q, h) },
@@ -69,25 +69,25 @@ func (c *checks) fixed(r *routes.Compiled) []routes.Target {
 }
 
 // checked takes what a check has found.
-func (d *Door) checked(q question, h check.Health) {
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	was, asked := d.checks.health[q]
+func (rt *Router) checked(q question, h check.Health) {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	was, asked := rt.checks.health[q]
 	if !asked {
 		return // no route has it any more
 	}
-	d.checks.health[q] = h
+	rt.checks.health[q] = h
 	switch {
 	case (h.Status == check.Failing) == (was.Status == check.Failing):
 		return
 	case h.Status == check.Failing:
-		d.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", q.host, "err", h.Reason)
+		rt.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", q.host, "err", h.Reason)
 	default:
-		d.params.Log.Info("upstream passes its health check again", "addr", q.host)
+		rt.params.Log.Info("upstream passes its health check again", "addr", q.host)
 	}
-	now := d.now.Load()
-	for _, r := range d.checks.routes[q] {
-		now.services[r.Index].update(r, d.checks.fixed(r))
+	now := rt.now.Load()
+	for _, r := range rt.checks.routes[q] {
+		now.services[r.Index].update(r, rt.checks.fixed(r))
 	}
 }
 

@@ -10,16 +10,16 @@ import (
 	"holon/transport/web"
 )
 
-// Trusted are the networks of proxies in front of this gateway, whose X-Forwarded headers are believed.
-type Trusted []netip.Prefix
+// TrustedProxies are the networks of proxies in front of this gateway, whose X-Forwarded headers are believed.
+type TrustedProxies []netip.Prefix
 
-// Socket stands among networks for the other end of a Unix socket, which has no address.
-var Socket netip.Prefix
+// UnixSocket stands among networks for the other end of a Unix socket, which has no address.
+var UnixSocket netip.Prefix
 
 // ParseNetwork takes a network, an address or "unix", the word for Socket.
 func ParseNetwork(text string) (netip.Prefix, error) {
 	if text == "unix" {
-		return Socket, nil
+		return UnixSocket, nil
 	}
 	if a, err := netip.ParseAddr(text); err == nil {
 		return netip.PrefixFrom(a, a.BitLen()), nil
@@ -27,13 +27,13 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 	return netip.ParsePrefix(text)
 }
 
-func (t Trusted) has(a netip.Addr) bool {
-	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(a) || p == Socket && !a.IsValid() })
+func (t TrustedProxies) has(a netip.Addr) bool {
+	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(a) || p == UnixSocket && !a.IsValid() })
 }
 
-// Client is the address of whoever asks: the sender, or, behind trusted proxies, the last of those named before them that is
+// ClientAddr is the address of whoever asks: the sender, or, behind trusted proxies, the last of those named before them that is
 // none of theirs. Whoever comes further left in the header may be made up.
-func (t Trusted) Client(r *http.Request) netip.Addr {
+func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	sender := addrOf(r.RemoteAddr)
 	if len(t) == 0 || !t.has(sender) {
 		return sender
@@ -80,7 +80,7 @@ func addrOf(hostPort string) netip.Addr {
 }
 
 // tell puts into a request what its upstream may know of the way it came. Strip is what has been cut from its path.
-func (t Trusted) tell(in *http.Request, out http.Header, strip string) {
+func (t TrustedProxies) tell(in *http.Request, out http.Header, strip string) {
 	sender := addrOf(in.RemoteAddr)
 	chain := ""
 	if sender.IsValid() { // a Unix socket has no address

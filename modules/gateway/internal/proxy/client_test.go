@@ -14,7 +14,7 @@ import (
 // TestClientBehindProxies: of what the header names, only what trusted proxies have written counts.
 func TestClientBehindProxies(t *testing.T) {
 	t.Parallel()
-	trusted := proxy.Trusted{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("2001:db8::/32")}
+	trusted := proxy.TrustedProxies{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("2001:db8::/32")}
 	for _, row := range []struct {
 		sender string
 		header []string
@@ -34,7 +34,7 @@ func TestClientBehindProxies(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, "http://h/", nil)
 		r.RemoteAddr = row.sender
 		r.Header["X-Forwarded-For"] = row.header
-		require.Equal(t, row.want, trusted.Client(r).String(), "%+v", row)
-		require.Equal(t, netip.MustParseAddrPort(row.sender).Addr().Unmap(), proxy.Trusted(nil).Client(r), "nobody is trusted")
+		require.Equal(t, row.want, trusted.ClientAddr(r).String(), "%+v", row)
+		require.Equal(t, netip.MustParseAddrPort(row.sender).Addr().Unmap(), proxy.TrustedProxies(nil).ClientAddr(r), "nobody is trusted")
 	}
 }

@@ -79,7 +79,7 @@ func TestDismissed(t *testing.T) {
 			with(to("chiefs", "/chiefs/{rest...}", newUpstream(t, app.ServeHTTP)), func(r *routes.Route) { terms(r); r.Roles = []string{"admin"} }))
 	}
 	local, remote := start(here), start(nil)
-	remote.door.Place("shop", []routes.Target{startShopNode(t, "other", app).at})
+	remote.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "other", app).at})
 
 	type visit struct {
 		what string

@@ -18,8 +18,8 @@ import (
 // Params are what a door needs.
 type Params struct {
 	Auth    web.Authenticator
-	Guard   Guard
-	Trusted Trusted
+	Guard   Admission
+	Trusted TrustedProxies
 	Log     *slog.Logger
 	// Module serves a request on the public routes of a module.
 	Module func(w http.ResponseWriter, r *http.Request, module string)
@@ -40,8 +40,8 @@ type Params struct {
 	Traced bool
 }
 
-// Door is all routes to services outside. Its table is exchanged as a whole: requests under way go on by the old one.
-type Door struct {
+// Router is all routes to services outside. Its table is exchanged as a whole: requests under way go on by the old one.
+type Router struct {
 	params Params
 	// pseudonym is this gateway's in Via.
 	pseudonym string
@@ -70,11 +70,11 @@ type state struct {
 }
 
 // New returns a door without routes.
-func New(p Params) *Door {
+func New(p Params) *Router {
 	if p.Guards == nil {
 		p.Guards = balance.NewGuards(p.Log)
 	}
-	d := &Door{params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log), nodes: make(map[string]*pool), buffers: newBuffers()}
+	d := &Router{params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log), nodes: make(map[string]*pool), buffers: newBuffers()}
 	d.checks = newChecks(d, p.Control, p.Roots)
 	d.leases.of = make(map[string]map[string]routes.Target)
 	d.now.Store(&state{table: &routes.Table{}})
@@ -82,16 +82,16 @@ func New(p Params) *Door {
 }
 
 // Table is the table by which requests go at this moment.
-func (d *Door) Table() *routes.Table { return d.now.Load().table }
+func (rt *Router) Table() *routes.Table { return rt.now.Load().table }
 
 // Load exchanges the table. What is known of instances stays where a route's upstreams are the same.
-func (d *Door) Load(table *routes.Table) routes.Diff {
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	before := d.now.Load()
+func (rt *Router) Load(table *routes.Table) routes.Diff {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	before := rt.now.Load()
 	next := &state{table: table, index: make(map[string]int)}
-	d.checks.ask(table)
-	guards := d.params.Guards.Routes(table.GuardedRoutes())
+	rt.checks.ask(table)
+	guards := rt.params.Guards.Routes(table.GuardedRoutes())
 	for _, c := range table.Routes() {
 		old, known := before.index[c.Name]
 		if known && reflect.DeepEqual(before.table.Routes()[old].Route, c.Route) {
@@ -104,43 +104,43 @@ func (d *Door) Load(table *routes.Table) routes.Diff {
 		case known && sameTarget(before.table.Routes()[old], c):
 			service = before.services[old]
 		case c.Leased():
-			service = newService(c.Name, d.outward, d.ejected)
+			service = newService(c.Name, rt.outward, rt.ejected)
 		case c.Adapted:
-			if d.nodes[c.Service] == nil {
-				d.nodes[c.Service] = nodes(d.params.Trust, c.Service)
+			if rt.nodes[c.Service] == nil {
+				rt.nodes[c.Service] = nodes(rt.params.Trust, c.Service)
 			}
-			service = newService(c.Name, d.nodes[c.Service], d.ejected)
-			service.adapted = &adapted{module: c.Service, version: d.params.Versions[c.Service], handlers: d.params.Handlers, trust: d.params.Trust,
-				leaving: d.nodes[c.Service].transport(0)}
+			service = newService(c.Name, rt.nodes[c.Service], rt.ejected)
+			service.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.Trust,
+				leaving: rt.nodes[c.Service].transport(0)}
 		default:
-			service = newService(c.Name, d.fixed, d.ejected)
+			service = newService(c.Name, rt.fixed, rt.ejected)
 		}
 		if service != nil {
 			service.carrier.keep(idleOf(c))
 			guard := guards[c.Name]
 			if c.Adapted {
-				guard = d.params.Guards.Module(c.Service)
+				guard = rt.params.Guards.Module(c.Service)
 			}
 			service.guardBy(guard)
 		}
 		switch {
 		case c.Leased():
-			service.update(c, d.leases.targets(c.Service))
+			service.update(c, rt.leases.targets(c.Service))
 		case c.Adapted:
-			service.update(c, d.places[c.Service])
+			service.update(c, rt.places[c.Service])
 		case service != nil:
-			service.update(c, d.checks.fixed(c))
+			service.update(c, rt.checks.fixed(c))
 		}
-		next.add(d.passage(c, service), service)
+		next.add(rt.passage(c, service), service)
 	}
-	d.now.Store(next)
+	rt.now.Store(next)
 	for old, p := range before.passages {
 		i, stays := next.index[p.Name]
 		if s := before.services[old]; s != nil && (!stays || next.services[i] != s) {
 			s.leave()
 		}
-		if !stays && d.params.Forget != nil {
-			d.params.Forget(p)
+		if !stays && rt.params.Forget != nil {
+			rt.params.Forget(p)
 		}
 	}
 	return routes.Compare(before.table, table)
@@ -156,30 +156,30 @@ func sameTarget(a, b *routes.Compiled) bool {
 	return a.Module == b.Module && a.Adapted == b.Adapted && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
-func (d *Door) ejected(service string, in balance.Instance, lasts Ejection) {
-	d.params.Log.Warn("upstream ejected, because requests to it failed", "route", service, "addr", in.Addr, "for", lasts)
+func (rt *Router) ejected(service string, in balance.Instance, lasts Ejection) {
+	rt.params.Log.Warn("upstream ejected, because requests to it failed", "route", service, "addr", in.Addr, "for", lasts)
 }
 
 // passage makes what serves a route.
-func (d *Door) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
+func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, Owner: c.Service, GRPC: c.GRPC}
-	clean := &hygiene{route: c, table: d.Table, trusted: d.params.Trusted, log: d.params.Log}
+	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.Trusted, log: rt.params.Log}
 	if s == nil {
-		p.Handler = &inward{route: c, hygiene: clean, serve: d.params.Module}
+		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.Module}
 		return p
 	}
-	h := &handler{route: c, service: s, auth: d.params.Auth, guard: d.params.Guard, trusted: d.params.Trusted, bodies: &d.bodies, log: d.params.Log, buffers: d.buffers,
-		traced: d.params.Traced, hygiene: clean,
-		via: viaOf(c.Name, d.pseudonym)}
+	h := &handler{route: c, service: s, auth: rt.params.Auth, guard: rt.params.Guard, trusted: rt.params.Trusted, bodies: &rt.bodies, log: rt.params.Log, buffers: rt.buffers,
+		traced: rt.params.Traced, hygiene: clean,
+		via: viaOf(c.Name, rt.pseudonym)}
 	h.proxy = h.reverseProxy()
 	p.Handler = h
 	return p
 }
 
 // Find returns what serves a request, nil where no route of the table takes it.
-func (d *Door) Find(r *http.Request) *web.ProxyRoute {
-	s := d.now.Load()
+func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
+	s := rt.now.Load()
 	if c := s.table.Find(r); c != nil {
 		return s.passages[c.Index]
 	}
@@ -187,22 +187,22 @@ func (d *Door) Find(r *http.Request) *web.ProxyRoute {
 }
 
 // Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
-func (d *Door) Start() {
-	d.checks.start()
-	d.fixed.lines.start()
-	d.outward.lines.start()
+func (rt *Router) Start() {
+	rt.checks.start()
+	rt.fixed.lines.start()
+	rt.outward.lines.start()
 }
 
 // Close ends the connections to upstreams that are not in use.
-func (d *Door) Close() {
-	d.checks.stop()
-	d.fixed.close()
-	d.outward.close()
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	for _, p := range d.nodes {
+func (rt *Router) Close() {
+	rt.checks.stop()
+	rt.fixed.close()
+	rt.outward.close()
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	for _, p := range rt.nodes {
 		p.close()
 	}
 }
 
-var _ web.Outside = (*Door)(nil)
+var _ web.Outside = (*Router)(nil)

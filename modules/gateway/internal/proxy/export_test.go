@@ -1,7 +1,7 @@
 package proxy
 
 // Probed reports whether the first probe of every upstream address has succeeded or failed.
-func (d *Door) Probed() bool { return d.fixed.lines.probed() && d.outward.lines.probed() }
+func (rt *Router) Probed() bool { return rt.fixed.lines.probed() && rt.outward.lines.probed() }
 
 func (l *lines) probed() bool {
 	l.mu.Lock()

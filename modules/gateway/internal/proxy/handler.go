@@ -19,8 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// Guard lets requests to a route in.
-type Guard interface {
+// Admission lets requests to a route in.
+type Admission interface {
 	// AdmitOut is asked once it is known who asks, and before the body is read. It returns an error of the closed set for a
 	// request that may not go on, and may set headers of the answer.
 	AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, who contract.Principal) error
@@ -34,8 +34,8 @@ type handler struct {
 	route   *routes.Compiled
 	service *Service
 	auth    web.Authenticator
-	guard   Guard
-	trusted Trusted
+	guard   Admission
+	trusted TrustedProxies
 	hygiene *hygiene
 	bodies  *atomic.Int64
 	log     *slog.Logger

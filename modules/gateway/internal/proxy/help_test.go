@@ -86,7 +86,7 @@ func (open) EnterOut(context.Context, *http.Request, *routes.Compiled, contract.
 // front is a gateway in front of services.
 type front struct {
 	t      testing.TB
-	door   *proxy.Door
+	door   *proxy.Router
 	api    *web.API
 	addr   string
 	server *web.Server
@@ -136,7 +136,7 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 		}}}})
 	require.NoError(t, err)
 	f := &front{t: t, api: api, recorder: recorder, handlers: handlers}
-	p := proxy.Params{Auth: known, Guard: open{}, Trusted: proxy.Trusted{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
+	p := proxy.Params{Auth: known, Guard: open{}, Trusted: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
 		Module: api.ServeModule, Forget: api.Forget, Versions: map[string]string{"shop": "1.0.0"}}
 	change(&p)
 	f.door = proxy.New(p)
@@ -168,7 +168,7 @@ func (f *front) load(all ...routes.Route) routes.Diff {
 
 func (f *front) follow(changes ...registry.Change) {
 	f.t.Helper()
-	f.door.Follow(changes)
+	f.door.ApplyLeaseChanges(changes)
 	f.awaitProbes()
 }
 

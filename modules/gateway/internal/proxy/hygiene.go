@@ -29,7 +29,7 @@ var guarded = map[string]bool{
 type hygiene struct {
 	route   *routes.Compiled
 	table   func() *routes.Table
-	trusted Trusted
+	trusted TrustedProxies
 	log     *slog.Logger
 	// logged has the names of the removed headers that the log has mentioned, count how many.
 	logged sync.Map

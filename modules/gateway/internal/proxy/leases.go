@@ -66,20 +66,20 @@ func targetOf(c registry.Change) (routes.Target, bool) {
 	}, true
 }
 
-// Follow takes what a registry tells of instances.
-func (d *Door) Follow(changes []registry.Change) {
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	services := d.leases.take(changes)
-	now := d.now.Load()
+// ApplyLeaseChanges takes what a registry tells of instances.
+func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	services := rt.leases.take(changes)
+	now := rt.now.Load()
 	for i, c := range now.table.Routes() {
 		if c.Leased() && slices.Contains(services, c.Service) {
-			now.services[i].update(c, d.leases.targets(c.Service))
+			now.services[i].update(c, rt.leases.targets(c.Service))
 		}
 	}
 }
 
-// Leases reports whether a route goes to a service that leases.
-func (d *Door) Leases() bool {
-	return slices.ContainsFunc(d.Table().Routes(), (*routes.Compiled).Leased)
+// HasLeasedRoutes reports whether a route goes to a service that leases.
+func (rt *Router) HasLeasedRoutes() bool {
+	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).Leased)
 }

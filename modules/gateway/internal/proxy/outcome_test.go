@@ -173,11 +173,11 @@ func TestCORSIsSaidOnce(t *testing.T) {
 // TestForwardedWithAPort holds that a proxy that names ports too says who asks.
 func TestForwardedWithAPort(t *testing.T) {
 	t.Parallel()
-	trusted := proxy.Trusted{netip.MustParsePrefix("192.0.2.0/24")}
+	trusted := proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}
 	for text, want := range map[string]string{"203.0.113.5:4711": "203.0.113.5", "[2001:db8::1]:99": "2001:db8::1", "203.0.113.5": "203.0.113.5", "x": "192.0.2.1"} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.RemoteAddr = "192.0.2.1:5"
 		r.Header.Set("X-Forwarded-For", text)
-		require.Equal(t, want, trusted.Client(r).String())
+		require.Equal(t, want, trusted.ClientAddr(r).String())
 	}
 }

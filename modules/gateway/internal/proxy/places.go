@@ -63,18 +63,18 @@ func (s *Service) othersAreWell() bool {
 	return false
 }
 
-// Place says where a handler that has become a module runs on other nodes.
-func (d *Door) Place(module string, at []routes.Target) {
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	if reflect.DeepEqual(d.places[module], at) {
+// SetModuleInstances says where a handler that has become a module runs on other nodes.
+func (rt *Router) SetModuleInstances(module string, at []routes.Target) {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	if reflect.DeepEqual(rt.places[module], at) {
 		return
 	}
-	if d.places == nil {
-		d.places = make(map[string][]routes.Target)
+	if rt.places == nil {
+		rt.places = make(map[string][]routes.Target)
 	}
-	d.places[module] = at
-	now := d.now.Load()
+	rt.places[module] = at
+	now := rt.now.Load()
 	for i, c := range now.table.Routes() {
 		if c.Adapted && c.Service == module {
 			now.services[i].update(c, at)

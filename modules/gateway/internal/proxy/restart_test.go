@@ -20,7 +20,7 @@ func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 		return func(t *testing.T, s *shop) (*front, *adapter.Adapter) {
 			n, f := startShopNode(t, "other", s), newFrontFor(t, nil, []routes.Route{shopRoute()})
 			n.at.Last = last
-			f.door.Place("shop", []routes.Target{n.at})
+			f.door.SetModuleInstances("shop", []routes.Target{n.at})
 			return f, n.Adapter
 		}
 	}

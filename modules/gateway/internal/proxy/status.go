@@ -18,8 +18,8 @@ type ServiceState struct {
 }
 
 // Services are those of the routes that have one outside.
-func (d *Door) Services() []ServiceState {
-	now := d.now.Load()
+func (rt *Router) Services() []ServiceState {
+	now := rt.now.Load()
 	out := []ServiceState{}
 	for i, s := range now.services {
 		if s != nil {
@@ -35,8 +35,8 @@ func (d *Door) Services() []ServiceState {
 
 // Loads returns how many requests went to each node by the routes of modules that are handlers, by route. Those that stayed in this process
 // are not among them.
-func (d *Door) Loads() map[string][]balance.Load {
-	now := d.now.Load()
+func (rt *Router) Loads() map[string][]balance.Load {
+	now := rt.now.Load()
 	var out map[string][]balance.Load
 	for i, s := range now.services {
 		if s == nil || s.adapted == nil {

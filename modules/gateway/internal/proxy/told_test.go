@@ -52,7 +52,7 @@ func TestTrustedProxy(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	shop := with(to("shop", "/shop/{rest...}", u), func(r *routes.Route) { r.Strip = "/shop" })
-	near := newFrontWith(t, func(p *proxy.Params) { p.Trusted = proxy.Trusted{netip.MustParsePrefix("127.0.0.0/8")} }, shop, to("all", "/all", u))
+	near := newFrontWith(t, func(p *proxy.Params) { p.Trusted = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")} }, shop, to("all", "/all", u))
 	far := newFront(t, shop, to("all", "/all", u))
 	for _, row := range []struct {
 		front                             *front
@@ -77,20 +77,20 @@ func TestUnixSocket(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	for _, row := range []struct {
-		trusted           proxy.Trusted
+		trusted           proxy.TrustedProxies
 		sent, client, via string
 	}{
-		{proxy.Trusted{proxy.Socket}, "203.0.113.5", "203.0.113.5", "203.0.113.5"},
-		{proxy.Trusted{proxy.Socket}, "198.51.100.1, 203.0.113.5, unix:", "203.0.113.5", "198.51.100.1, 203.0.113.5, unix:"},
-		{proxy.Trusted{proxy.Socket}, "", "invalid IP", ""},
-		{proxy.Trusted{netip.MustParsePrefix("0.0.0.0/0")}, "203.0.113.5", "invalid IP", ""},
+		{proxy.TrustedProxies{proxy.UnixSocket}, "203.0.113.5", "203.0.113.5", "203.0.113.5"},
+		{proxy.TrustedProxies{proxy.UnixSocket}, "198.51.100.1, 203.0.113.5, unix:", "203.0.113.5", "198.51.100.1, 203.0.113.5, unix:"},
+		{proxy.TrustedProxies{proxy.UnixSocket}, "", "invalid IP", ""},
+		{proxy.TrustedProxies{netip.MustParsePrefix("0.0.0.0/0")}, "203.0.113.5", "invalid IP", ""},
 	} {
 		f := newFrontWith(t, func(p *proxy.Params) { p.Trusted = row.trusted }, to("all", "/all", u))
 		path := filepath.Join(t.TempDir(), "s")
 		ln, err := net.Listen("unix", path)
 		require.NoError(t, err)
 		server := web.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("X-Client", row.trusted.Client(r).String())
+			w.Header().Set("X-Client", row.trusted.ClientAddr(r).String())
 			f.api.ServeHTTP(w, r)
 		}), web.Limits{MaxHeaderBytes: 1 << 10, MaxURL: 1 << 10}, slog.New(slog.DiscardHandler))
 		server.Start(ln, func(error) {})
