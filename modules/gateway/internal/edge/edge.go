@@ -99,9 +99,9 @@ func New(p Params) (*web.API, *Routes, error) {
 		return nil, nil, err
 	}
 	door := proxy.New(proxy.Params{
-		Auth: p.Auth, Guard: g, Trusted: p.Trusted, Log: p.Log, Module: public.ServeModule, Handlers: p.Handlers, Trust: p.Trust,
+		Auth: p.Auth, Admission: g, TrustedProxies: p.Trusted, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.Trust,
 		Versions: handlerVersions(p.Modules), Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
-		Forget: func(p *web.ProxyRoute) {
+		OnRouteRemoved: func(p *web.ProxyRoute) {
 			public.Forget(p)
 			g.Forget(p.Name)
 		},

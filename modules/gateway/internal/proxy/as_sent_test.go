@@ -183,7 +183,7 @@ func TestHeadersOfTrustedProxiesAreRemovedAndLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
 	f := newFrontWith(t, func(p *proxy.Params) {
-		p.Trusted, p.Log = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")}, slog.New(slog.NewTextHandler(&log, nil))
+		p.TrustedProxies, p.Log = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")}, slog.New(slog.NewTextHandler(&log, nil))
 	}, to("s", "/s", newUpstream(t, mirror)))
 	got := f.ask("GET", "/s", "", "Remote-Groups", "users", "Remote_Groups", "forged", "api_key", "k").body
 	require.Regexp(t, `(?s)Api_key: k.*Remote-Groups: users`, got)

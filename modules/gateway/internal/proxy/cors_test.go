@@ -84,7 +84,7 @@ func TestPreflightGoesToTheService(t *testing.T) {
 		_, _ = w.Write([]byte("secret"))
 	})
 	guard := &counting{}
-	f := newFrontWith(t, func(p *proxy.Params) { p.Guard = guard }, with(to("shop", "/shop", u), func(r *routes.Route) {
+	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = guard }, with(to("shop", "/shop", u), func(r *routes.Route) {
 		r.Auth, r.Roles, r.ForwardToken, r.Upgrade, r.Streams = routes.AuthAny, []string{"admin"}, true, true, true
 	}))
 	a := f.preflight("/shop", "PUT", "Authorization", "Bearer ada", "Cookie", "a=b", "X-Holon-Subject", "u1")

@@ -17,19 +17,19 @@ import (
 
 // Params are what a door needs.
 type Params struct {
-	Auth    web.Authenticator
-	Guard   Admission
-	Trusted TrustedProxies
-	Log     *slog.Logger
-	// Module serves a request on the public routes of a module.
-	Module func(w http.ResponseWriter, r *http.Request, module string)
-	// Forget is told of passages that are no more; it may be nil.
-	Forget func(*web.ProxyRoute)
+	Auth           web.Authenticator
+	Admission      Admission
+	TrustedProxies TrustedProxies
+	Log            *slog.Logger
+	// ServeModule serves a request on the public routes of a module.
+	ServeModule func(w http.ResponseWriter, r *http.Request, module string)
+	// OnRouteRemoved is told of passages that are no more; it may be nil.
+	OnRouteRemoved func(*web.ProxyRoute)
 	// Handlers are those of this node, nil for none; Versions are theirs, by module.
 	Handlers *adapter.Adapter
 	Versions map[string]string
-	// Trust opens connections to other nodes; nil asks them for no proof.
-	Trust *trust.PeerAuth
+	// PeerAuth opens connections to other nodes; nil asks them for no proof.
+	PeerAuth *trust.PeerAuth
 	// Control is that of a net.Dialer which refuses this node's own ports; nil refuses none.
 	Control Control
 	// Roots are the authorities whose certificates services may have; nil is those of the system.
@@ -107,10 +107,10 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 			service = newService(c.Name, rt.outward, rt.ejected)
 		case c.Adapted:
 			if rt.nodes[c.Service] == nil {
-				rt.nodes[c.Service] = nodes(rt.params.Trust, c.Service)
+				rt.nodes[c.Service] = nodes(rt.params.PeerAuth, c.Service)
 			}
 			service = newService(c.Name, rt.nodes[c.Service], rt.ejected)
-			service.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.Trust,
+			service.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.PeerAuth,
 				leaving: rt.nodes[c.Service].transport(0)}
 		default:
 			service = newService(c.Name, rt.fixed, rt.ejected)
@@ -139,8 +139,8 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 		if s := before.services[old]; s != nil && (!stays || next.services[i] != s) {
 			s.leave()
 		}
-		if !stays && rt.params.Forget != nil {
-			rt.params.Forget(p)
+		if !stays && rt.params.OnRouteRemoved != nil {
+			rt.params.OnRouteRemoved(p)
 		}
 	}
 	return routes.Compare(before.table, table)
@@ -164,12 +164,12 @@ func (rt *Router) ejected(service string, in balance.Instance, lasts Ejection) {
 func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, Owner: c.Service, GRPC: c.GRPC}
-	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.Trusted, log: rt.params.Log}
+	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
-		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.Module}
+		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}
 		return p
 	}
-	h := &handler{route: c, service: s, auth: rt.params.Auth, guard: rt.params.Guard, trusted: rt.params.Trusted, bodies: &rt.bodies, log: rt.params.Log, buffers: rt.buffers,
+	h := &handler{route: c, service: s, auth: rt.params.Auth, guard: rt.params.Admission, trusted: rt.params.TrustedProxies, bodies: &rt.bodies, log: rt.params.Log, buffers: rt.buffers,
 		traced: rt.params.Traced, hygiene: clean,
 		via: viaOf(c.Name, rt.pseudonym)}
 	h.proxy = h.reverseProxy()

@@ -279,7 +279,7 @@ func TestGRPCRefusals(t *testing.T) {
 		}
 	})
 	f := newFrontWith(t, func(p *proxy.Params) {
-		p.Guard = gate{make(chan int, 100)}
+		p.Admission = gate{make(chan int, 100)}
 		p.Control = func(_, address string, _ syscall.RawConn) error {
 			if address == own.addr {
 				return errors.New("own")
@@ -345,7 +345,7 @@ func TestGRPCRefusals(t *testing.T) {
 func TestGRPCFailuresAreSeen(t *testing.T) {
 	t.Parallel()
 	s, g := newGRPCService(t), gate{make(chan int, 100)}
-	f := newFrontWith(t, func(p *proxy.Params) { p.Guard = g }, grpcRoute("s", s.addr),
+	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = g }, grpcRoute("s", s.addr),
 		with(grpcRoute("quick", s.addr), func(r *routes.Route) { r.Timeout = 10 * time.Millisecond }))
 	c := f.grpc()
 	for _, method := range []string{"/s/Fail", "/s/FailLate"} {

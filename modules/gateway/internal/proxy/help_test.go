@@ -136,8 +136,8 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 		}}}})
 	require.NoError(t, err)
 	f := &front{t: t, api: api, recorder: recorder, handlers: handlers}
-	p := proxy.Params{Auth: known, Guard: open{}, Trusted: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
-		Module: api.ServeModule, Forget: api.Forget, Versions: map[string]string{"shop": "1.0.0"}}
+	p := proxy.Params{Auth: known, Admission: open{}, TrustedProxies: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
+		ServeModule: api.ServeModule, OnRouteRemoved: api.Forget, Versions: map[string]string{"shop": "1.0.0"}}
 	change(&p)
 	f.door = proxy.New(p)
 	api.GoOutside(f.door)

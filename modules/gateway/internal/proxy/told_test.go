@@ -52,7 +52,7 @@ func TestTrustedProxy(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	shop := with(to("shop", "/shop/{rest...}", u), func(r *routes.Route) { r.Strip = "/shop" })
-	near := newFrontWith(t, func(p *proxy.Params) { p.Trusted = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")} }, shop, to("all", "/all", u))
+	near := newFrontWith(t, func(p *proxy.Params) { p.TrustedProxies = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")} }, shop, to("all", "/all", u))
 	far := newFront(t, shop, to("all", "/all", u))
 	for _, row := range []struct {
 		front                             *front
@@ -85,7 +85,7 @@ func TestUnixSocket(t *testing.T) {
 		{proxy.TrustedProxies{proxy.UnixSocket}, "", "invalid IP", ""},
 		{proxy.TrustedProxies{netip.MustParsePrefix("0.0.0.0/0")}, "203.0.113.5", "invalid IP", ""},
 	} {
-		f := newFrontWith(t, func(p *proxy.Params) { p.Trusted = row.trusted }, to("all", "/all", u))
+		f := newFrontWith(t, func(p *proxy.Params) { p.TrustedProxies = row.trusted }, to("all", "/all", u))
 		path := filepath.Join(t.TempDir(), "s")
 		ln, err := net.Listen("unix", path)
 		require.NoError(t, err)
