@@ -66,7 +66,7 @@ func (p *placing) start() {
 		p.stops = append(p.stops, p.mesh.Follow(name, func(instances []mesh.Instance) {
 			var at []routes.Target
 			for _, in := range instances {
-				at = append(at, routes.Target{ID: in.ID, At: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, Last: in.Draining})
+				at = append(at, routes.Target{ID: in.ID, URL: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, LastResort: in.Draining})
 			}
 			p.door.SetModuleInstances(name, at)
 		}))

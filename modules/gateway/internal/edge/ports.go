@@ -20,12 +20,12 @@ func checkPorts(ctx context.Context, ports *modules.Ports, table *routes.Table) 
 	var errs []error
 	own := 0
 	for _, c := range table.Routes() {
-		if c.Own {
+		if c.Implicit {
 			own++ // the configuration has them not
 			continue
 		}
 		for _, t := range c.StaticTargets() {
-			if err := ports.Check(ctx, t.At.Host); err != nil {
+			if err := ports.Check(ctx, t.URL.Host); err != nil {
 				errs = append(errs, fmt.Errorf("gateway.%s.upstreams must not go there: %w. Name a port of the service, or a module with service: NAME",
 					configs.Item("routes", c.Index-own), err))
 			}

@@ -66,7 +66,7 @@ type Diff = routes.Diff
 
 // Reload exchanges routes and rate limits: all of them, or none and an error. Requests under way go on as they began.
 func (r *Routes) Reload(to Routing) (Diff, error) {
-	table, err := to.table(&routes.ProgramRoutes{Builtins: r.builtins(), Handlers: r.handlers, CORS: to.CORS})
+	table, err := to.table(&routes.ProgramRoutes{ModuleRoutes: r.builtins(), Handlers: r.handlers, CORS: to.CORS})
 	if err != nil {
 		return Diff{}, err
 	}

@@ -35,14 +35,14 @@ func (r *Routes) List() []gateway.RouteState {
 		s := services[c.Name]
 		module, service := c.Service, ""
 		auth := c.Auth
-		if c.Module {
+		if c.ToModule {
 			auth = "the module's own"
 		}
-		if !c.Module {
+		if !c.ToModule {
 			module, service = "", c.Service
 		}
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
-			Handler: c.Adapted, GRPC: c.GRPC, Own: c.Own, Auth: auth, Scope: c.Scope(),
+			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: auth, Scope: c.Scope(),
 			RateLimit: r.guard.LimitOf(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
 			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.Limited(c.Name), Shed: r.guard.Shed(guard.TargetOf(c)), Instances: s.Instances, Why: s.Why})
 	}

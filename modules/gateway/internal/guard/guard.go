@@ -111,7 +111,7 @@ func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, who
 // placeOf is what requests of a route are for.
 func placeOf(c *routes.Compiled, class limit.Class) *place {
 	p := &place{service: c.Name, policy: c.RateLimit, class: class}
-	if c.Adapted {
+	if c.ToHandler {
 		p.module = c.Service
 	}
 	return p
@@ -119,7 +119,7 @@ func placeOf(c *routes.Compiled, class limit.Class) *place {
 
 // EnterOut is like AdmitOut.
 func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, who contract.Principal) (func(int), error) {
-	if c.Adapted && !g.params.Modules {
+	if c.ToHandler && !g.params.Modules {
 		return func(int) {}, nil
 	}
 	return g.enter(ctx, TargetOf(c), classFor(r, c, who))
@@ -127,7 +127,7 @@ func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compile
 
 // TargetOf is whose room the requests of a route take.
 func TargetOf(c *routes.Compiled) string {
-	if c.Adapted {
+	if c.ToHandler {
 		return "module:" + c.Service
 	}
 	return "service:" + c.Name

@@ -284,7 +284,7 @@ func startShopNode(t testing.TB, name string, s http.Handler) *shopNode {
 		require.NoError(t, n.port.Close())
 		require.NoError(t, n.Wait(context.WithoutCancel(t.Context())))
 	})
-	n.at = routes.Target{ID: name + "~boot", At: &url.URL{Scheme: "http", Host: ln.Addr().String()}, Version: "1.0.0"}
+	n.at = routes.Target{ID: name + "~boot", URL: &url.URL{Scheme: "http", Host: ln.Addr().String()}, Version: "1.0.0"}
 	return n
 }
 

@@ -18,7 +18,7 @@ func (h *handler) causeOf(err error) string {
 	switch {
 	case errors.Is(err, errLongHead), has("response headers exceeded"), has("header list larger"):
 		limit := configs.Bytes(maxAnswerHeader)
-		if h.route.Adapted {
+		if h.route.ToHandler {
 			limit = maxNodeHeader
 		}
 		return fmt.Sprintf("sent response headers of over %s", limit)

@@ -14,7 +14,7 @@ type question struct {
 	routes.Check
 }
 
-func questionOf(t routes.Target) question { return question{t.At.Scheme, t.At.Host, t.Check} }
+func questionOf(t routes.Target) question { return question{t.URL.Scheme, t.URL.Host, t.Check} }
 
 // checks are how upstreams are that the configuration names, as far as they have a check. They are guarded by the lock of their door.
 type checks struct {
@@ -63,7 +63,7 @@ func (c *checks) ask(table *routes.Table) {
 func (c *checks) fixed(r *routes.Compiled) []routes.Target {
 	all := r.StaticTargets()
 	for i, t := range all {
-		all[i].Last = c.health[questionOf(t)].Status == check.Failing
+		all[i].LastResort = c.health[questionOf(t)].Status == check.Failing
 	}
 	return all
 }

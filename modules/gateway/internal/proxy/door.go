@@ -100,12 +100,12 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 		}
 		var service *Service
 		switch {
-		case c.Module:
+		case c.ToModule:
 		case known && sameTarget(before.table.Routes()[old], c):
 			service = before.services[old]
 		case c.Leased():
 			service = newService(c.Name, rt.outward, rt.ejected)
-		case c.Adapted:
+		case c.ToHandler:
 			if rt.nodes[c.Service] == nil {
 				rt.nodes[c.Service] = nodes(rt.params.PeerAuth, c.Service)
 			}
@@ -118,7 +118,7 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 		if service != nil {
 			service.carrier.keep(idleOf(c))
 			guard := guards[c.Name]
-			if c.Adapted {
+			if c.ToHandler {
 				guard = rt.params.Guards.Module(c.Service)
 			}
 			service.guardBy(guard)
@@ -126,7 +126,7 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 		switch {
 		case c.Leased():
 			service.update(c, rt.leases.targets(c.Service))
-		case c.Adapted:
+		case c.ToHandler:
 			service.update(c, rt.places[c.Service])
 		case service != nil:
 			service.update(c, rt.checks.fixed(c))
@@ -153,7 +153,7 @@ func (s *state) add(p *web.ProxyRoute, service *Service) {
 
 // sameTarget reports whether two routes ask the same instances.
 func sameTarget(a, b *routes.Compiled) bool {
-	return a.Module == b.Module && a.Adapted == b.Adapted && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
+	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
 func (rt *Router) ejected(service string, in balance.Instance, lasts Ejection) {
@@ -163,7 +163,7 @@ func (rt *Router) ejected(service string, in balance.Instance, lasts Ejection) {
 // passage makes what serves a route.
 func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
-		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.Adapted, Owner: c.Service, GRPC: c.GRPC}
+		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
 	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
 		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}

@@ -67,7 +67,7 @@ func (h *handler) unavailable(last error) error {
 	switch {
 	case last != nil:
 		why = "none of its instances can be reached: " + reason(last)
-	case h.route.Adapted && why == noInstance:
+	case h.route.ToHandler && why == noInstance:
 		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", h.route.Service).
 			With(status.DetailRetryAfter, "1").
 			With(status.DetailHint, fmt.Sprintf("start one with: holon run -m %[1]s   (holon why-not-ready %[1]s prints the whole command)", h.route.Service))
@@ -81,7 +81,7 @@ func (h *handler) unavailable(last error) error {
 // tooLarge says that a body is over the limit, and what sets it.
 func (h *handler) tooLarge() error {
 	setting := "max_body of route " + h.route.Name
-	if h.route.Own {
+	if h.route.Implicit {
 		setting = "gateway.max_upload, or MaxBody of module " + h.route.Service
 	}
 	return status.New(status.TooLarge, "", "the request body is over %s", h.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
@@ -100,7 +100,7 @@ func (h *handler) brokeOff(w *watched, r *http.Request) {
 
 // setting is what gives the service its time.
 func (h *handler) setting() string {
-	if h.route.Own {
+	if h.route.Implicit {
 		return "gateway.request_timeout, or the module's own Timeout"
 	}
 	return "timeout of route " + h.route.Name

@@ -61,7 +61,7 @@ func (h *handler) reverseProxy() *httputil.ReverseProxy {
 		Rewrite: h.rewrite, Transport: roundTripper{}, BufferPool: h.buffers, ErrorHandler: h.fail, ModifyResponse: h.modify,
 		ErrorLog: slog.NewLogLogger(h.log.Handler(), slog.LevelDebug),
 	}
-	if h.route.Streams || h.route.Adapted {
+	if h.route.Streams || h.route.ToHandler {
 		p.FlushInterval = -1 // what a handler flushes goes on
 	}
 	return p
@@ -149,7 +149,7 @@ func (h *handler) admit(ctx context.Context, authorization []string) (contract.P
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	who, err := web.Identify(ctx, h.auth, authorization)
-	if err != nil && len(authorization) == 0 && c.Own {
+	if err != nil && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
 	}
@@ -165,7 +165,7 @@ func (h *handler) admit(ctx context.Context, authorization []string) (contract.P
 // lacking says what somebody lacks who may not use a route, nil for nothing.
 func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
 	switch {
-	case !who.Covers("service", c.Name) && (!c.Adapted || !who.Covers("module", c.Service)):
+	case !who.Covers("service", c.Name) && (!c.ToHandler || !who.Covers("module", c.Service)):
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
 			With(status.DetailHint, "it lacks the scope "+c.Scope())
 	case len(c.Roles) > 0 && !slices.ContainsFunc(c.Roles, func(role string) bool { return slices.Contains(who.Roles, role) }):
@@ -184,7 +184,7 @@ func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
 func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	e.id, e.began = w.Header().Get(web.RequestIDHeader), func() {}
 	e.trip = &trip{service: h.service, repeatable: h.repeatable(r), body: body, client: r.Context(), streams: h.streams(r), from: r.RemoteAddr}
-	if h.route.Adapted {
+	if h.route.ToHandler {
 		e.trip.patience = min(balance.MaxWait, h.route.Timeout/2)
 		e.measured = adapter.Measure(r, h.route.Service)
 	}
@@ -209,7 +209,7 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 		h.proxy.ServeHTTP(w, r)
 	}
 	whole = true
-	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !h.route.Adapted {
+	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !h.route.ToHandler {
 		instance := "the instance at " + e.trip.at.Host
 		if _, version := e.trip.identify(tried[len(tried)-1]); version != "" {
 			instance += " (version " + version + ")"

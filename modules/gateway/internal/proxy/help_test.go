@@ -180,7 +180,7 @@ func (f *front) awaitProbes() {
 
 func (f *front) table(all ...routes.Route) *routes.Table {
 	f.t.Helper()
-	table, err := routes.New(all, nil, &routes.ProgramRoutes{Builtins: []routes.ModuleRoute{{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}}, Handlers: f.handlers})
+	table, err := routes.New(all, nil, &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}}, Handlers: f.handlers})
 	require.NoError(f.t, err)
 	return table
 }

@@ -85,7 +85,7 @@ func (h *hygiene) kindOf(r *http.Request, name string) routes.HeaderKind {
 // unnoticed. What proxies add is removed, so that their requests work.
 func (h *hygiene) header(r *http.Request, name string, kind routes.HeaderKind) error {
 	switch c := h.route; {
-	case kind == routes.ReservedHeader, c.Module: // a module's typed routes ignore these headers
+	case kind == routes.ReservedHeader, c.ToModule: // a module's typed routes ignore these headers
 		delete(r.Header, name)
 	case kind == routes.MethodOverrideHeader:
 		return h.override(r, name)
@@ -144,7 +144,7 @@ func (h *hygiene) refuse(name, why string) error {
 
 // toPass says how to let a header through.
 func (h *hygiene) toPass(name string) string {
-	if h.route.Own {
+	if h.route.Implicit {
 		return "add " + name + " to PassHeaders of module " + h.route.Service
 	}
 	return "add " + name + " to pass_headers of route " + h.route.Name
@@ -170,13 +170,13 @@ func offered(r *http.Request, c *routes.Compiled) error {
 	if protocols == "" && !asks {
 		return nil
 	}
-	to := changesTo(r.Header["Upgrade"], c.Adapted && c.Upgrade)
+	to := changesTo(r.Header["Upgrade"], c.ToHandler && c.Upgrade)
 	switch {
 	case protocols != "" && asks && to == "":
 		r.Header.Del("Upgrade")
 		r.Header.Del("Http2-Settings")
 		return nil
-	case !c.Upgrade && c.Own:
+	case !c.Upgrade && c.Implicit:
 		return status.New(status.Malformed, "no_upgrade", "module %s does not change to another protocol", c.Service).
 			With(status.DetailHint, "send the request without Connection: Upgrade, or declare the module with Upgrades: true")
 	case !c.Upgrade:

@@ -86,7 +86,7 @@ func (c *carrier) rest() time.Duration { return time.Duration(c.keeps.Load()) }
 
 // idleOf is for how long a route wants idle connections kept.
 func idleOf(c *routes.Compiled) time.Duration {
-	if c.Adapted {
+	if c.ToHandler {
 		return nodeIdle
 	}
 	return c.IdleTimeout

@@ -62,7 +62,7 @@ func targetOf(c registry.Change) (routes.Target, bool) {
 		scheme = "https"
 	}
 	return routes.Target{
-		ID: url.QueryEscape(c.ID) + "~" + i.Version, At: &url.URL{Scheme: scheme, Host: i.Address}, Version: i.Version, Last: !i.Healthy(),
+		ID: url.QueryEscape(c.ID) + "~" + i.Version, URL: &url.URL{Scheme: scheme, Host: i.Address}, Version: i.Version, LastResort: !i.Healthy(),
 	}, true
 }
 

@@ -76,7 +76,7 @@ func (rt *Router) SetModuleInstances(module string, at []routes.Target) {
 	rt.places[module] = at
 	now := rt.now.Load()
 	for i, c := range now.table.Routes() {
-		if c.Adapted && c.Service == module {
+		if c.ToHandler && c.Service == module {
 			now.services[i].update(c, at)
 		}
 	}

@@ -64,7 +64,7 @@ func (h *handler) relocated(e *errand, address string) string {
 // isService reports whether a URL names an instance of the service, and not the gateway. The scheme is "" in a URL such as //host/path.
 func (h *handler) isService(e *errand, scheme, host string) bool {
 	at := e.trip.at
-	if at == nil || h.route.Adapted || scheme != "" && scheme != "http" && scheme != "https" {
+	if at == nil || h.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
 		return false
 	}
 	host = withoutDefaultPort(cmp.Or(scheme, at.Scheme), host)

@@ -19,7 +19,7 @@ func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 	elsewhere := func(last bool) func(*testing.T, *shop) (*front, *adapter.Adapter) {
 		return func(t *testing.T, s *shop) (*front, *adapter.Adapter) {
 			n, f := startShopNode(t, "other", s), newFrontFor(t, nil, []routes.Route{shopRoute()})
-			n.at.Last = last
+			n.at.LastResort = last
 			f.door.SetModuleInstances("shop", []routes.Target{n.at})
 			return f, n.Adapter
 		}

@@ -23,10 +23,10 @@ func (h *handler) rewrite(p *httputil.ProxyRequest) {
 	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
 	out.URL.RawQuery = p.In.URL.RawQuery // as it is: its upstream knows what it means
 	out.Host = ""
-	if c.KeepHost || c.Adapted {
+	if c.KeepHost || c.ToHandler {
 		out.Host = p.In.Host
 	}
-	if c.Adapted && h.streams(p.In) {
+	if c.ToHandler && h.streams(p.In) {
 		adapter.Streams(out.Header)
 	}
 	out.Trailer = nil
@@ -38,7 +38,7 @@ func (h *handler) rewrite(p *httputil.ProxyRequest) {
 	if told := out.Header["X-Forwarded-Prefix"]; told != nil {
 		e.prefix = told[0]
 	}
-	if !c.Adapted {
+	if !c.ToHandler {
 		out.Header.Add("Via", h.via.of(p.In))
 	}
 	if c.Auth != routes.AuthNone && !c.ForwardToken {
@@ -82,12 +82,12 @@ func withoutDefaultPort(scheme, host string) string {
 // trace joins the upstream to the request's trace. Where nobody here keeps spans, a service outside gets what the client has sent, or
 // nothing: one that keeps them would take ids of ours for a trace that nobody wants.
 func (h *handler) trace(ctx context.Context, out http.Header) {
-	if !h.traced && !h.route.Adapted && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
+	if !h.traced && !h.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
 	}
 	out.Del("Traceparent")
 	out.Del("Tracestate")
-	if h.traced || h.route.Adapted {
+	if h.traced || h.route.ToHandler {
 		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out))
 	}
 }

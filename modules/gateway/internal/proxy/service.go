@@ -109,11 +109,11 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 		next.why = "none of its instances is of version " + r.Version
 	}
 	next.lines = s.linesTo(chosen)
-	next.plain = next.lines != nil && !slices.ContainsFunc(chosen, func(t routes.Target) bool { return t.At.Scheme != "http" })
+	next.plain = next.lines != nil && !slices.ContainsFunc(chosen, func(t routes.Target) bool { return t.URL.Scheme != "http" })
 	texts := make(map[string][]string)
 	for _, t := range chosen {
-		next.at[t.ID] = t.At
-		texts[t.Version] = append(texts[t.Version], balance.Instance{ID: t.ID, Addr: t.At.Host, Draining: t.Last}.String())
+		next.at[t.ID] = t.URL
+		texts[t.Version] = append(texts[t.Version], balance.Instance{ID: t.ID, Addr: t.URL.Host, Draining: t.LastResort}.String())
 	}
 	s.lines = next.lines
 	for _, share := range shares {
@@ -164,8 +164,8 @@ func (s *Service) linesTo(targets []routes.Target) map[string]*line {
 	}
 	taken := make(map[string]*line)
 	for _, t := range targets {
-		if taken[t.At.Host] == nil {
-			taken[t.At.Host] = l.take(dialled(t.At))
+		if taken[t.URL.Host] == nil {
+			taken[t.URL.Host] = l.take(dialled(t.URL))
 		}
 	}
 	return taken

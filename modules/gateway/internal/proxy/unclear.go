@@ -62,9 +62,9 @@ func unclear(path string, c *routes.Compiled) error {
 func unclearPart(part, setting string, c *routes.Compiled) error {
 	err := status.New(status.Malformed, "unclear_path", "the path contains %s, which servers read in different ways", part)
 	switch {
-	case c.Module:
+	case c.ToModule:
 		return err
-	case c.Own:
+	case c.Implicit:
 		return err.With(status.DetailHint, "if the handler expects it, declare module "+c.Service+" with RawPaths: true")
 	}
 	return err.With(status.DetailHint, "if the service expects it, set "+setting+": true for route "+c.Name)
@@ -95,6 +95,6 @@ func (h *hygiene) detour(r *http.Request, who contract.Principal) error {
 // sameService reports whether two routes are known to reach one service.
 func sameService(a, b *routes.Compiled) bool {
 	return a.Service != "" && a.Service == b.Service || slices.ContainsFunc(a.StaticTargets(), func(x routes.Target) bool {
-		return slices.ContainsFunc(b.StaticTargets(), func(y routes.Target) bool { return x.At.Host == y.At.Host })
+		return slices.ContainsFunc(b.StaticTargets(), func(y routes.Target) bool { return x.URL.Host == y.URL.Host })
 	})
 }

@@ -194,8 +194,8 @@ func (r *Route) checkService(at string, beside *ProgramRoutes) error {
 		return configs.Invalid(at+".service", "is a module: its routes neither stream nor upgrade nor take encoded slashes or raw paths, and there is one version of it")
 	case len(r.Roles)+len(r.Scopes) > 0 || r.RateLimit != "" || r.Priority != PriorityAuto || r.Auth != AuthAny:
 		return configs.Invalid(at+".service", "is a module: who may ask it and how often is said by its own routes (gateway.rate_limits with module:%s), not here", r.Service)
-	case !VersionMatches(r.Version, beside.Builtins[i].Version):
-		return configs.Invalid(at+".version", "is %q, and module %s is version %s", r.Version, r.Service, beside.Builtins[i].Version)
+	case !VersionMatches(r.Version, beside.ModuleRoutes[i].Version):
+		return configs.Invalid(at+".version", "is %q, and module %s is version %s", r.Version, r.Service, beside.ModuleRoutes[i].Version)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func Compare(before, after *Table) Diff {
 		was[r.Name] = r.Route
 	}
 	for _, r := range after.Routes() {
-		if w := r.Warning(); w != "" && !r.Own {
+		if w := r.Warning(); w != "" && !r.Implicit {
 			d.Warnings = append(d.Warnings, w)
 		}
 		old, known := was[r.Name]
@@ -32,7 +32,7 @@ func Compare(before, after *Table) Diff {
 		case !known:
 			d.Added = append(d.Added, r.Name)
 		case reflect.DeepEqual(old, r.Route):
-			if !r.Own {
+			if !r.Implicit {
 				d.Same++
 			}
 		default:

@@ -34,7 +34,7 @@ func TestDefaultPorts(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]string{"https://api.example.com": "api.example.com:443", "http://[::1]/v1": "[::1]:80", "http://a:": "a:80", "https://a:80": "a:80"} {
 		made := table(t, route("a", "/a", func(r *routes.Route) { r.Upstreams[0].URL = address }))
-		require.Equal(t, want, made.Routes()[0].StaticTargets()[0].At.Host)
+		require.Equal(t, want, made.Routes()[0].StaticTargets()[0].URL.Host)
 	}
 }
 

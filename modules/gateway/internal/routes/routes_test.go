@@ -35,7 +35,7 @@ var modulesOwn = []routes.ModuleRoute{
 
 func table(t *testing.T, all ...routes.Route) *routes.Table {
 	t.Helper()
-	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{Builtins: modulesOwn})
+	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: modulesOwn})
 	require.NoError(t, err)
 	return made
 }
@@ -165,7 +165,7 @@ func TestRefusals(t *testing.T) {
 		{`routes[0].version is "^2", and module user is version 1.0.0`, edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Version = "user", nil, "^2" })},
 		{"is a module", edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Upgrade = "user", nil, true })},
 	} {
-		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{Builtins: modulesOwn})
+		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: modulesOwn})
 		require.ErrorContains(t, err, row.want)
 	}
 	_, err := routes.New([]routes.Route{route("", "/a"), route("b", "b")}, nil, nil)
@@ -176,7 +176,7 @@ func TestRefusals(t *testing.T) {
 // TestChoose holds which of a service's instances get requests, and in which shares.
 func TestChoose(t *testing.T) {
 	t.Parallel()
-	all := []routes.Target{{ID: "a", Version: "1.0.0"}, {ID: "b", Version: "1.0.0"}, {ID: "c", Version: "1.1.0"}, {ID: "d", Version: "2.0.0", Last: true}, {ID: "e"}}
+	all := []routes.Target{{ID: "a", Version: "1.0.0"}, {ID: "b", Version: "1.0.0"}, {ID: "c", Version: "1.1.0"}, {ID: "d", Version: "2.0.0", LastResort: true}, {ID: "e"}}
 	for what, row := range map[string]struct {
 		version string
 		weights []routes.Weight
@@ -243,7 +243,7 @@ func TestVersions(t *testing.T) {
 // TestYieldingBuiltins leave a configuration that is older than they are as it was, but go before a route for all paths.
 func TestYieldingBuiltins(t *testing.T) {
 	t.Parallel()
-	beside := &routes.ProgramRoutes{Builtins: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
+	beside := &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
 	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false, "/": false} {
 		own := route("own", path)
 		own.Methods = []string{"POST"}

@@ -32,20 +32,20 @@ type Table struct {
 type Compiled struct {
 	Route
 	Index int
-	// Module says that the service is a module with routes of its own, Adapted that it is a handler that has become one; what
+	// ToModule says that the service is a module with routes of its own, Adapted that it is a handler that has become one; what
 	// is neither leases.
-	Module, Adapted bool
-	// Own says that the route is that of a handler's prefix, and of no configuration.
-	Own     bool
-	pattern pattern
+	ToModule, ToHandler bool
+	// Implicit says that the route is that of a handler's prefix, and of no configuration.
+	Implicit bool
+	pattern  pattern
 }
 
 // Leased reports whether instances come from leases.
-func (c *Compiled) Leased() bool { return c.Service != "" && !c.Module && !c.Adapted }
+func (c *Compiled) Leased() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
 // Scope is what an API key needs for it.
 func (c *Compiled) Scope() string {
-	if c.Adapted {
+	if c.ToHandler {
 		return "module:" + c.Service
 	}
 	return "service:" + c.Name
@@ -53,8 +53,8 @@ func (c *Compiled) Scope() string {
 
 // ProgramRoutes is what the binary has of itself, beside which routes stand.
 type ProgramRoutes struct {
-	// Builtins are the routes of modules.
-	Builtins []ModuleRoute
+	// ModuleRoutes are the routes of modules.
+	ModuleRoutes []ModuleRoute
 	// Handlers are the routes of handlers that have become modules; their Service is the module.
 	Handlers []Route
 	// CORS is that of routes to modules which say nothing of it.
@@ -62,7 +62,7 @@ type ProgramRoutes struct {
 }
 
 func (b *ProgramRoutes) module(name string) int {
-	return slices.IndexFunc(b.Builtins, func(own ModuleRoute) bool { return own.Module == name })
+	return slices.IndexFunc(b.ModuleRoutes, func(own ModuleRoute) bool { return own.Module == name })
 }
 
 func (b *ProgramRoutes) handler(name string) bool {
@@ -76,7 +76,7 @@ func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) 
 	if beside == nil {
 		beside = new(ProgramRoutes)
 	}
-	for _, b := range beside.Builtins {
+	for _, b := range beside.ModuleRoutes {
 		if !b.Yields {
 			t.addBuiltin(b)
 		}
@@ -106,10 +106,10 @@ func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) 
 		if err != nil {
 			return nil, err
 		}
-		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Own: own}
-		c.Adapted = r.Service != "" && beside.handler(r.Service)
-		c.Module = r.Service != "" && !c.Adapted && beside.module(r.Service) >= 0
-		if (c.Adapted || c.Module) && len(c.CORS.Origins) == 0 {
+		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: own}
+		c.ToHandler = r.Service != "" && beside.handler(r.Service)
+		c.ToModule = r.Service != "" && !c.ToHandler && beside.module(r.Service) >= 0
+		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 {
 			c.CORS = beside.CORS
 		}
 		if err := t.add(c); err != nil {
@@ -118,7 +118,7 @@ func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) 
 		}
 		t.routes = append(t.routes, c)
 	}
-	t.addYielding(beside.Builtins)
+	t.addYielding(beside.ModuleRoutes)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ import (
 type Target struct {
 	// ID is the instance's among those of its route.
 	ID      string
-	At      *url.URL
+	URL     *url.URL
 	Version string
 	// Check is how the gateway checks it, the zero value for not at all.
 	Check Check
-	// Last says that it is asked when no other is left.
-	Last bool
+	// LastResort says that it is asked when no other is left.
+	LastResort bool
 }
 
 // StaticTargets are the upstreams of a route that names them.
@@ -24,7 +24,7 @@ func (c *Compiled) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
 		if at, err := u.parse(); err == nil {
 			version := canonical(u.Version)
-			t := Target{ID: strconv.Itoa(i) + "~" + version, At: at, Version: version}
+			t := Target{ID: strconv.Itoa(i) + "~" + version, URL: at, Version: version}
 			if u.Check.wanted() {
 				t.Check = u.Check
 			}
@@ -63,7 +63,7 @@ func (c *Compiled) shares(chosen []Target) (shares []Weight) {
 			at[t.Version] = len(shares)
 			shares = append(shares, Weight{Version: t.Version, Weight: given[t.Version]})
 		}
-		if !t.Last {
+		if !t.LastResort {
 			count[t.Version]++
 			ready = ready || len(c.Weights) == 0 || given[t.Version] > 0
 		}
