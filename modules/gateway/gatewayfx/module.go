@@ -18,7 +18,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/api"
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 	"holon/modules/registry"
 	"holon/modules/user"
@@ -47,7 +47,7 @@ func With(o Options) modules.Module {
 		Settings: func() any { return defaults() },
 		Surface:  api.NewSurface,
 		Offer: fx.Options(
-			modules.Run(func(k *core.Keyring, v *core.Revocations, i *core.Issuers, p *core.Programs, r *Routes, c *acme.Keeper) modules.Runner {
+			modules.Run(func(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.Programs, r *Routes, c *acme.Keeper) modules.Runner {
 				return edge.Runners{k, v, i, p, r, c}
 			}),
 			modules.Methods(func(c *acme.Keeper) []rpc.Handler {
@@ -73,20 +73,20 @@ func newAccounts(in struct {
 	return edge.NoAccounts()
 }
 
-func newKeyring(s edge.Accounts, n modules.Node, settings *Settings, log *slog.Logger) *core.Keyring {
-	return core.NewKeyring(s, filepath.Join(n.Dir, "keys.json"), settings.KeyRefresh, log, time.Now)
+func newKeyring(s edge.Accounts, n modules.Node, settings *Settings, log *slog.Logger) *auth.Keyring {
+	return auth.NewKeyring(s, filepath.Join(n.Dir, "keys.json"), settings.KeyRefresh, log, time.Now)
 }
 
-func newRevocations(s edge.Accounts, k *core.Keyring, link rpc.Link, n modules.Node, log *slog.Logger) *core.Revocations {
-	p := core.RevocationsParams{Keys: k, Path: filepath.Join(n.Dir, "revocations.jsonl"), Log: log, Now: time.Now}
+func newRevocations(s edge.Accounts, k *auth.Keyring, link rpc.Link, n modules.Node, log *slog.Logger) *auth.Revocations {
+	p := auth.RevocationsParams{Keys: k, Path: filepath.Join(n.Dir, "revocations.jsonl"), Log: log, Now: time.Now}
 	if _, hasUser := s.(user.Service); hasUser {
 		p.List = rpc.BindBackground(link, user.ListRevocations)
 	}
-	return core.NewRevocations(p)
+	return auth.NewRevocations(p)
 }
 
-func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*core.Issuers, error) {
-	return core.NewIssuers(core.IssuersParams{
+func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*auth.Issuers, error) {
+	return auth.NewIssuers(auth.IssuersParams{
 		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots).Fetch, Dir: n.Dir, Every: settings.IssuerRefresh, Log: log, Now: time.Now,
 	})
 }
@@ -94,13 +94,13 @@ func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*core.Iss
 // questions is how many API keys are asked for at once.
 const questions = 32
 
-func newPrograms(s edge.Accounts, settings *Settings, log *slog.Logger) *core.Programs {
-	return core.NewPrograms(core.ProgramsParams{Users: s, Remembered: settings.TokenCache, Questions: questions, Log: log, Now: time.Now})
+func newPrograms(s edge.Accounts, settings *Settings, log *slog.Logger) *auth.Programs {
+	return auth.NewPrograms(auth.ProgramsParams{Users: s, Remembered: settings.TokenCache, Questions: questions, Log: log, Now: time.Now})
 }
 
-func newGatekeeper(k *core.Keyring, v *core.Revocations, i *core.Issuers, p *core.Programs, s edge.Accounts, settings *Settings) *core.Gatekeeper {
-	return core.New(core.Params{
-		Keys: k, Revocations: v, Issuers: i, Programs: p, Admins: core.NewAdmins(s, time.Now), Remembered: settings.TokenCache, Now: time.Now,
+func newGatekeeper(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.Programs, s edge.Accounts, settings *Settings) *auth.Gatekeeper {
+	return auth.New(auth.Params{
+		Keys: k, Revocations: v, Issuers: i, Programs: p, Admins: auth.NewAdmins(s, time.Now), Remembered: settings.TokenCache, Now: time.Now,
 	})
 }
 
@@ -147,8 +147,8 @@ type edgeParams struct {
 	Surfaces     modules.Surfaces
 	Auth         edge.Authenticator
 	Style        edge.Style
-	Keys         *core.Keyring
-	Issuers      *core.Issuers
+	Keys         *auth.Keyring
+	Issuers      *auth.Issuers
 	Certificates *edge.Certificates
 	Limits       web.Limits
 	Recorder     *web.Recorder

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 	"holon/transport/web"
 )
@@ -40,14 +40,14 @@ type Options struct {
 // authentication provides the edge.Authenticator.
 func (o Options) authentication() fx.Option {
 	if o.Authenticator == nil {
-		return fx.Provide(func(g *core.Gatekeeper) edge.Authenticator { return g }, fx.Private)
+		return fx.Provide(func(g *auth.Gatekeeper) edge.Authenticator { return g }, fx.Private)
 	}
 	t := reflect.TypeOf(o.Authenticator)
 	if t.Kind() != reflect.Func || t.NumOut() == 0 || !t.Out(0).Implements(reflect.TypeFor[web.Authenticator]()) {
 		return fx.Error(fmt.Errorf("gatewayfx.Options.Authenticator must be a constructor such as func(builtin web.Authenticator) web.Authenticator, not a %s", t))
 	}
 	return fx.Provide(fx.Private,
-		func(g *core.Gatekeeper) web.Authenticator { return g },
+		func(g *auth.Gatekeeper) web.Authenticator { return g },
 		fx.Annotate(o.Authenticator, fx.As(new(edge.OwnAuthenticator))),
 		edge.Checked,
 	)

@@ -2,14 +2,14 @@ package gatewayfx
 
 import (
 	"holon/modules/gateway"
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 )
 
 // Routes are a gateway's routes to services outside, for those who operate it.
 type Routes struct {
 	*edge.Routes
-	keys         *core.Keyring
+	keys         *auth.Keyring
 	certificates *edge.Certificates
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"holon/configs"
 	"holon/modules/gateway/internal/acme"
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/limit"
@@ -48,7 +48,7 @@ type Settings struct {
 type Route = routes.Route
 
 // Issuer is one item of gateway.issuers.
-type Issuer = core.Issuer
+type Issuer = auth.Issuer
 
 // TLS names the files of the public port's certificate.
 type TLS struct {
@@ -90,7 +90,7 @@ func (s *Settings) Validate() error {
 		configs.Between("key_refresh", s.KeyRefresh, 10*time.Millisecond, 30*time.Second),
 		configs.Between("token_cache", s.TokenCache, 1, 10_000_000),
 		configs.OneOf("shed", s.Shed, edge.ShedServices, edge.ShedNode, edge.ShedAll, edge.ShedNone),
-		configs.Between("issuer_refresh", s.IssuerRefresh, core.MinRefresh, core.MaxRefresh),
+		configs.Between("issuer_refresh", s.IssuerRefresh, auth.MinRefresh, auth.MaxRefresh),
 		configs.Between("max_clients", s.MaxClients, limit.MinKeys, 100_000_000),
 		s.CORS.Validate(),
 		validateRateLimits(s.RateLimits),
@@ -106,7 +106,7 @@ func (s *Settings) validateOutside() error {
 			errs = append(errs, configs.Invalid(configs.Item("issuers", i)+".name", "is an issuer that cannot be: %v", err))
 		}
 	}
-	if err := core.Distinct(s.Issuers); err != nil {
+	if err := auth.Distinct(s.Issuers); err != nil {
 		errs = append(errs, configs.Invalid("issuers", "cannot be told apart: %v", err))
 	}
 	for _, text := range s.TrustedProxies {

@@ -5,16 +5,16 @@ import (
 	"crypto/ed25519"
 	"fmt"
 
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/user"
 	"holon/transport/status"
 )
 
 // Accounts are what the gateway asks of the module user.
 type Accounts interface {
-	core.Source
-	core.KeyChecker
-	core.Accounts
+	auth.Source
+	auth.KeyChecker
+	auth.Accounts
 }
 
 // NoAccounts returns what stands in for the module user in a program without it.

@@ -16,7 +16,7 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway/internal/api"
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/registry"
 	"holon/transport/adapter"
@@ -42,7 +42,7 @@ type Params struct {
 	Surfaces     []web.Surface
 	Auth         web.Authenticator
 	Style        Style
-	Issuers      *core.Issuers
+	Issuers      *auth.Issuers
 	Certificates *Certificates
 	Node         modules.Node
 	// Modules are all of this program.

@@ -6,7 +6,6 @@ import (
 
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/limit"
-	"holon/modules/gateway/internal/pulse"
 )
 
 // For which targets a gateway looks after itself.
@@ -18,19 +17,19 @@ const (
 )
 
 // newGuard also returns the pulse of a node that protects itself, nil for one that does not.
-func newGuard(p Params) (*guard.Guard, *pulse.Pulse, error) {
+func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 	counts, err := guard.NewMetrics(p.Metrics)
 	if err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	in := guard.Params{Keys: p.MaxClients, Gateways: gateways(p.Cluster), Client: p.Trusted.ClientAddr, Metrics: counts}
-	var beat *pulse.Pulse
+	var beat *runQueueProbe
 	if p.Shed != ShedNone {
 		in.Crowd, in.Modules = crowd(), p.Shed == ShedAll
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
-		in.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { beat.Beat() })
-		beat = pulse.New(in.Node.NextRound)
+		in.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { beat.trigger() })
+		beat = newRunQueueProbe(in.Node.NextRound)
 	}
 	g, err := guard.New(in)
 	return g, beat, err

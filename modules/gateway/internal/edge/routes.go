@@ -12,10 +12,9 @@ import (
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/gateway"
-	"holon/modules/gateway/internal/core"
+	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/proxy"
-	"holon/modules/gateway/internal/pulse"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/web"
 )
@@ -26,14 +25,14 @@ type Routes struct {
 	door  *proxy.Router
 	guard *guard.Guard
 	// issuers are those outside.
-	issuers      *core.Issuers
+	issuers      *auth.Issuers
 	certificates *Certificates
 	// ports are this node's, of which there are none before it starts.
 	ports   *modules.Ports
 	follow  *following
 	placing *placing
 	// pulse is nil where the node does not protect itself.
-	pulse *pulse.Pulse
+	pulse *runQueueProbe
 	// majors are the modules' by name, handlers the routes of those that are handlers.
 	majors   map[string]int
 	handlers []routes.Route

@@ -34,15 +34,15 @@ func (r *Routes) List() []gateway.RouteState {
 	for _, c := range r.door.Table().Routes() {
 		s := services[c.Name]
 		module, service := c.Service, ""
-		auth := c.Auth
+		access := c.Auth
 		if c.ToModule {
-			auth = "the module's own"
+			access = "the module's own"
 		}
 		if !c.ToModule {
 			module, service = "", c.Service
 		}
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
-			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: auth, Scope: c.Scope(),
+			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.Scope(),
 			RateLimit: r.guard.LimitOf(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
 			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.Limited(c.Name), Shed: r.guard.Shed(guard.TargetOf(c)), Instances: s.Instances, Why: s.Why})
 	}

@@ -1,0 +1,67 @@
+package auth_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/gateway/internal/auth"
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// accounts answers as the user module does, to the account itself.
+type accounts struct {
+	answer func() (user.User, error)
+	asked  int
+}
+
+func (a *accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error) {
+	a.asked++
+	if contract.PrincipalOf(ctx).Subject != r.ID || contract.PrincipalOf(ctx).Admin() {
+		return user.User{}, status.New(status.PermissionDenied, "", "not the account itself")
+	}
+	return a.answer()
+}
+
+// TestAdminWhoIsNoneAnyMore loses the role within five seconds, with the token that has it.
+func TestAdminWhoIsNoneAnyMore(t *testing.T) {
+	t.Parallel()
+	is := func() (user.User, error) { return user.User{Roles: []string{contract.RoleAdmin}}, nil }
+	for what, then := range map[string]func() (user.User, error){
+		"demoted": func() (user.User, error) { return user.User{}, nil },
+		"deleted": func() (user.User, error) { return user.User{}, status.New(status.NotFound, "user_not_found", "") },
+	} {
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				a := &accounts{answer: is}
+				own := runs(t, auth.NewKeyring(answering(with(key)), t.TempDir()+"/keys.json", every, discard, time.Now))
+				g := auth.New(auth.Params{Keys: own, Admins: auth.NewAdmins(a, time.Now), Remembered: 10, Now: time.Now})
+				token := good().claim("roles", []string{"admin"}).lastingFrom(time.Now(), time.Hour).signed()
+				admin := func() bool {
+					p, err := g.Authenticate(t.Context(), token)
+					require.NoError(t, err)
+					return p.Admin()
+				}
+				for range 100 {
+					require.True(t, admin())
+				}
+				require.Equal(t, 1, a.asked)
+				a.answer = func() (user.User, error) { return user.User{}, status.New(status.Unavailable, "", "away") }
+				pass(time.Minute)
+				require.True(t, admin(), "nobody can be demoted meanwhile")
+				a.answer = then
+				pass(5 * time.Second)
+				require.False(t, admin())
+				a.answer = is
+				pass(5 * time.Second)
+				require.True(t, admin(), "again")
+			})
+		})
+	}
+}

@@ -1,0 +1,167 @@
+package auth
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// claims are a token's. Those with a meaning of our own are read from all by their exact names.
+type claims struct {
+	jwt.RegisteredClaims
+	all map[string]json.RawMessage
+}
+
+// UnmarshalJSON reads the claims. Times must be numbers: the JWT library takes texts for numbers, too, and
+// what it makes of numbers beyond all times differs from machine to machine.
+func (c *claims) UnmarshalJSON(raw []byte) error {
+	if err := json.Unmarshal(raw, &c.RegisteredClaims); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(raw, &c.all); err != nil {
+		return err
+	}
+	for _, name := range []string{"exp", "nbf", "iat"} {
+		if value, ok := c.all[name]; ok && !isTime(value) {
+			return fmt.Errorf("%s is no number of seconds", name)
+		}
+	}
+	return nil
+}
+
+// isTime reports whether a value is a number from 0 to the year 33658. It may have a fraction and an exponent.
+func isTime(value json.RawMessage) bool {
+	seconds, err := strconv.ParseFloat(string(value), 64)
+	return err == nil && !math.Signbit(seconds) && seconds < 1e12
+}
+
+// named returns a claim by its name or, where there is none of that name, by its path: realm_access.roles is roles in
+// realm_access. It is nil for a claim that is not there.
+func (c *claims) named(name string) json.RawMessage {
+	return within(c.all, name, maxPath)
+}
+
+// maxPath is how deep a claim may lie.
+const maxPath = 5
+
+// within finds a claim by its path in an object. A name on the way may have dots itself, as clients of Keycloak do.
+func within(in map[string]json.RawMessage, path string, deep int) json.RawMessage {
+	if raw, ok := in[path]; ok || deep == 0 {
+		return raw
+	}
+	for at := range len(path) {
+		if path[at] != '.' {
+			continue
+		}
+		var next map[string]json.RawMessage
+		if raw := in[path[:at]]; raw == nil || json.Unmarshal(raw, &next) != nil {
+			continue
+		}
+		if found := within(next, path[at+1:], deep-1); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
+// list returns the texts of a claim that is a list or one text, none for a claim that is not there.
+func (c *claims) list(name string) ([]string, error) {
+	var value any
+	if raw := c.named(name); raw != nil {
+		if err := json.Unmarshal(raw, &value); err != nil {
+			return nil, err
+		}
+	}
+	switch v := value.(type) {
+	case nil:
+		return nil, nil
+	case string:
+		return []string{v}, nil
+	case []any:
+		texts := make([]string, 0, len(v))
+		for _, one := range v {
+			text, ok := one.(string)
+			if !ok {
+				return nil, errors.New("it has something else than texts")
+			}
+			texts = append(texts, text)
+		}
+		return texts, nil
+	}
+	return nil, errors.New("it is neither a text nor a list")
+}
+
+// roles returns the roles of a claim: a text, an object with roles as its keys, or a list of either.
+func (c *claims) roles(name string) (roles []string, err error) {
+	var value any
+	if raw := c.named(name); raw != nil {
+		err = json.Unmarshal(raw, &value)
+	}
+	if value == nil {
+		return nil, err
+	}
+	items, ok := value.([]any)
+	if !ok {
+		items = []any{value}
+	}
+	for _, item := range items {
+		switch item := item.(type) {
+		case string:
+			roles = append(roles, item)
+		case map[string]any:
+			for role, grant := range item {
+				if grants(grant) {
+					roles = append(roles, role)
+				}
+			}
+		default:
+			return nil, errors.New("a role is neither a text nor the key of an object")
+		}
+	}
+	return roles, nil
+}
+
+// grants reports whether the value under a role's name gives the role: true, or the organisations that have granted it.
+func grants(value any) bool {
+	switch v := value.(type) {
+	case bool:
+		return v
+	case map[string]any:
+		return len(v) > 0
+	case []any:
+		return len(v) > 0
+	}
+	return false
+}
+
+// scopes returns the scopes of a claim: a list, or a text with blanks between (RFC 6749, 3.3). A scope of a list that
+// has a blank inside would become two as soon as somebody writes them all in one line.
+func (c *claims) scopes(name string) ([]string, error) {
+	texts, err := c.list(name)
+	if err != nil {
+		return nil, err
+	}
+	if len(texts) == 1 && c.named(name)[0] == '"' {
+		texts = slices.DeleteFunc(strings.Split(texts[0], " "), func(s string) bool { return s == "" })
+	}
+	if len(texts) == 0 {
+		return nil, nil
+	}
+	for _, s := range texts {
+		if s == "" || !printable(s) || strings.ContainsAny(s, ` "\`) {
+			return nil, fmt.Errorf("%.40q is no scope", s)
+		}
+	}
+	return texts, nil
+}
+
+// printable reports whether a text is of printable ASCII alone, which means the same in every header, log and name.
+func printable(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
+}

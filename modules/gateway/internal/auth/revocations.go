@@ -1,0 +1,257 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+const (
+	// pollEvery and pollTimeout leave time for a second replica within five seconds, if the first one hangs.
+	pollEvery   = time.Second
+	pollTimeout = 2 * time.Second
+	// firstPolls is how often a gateway tries for the list before it checks tokens without it.
+	firstPolls = 3
+	// startGrace is how long a gateway that starts waits for the user module, before it relies on the saved list.
+	startGrace = 2 * time.Second
+	// compactAt is how many revocations may come before any are dropped.
+	compactAt = 1024
+)
+
+// RevocationsParams are what NewRevocations needs.
+type RevocationsParams struct {
+	// List calls the user module. It is nil in a program without one.
+	List func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
+	// Keys tell whether the user module answers at all: an earlier release or a fake has keys, but no list.
+	Keys *Keyring
+	// Path is where the list is kept between starts.
+	Path string
+	// Most is how many revocations are kept; 0 means maxRevocations.
+	Most int
+	Log  *slog.Logger
+	Now  func() time.Time
+}
+
+// Revocations knows which of holon's own tokens have ended early. One goroutine polls the user module, between Start and Stop, so
+// a request costs no call. While the module does not answer, the last list holds.
+type Revocations struct {
+	params RevocationsParams
+	file   revocationFile
+
+	// mu guards known. Only the goroutine writes it.
+	mu    sync.RWMutex
+	known *revoked
+
+	// room is how many revocations may come until the next compaction. saved says that the file has all of known, and failing that
+	// the last write of it failed. They belong to the goroutine.
+	room           int
+	saved, failing bool
+
+	// polled is closed, and ready set, when the first poll is over. late is closed when startGrace is.
+	polled, late chan struct{}
+	ready        atomic.Bool
+
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// NewRevocations returns revocations that are empty until Start.
+func NewRevocations(p RevocationsParams) *Revocations {
+	p.Most = cmp.Or(p.Most, maxRevocations)
+	return &Revocations{
+		params: p, file: revocationFile(p.Path), known: newRevoked(nil),
+		polled: make(chan struct{}), late: make(chan struct{}), done: make(chan struct{}),
+	}
+}
+
+// Start reads the list of the last run, and begins to poll in the background.
+func (r *Revocations) Start(ctx context.Context) error {
+	list, err := r.file.read()
+	if err != nil {
+		r.params.Log.Warn("could not read all saved revocations, asking the user module for the rest", "err", err)
+	}
+	r.replace(newRevoked(list))
+	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	go r.run(ctx)
+	return nil
+}
+
+// Stop ends the polling, in the middle of a call too.
+func (r *Revocations) Stop() {
+	r.cancel()
+	<-r.done
+}
+
+// apply returns the principal of a verified token as it is now. o is nil for the tokens of other issuers.
+func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *origin) (contract.Principal, error) {
+	if r == nil || o == nil {
+		return p, nil
+	}
+	if !r.ready.Load() {
+		if err := r.await(ctx); err != nil {
+			return contract.Principal{}, status.New(status.Unavailable, "tokens_unchecked",
+				"tokens cannot be checked yet: this gateway is loading the list of revoked ones").With(status.DetailRetryAfter, "1").WithCause(err)
+		}
+	}
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.known.apply(p, o)
+}
+
+// keyRevoked reports whether the list has the API key of a principal. After a restore, the user module may accept such a key.
+func (r *Revocations) keyRevoked(p contract.Principal) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.known.all[target{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
+}
+
+// await waits for the first poll, because tokens may have ended while this gateway was down. It does not wait beyond startGrace for
+// a user module that is away.
+func (r *Revocations) await(ctx context.Context) error {
+	for late := r.late; ; late = nil {
+		select {
+		case <-r.polled:
+			return nil
+		case <-r.done:
+			return errStopped
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-late:
+			if !closed(r.params.Keys.ring.answered) {
+				return nil
+			}
+		}
+	}
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func (r *Revocations) run(ctx context.Context) {
+	defer close(r.done)
+	for grace := time.After(startGrace); !closed(r.params.Keys.ring.answered); {
+		select {
+		case <-ctx.Done():
+			return
+		case <-grace:
+			close(r.late)
+		case <-r.params.Keys.ring.answered:
+		}
+	}
+	err := r.poll(ctx)
+	for tries := 1; err != nil && tries < firstPolls; tries++ {
+		err = r.poll(ctx)
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	r.ready.Store(true)
+	close(r.polled)
+	for failed := false; r.params.List != nil; err = r.poll(ctx) {
+		if err != nil && !failed {
+			r.params.Log.Debug("revocations not refreshed", "err", err)
+		}
+		failed = err != nil
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pollEvery):
+		}
+	}
+}
+
+// poll fetches what is new. After a reset the old list holds until the new one is complete, and what a restore has lost holds on.
+func (r *Revocations) poll(ctx context.Context) error {
+	var fresh *revoked
+	for more := r.params.List != nil; more; {
+		page, err := r.ask(ctx, cmp.Or(fresh, r.known).last)
+		if err != nil {
+			return err
+		}
+		more = page.More && len(page.Items) > 0
+		items := make([]revocation, len(page.Items))
+		for i, v := range page.Items {
+			items[i].Revocation = v
+		}
+		switch {
+		case page.Reset:
+			fresh = newRevoked(items)
+		case fresh != nil:
+			if fresh.add(items); len(fresh.all) > r.params.Most {
+				fresh = newRevoked(r.needed(fresh))
+			}
+		case len(items) > 0:
+			r.add(items)
+		}
+	}
+	if fresh != nil {
+		fresh.keepLost(r.known, r.params.Now())
+		r.compact(fresh)
+	}
+	return nil
+}
+
+// ask calls the user module. What is called is foreign to this package, and a panic there must not end the process.
+func (r *Revocations) ask(ctx context.Context, after int64) (page user.RevocationPage, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v", v)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	return r.params.List(ctx, user.ListRevocationsRequest{After: after})
+}
+
+// add puts revocations into effect, and then into the file.
+func (r *Revocations) add(list []revocation) {
+	r.mu.Lock()
+	r.known.add(list)
+	r.mu.Unlock()
+	if r.room -= len(list); r.room < 0 || !r.saved || r.file.append(list) != nil {
+		r.compact(r.known)
+	}
+}
+
+// compact puts what is still needed of a list into effect, and rewrites the file.
+func (r *Revocations) compact(all *revoked) {
+	list := r.needed(all)
+	known := newRevoked(list)
+	known.last = all.last // its entry may have been merged into a lost one
+	r.replace(known)
+	r.room = min(max(compactAt, len(list)), r.params.Most-len(list))
+	err := r.file.replace(list)
+	if err != nil && !r.failing {
+		r.params.Log.Warn("could not save the revocations", "err", err)
+	}
+	r.saved, r.failing = err == nil, err != nil
+}
+
+// needed leaves a tenth of the room free, so that a full list is not compacted at every poll.
+func (r *Revocations) needed(all *revoked) []revocation {
+	list, merged := all.needed(r.params.Now(), r.params.Most*9/10)
+	if merged > 0 {
+		r.params.Log.Warn("too many revocations: the oldest access tokens must be refreshed early", "limit", r.params.Most, "merged", merged)
+	}
+	return list
+}
+
+func (r *Revocations) replace(known *revoked) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.known = known
+}

@@ -1,0 +1,454 @@
+package auth_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/gateway/internal/auth"
+	"holon/modules/user"
+	"holon/transport/status"
+)
+
+// revocationList answers as the user module does, in pages of 500.
+type revocationList struct {
+	mu    sync.Mutex
+	all   []user.Revocation
+	asked int
+	// before runs first in each call, and may fail it.
+	before func(context.Context) error
+}
+
+func (l *revocationList) change(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+}
+
+// add appends a revocation, by default one of the next Seq that lasts for a day.
+func (l *revocationList) add(v user.Revocation) int64 {
+	l.change(func() {
+		if v.Seq == 0 {
+			if v.Seq = time.Now().UnixMicro(); len(l.all) > 0 {
+				v.Seq = max(v.Seq, l.all[len(l.all)-1].Seq+1)
+			}
+		}
+		if v.Until.IsZero() {
+			v.Until = time.Now().Add(24 * time.Hour)
+		}
+		l.all = append(l.all, v)
+	})
+	return v.Seq
+}
+
+func (l *revocationList) list(ctx context.Context, r user.ListRevocationsRequest) (page user.RevocationPage, err error) {
+	var before func(context.Context) error
+	if l.change(func() { l.asked, before = l.asked+1, l.before }); before != nil {
+		if err := before(ctx); err != nil {
+			return page, err
+		}
+	}
+	l.change(func() {
+		at := slices.IndexFunc(l.all, func(v user.Revocation) bool { return v.Seq == r.After })
+		rest := l.all[at+1:]
+		page = user.RevocationPage{Items: slices.Clone(rest[:min(len(rest), 500)]), More: len(rest) > 500, Reset: at < 0 && r.After != 0}
+	})
+	return page, nil
+}
+
+// revoking is a gateway that can be restarted, and the user module that it asks.
+type revoking struct {
+	revocationList
+	t    *testing.T
+	dir  string
+	most int
+	keys *source
+	gate *auth.Gatekeeper
+	stop func()
+}
+
+func withRevocations(t *testing.T, test func(*testing.T, *revoking)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &revoking{t: t, dir: t.TempDir(), keys: answering(with(key)), stop: func() {}}
+		g.restart()
+		defer func() { g.stop() }()
+		test(t, g)
+	})
+}
+
+func (g *revoking) file() string { return filepath.Join(g.dir, "revocations.jsonl") }
+
+func (g *revoking) restart() {
+	g.stop()
+	keys := auth.NewKeyring(g.keys, filepath.Join(g.dir, "keys.json"), every, discard, time.Now)
+	r := auth.NewRevocations(auth.RevocationsParams{List: g.list, Keys: keys, Path: g.file(), Most: g.most, Log: discard, Now: time.Now})
+	require.NoError(g.t, keys.Start(g.t.Context()))
+	require.NoError(g.t, r.Start(g.t.Context()))
+	programs := auth.NewPrograms(auth.ProgramsParams{Users: newDesk(1, 2), Remembered: 100, Log: discard, Now: time.Now})
+	require.NoError(g.t, programs.Start(g.t.Context()))
+	g.gate = auth.New(auth.Params{Keys: keys, Revocations: r, Programs: programs, Remembered: 100, Now: time.Now})
+	g.stop = sync.OnceFunc(func() { programs.Stop(); r.Stop(); keys.Stop() })
+}
+
+func (g *revoking) userGoesAway() {
+	g.keys.willAnswer(func(context.Context) (user.KeySet, error) { return user.KeySet{}, errAway })
+	g.change(func() { g.before = func(context.Context) error { return errAway } })
+}
+
+// token is one that the user module issues now.
+func (g *revoking) token(subject, session string, roles ...string) string {
+	var last int64
+	g.change(func() {
+		if len(g.all) > 0 {
+			last = g.all[len(g.all)-1].Seq
+		}
+	})
+	return good().claim("sub", subject).claim("sid", session).claim("rev", last).claim("roles", roles).lastingFrom(time.Now(), time.Hour).signed()
+}
+
+func (g *revoking) accepts(tokens ...string) {
+	g.t.Helper()
+	for i, token := range tokens {
+		_, err := g.gate.Authenticate(g.t.Context(), token)
+		require.NoError(g.t, err, "token %d", i)
+	}
+}
+
+func (g *revoking) refuses(tokens ...string) {
+	g.t.Helper()
+	for i, token := range tokens {
+		_, err := g.gate.Authenticate(g.t.Context(), token)
+		require.Error(g.t, err, "token %d", i)
+		require.Equal(g.t, "token_revoked", status.From(err).Name(), "token %d", i)
+		require.Equal(g.t, status.Unauthenticated, status.CodeOf(err))
+	}
+}
+
+// polls lets one poll happen.
+func polls() {
+	pass(time.Second)
+	synctest.Wait()
+}
+
+func TestWhatARevocationEnds(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		phone, laptop, tablet, bob := g.token("ada", "phone"), g.token("ada", "laptop"), g.token("ada", "tablet"), g.token("bob", "phone")
+		released := good().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed() // as an earlier release wrote it
+		for range 100 {
+			g.accepts(phone, laptop, tablet, bob, released)
+		}
+		g.change(func() { require.Equal(t, 1, g.asked, "no request costs a call") })
+
+		pass(time.Millisecond)
+		g.add(user.Revocation{User: "ada", Session: "phone"})
+		polls()
+		g.refuses(phone)
+		g.accepts(laptop, tablet, bob, released)
+
+		g.add(user.Revocation{User: "ada", Except: "laptop"})
+		next := g.token("ada", "next") // in the same microsecond
+		polls()
+		g.refuses(phone, tablet, released)
+		g.accepts(laptop, bob, next, good().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed())
+
+		g.add(user.Revocation{User: "ada"})
+		polls()
+		g.refuses(laptop, next)
+		g.accepts(bob)
+
+		g.add(user.Revocation{})
+		polls()
+		g.refuses(bob)
+		g.accepts(g.token("bob", "new"))
+	})
+}
+
+func TestRevokedRole(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		roles := func(token string) []string {
+			p, err := g.gate.Authenticate(t.Context(), token)
+			require.NoError(t, err)
+			return p.Roles
+		}
+		ada, bob := g.token("ada", "s", "editor", "clerk"), g.token("bob", "s", "editor")
+		before := roles(ada)
+		g.add(user.Revocation{User: "ada", Role: "editor"})
+		polls()
+		require.Equal(t, []string{"clerk"}, roles(ada))
+		require.Equal(t, []string{"editor", "clerk"}, before, "a running request keeps its principal")
+		require.Equal(t, []string{"editor"}, roles(bob))
+		require.Equal(t, []string{"editor"}, roles(g.token("ada", "s", "editor")), "given again")
+	})
+}
+
+func TestRevocationsAfterARestart(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		first, second, third, kept := g.token("ada", "1"), g.token("ada", "2"), g.token("ada", "3"), g.token("ada", "4")
+		g.accepts(first)
+		for _, session := range []string{"1", "2"} { // the first makes the file, and the second is appended
+			g.add(user.Revocation{User: "ada", Session: session})
+			polls()
+		}
+		g.stop()
+		g.add(user.Revocation{User: "ada", Session: "3"})
+		g.change(func() { g.before = func(context.Context) error { pass(1500 * time.Millisecond); return nil } })
+		g.restart()
+		g.refuses(third) // it ended while the gateway was down, and the answer is slow
+
+		g.userGoesAway()
+		pass(time.Minute)
+		g.refuses(first, second, third)
+		g.accepts(kept)
+		g.restart()
+		g.refuses(first, second, third)
+		g.accepts(kept)
+	})
+}
+
+// TestSavedRevocations reads the file as its first release wrote it, with a last line that a crash has cut.
+func TestSavedRevocations(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		ended, kept := g.token("ada", "1"), g.token("ada", "2")
+		g.accepts(ended)
+		g.stop()
+		const saved = `{"seq":7,"user":"ada","except":"2","until":"2000-01-02T00:00:00Z"}` + "\n" + `{"seq":8,"us`
+		require.NoError(t, os.WriteFile(g.file(), []byte(saved), 0o600))
+		g.userGoesAway()
+		g.restart()
+		g.refuses(ended)
+		g.accepts(kept)
+	})
+}
+
+// TestNewGatewayWaitsForRevocations has neither keys nor a list while user is away. When user is back it needs both.
+func TestNewGatewayWaitsForRevocations(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		token := g.token("ada", "1")
+		g.add(user.Revocation{User: "ada"})
+		g.userGoesAway()
+		g.dir = t.TempDir()
+		g.restart()
+		pass(time.Minute)
+		g.change(func() { g.before = func(context.Context) error { pass(time.Second); return nil } })
+		g.keys.willAnswer(with(key))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := g.gate.Authenticate(ctx, token)
+		require.Equal(t, status.Unavailable, status.CodeOf(err))
+		g.refuses(token)
+	})
+}
+
+// TestUserWithoutRevocations is an earlier release or a fake. Tokens work without a delay, and end once it is upgraded.
+func TestUserWithoutRevocations(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		g.change(func() { g.before = func(context.Context) error { return errAway } })
+		g.restart()
+		token, began := g.token("ada", "1"), time.Now()
+		g.accepts(token)
+		require.Equal(t, began, time.Now())
+		require.NoFileExists(t, g.file())
+
+		g.add(user.Revocation{User: "ada"})
+		g.change(func() { g.before = nil })
+		polls()
+		g.refuses(token)
+	})
+}
+
+func TestRevocationBehindAReplicaThatHangs(t *testing.T) {
+	withRevocations(t, func(_ *testing.T, g *revoking) {
+		token := g.token("ada", "1")
+		g.accepts(token)
+		g.change(func() {
+			g.before = func(ctx context.Context) error {
+				g.change(func() { g.before = nil })
+				<-ctx.Done()
+				return ctx.Err()
+			}
+		})
+		g.add(user.Revocation{User: "ada"})
+		pass(4900 * time.Millisecond)
+		g.refuses(token)
+	})
+}
+
+// TestRevocationsAfterARestore follows the restored data: its new tokens are older in the list than what the gateway has seen.
+func TestRevocationsAfterARestore(t *testing.T) {
+	withRevocations(t, func(_ *testing.T, g *revoking) {
+		bob := g.token("bob", "1")
+		for i := range 700 {
+			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i)})
+		}
+		g.add(user.Revocation{User: "bob"})
+		g.add(user.Revocation{User: "ada"})
+		polls()
+		g.change(func() { g.all = g.all[:len(g.all)-1] })
+		ada := g.token("ada", "2")
+		g.refuses(ada)
+		g.add(user.Revocation{User: "eve"}) // so the list is not simply shorter
+		polls()
+		g.accepts(ada)
+		g.refuses(bob)
+		g.userGoesAway()
+		g.restart()
+		g.accepts(ada)
+		g.refuses(bob)
+	})
+}
+
+// newSessionID returns a UUIDv7 of the test's clock, and lets some time pass.
+func newSessionID() string {
+	ms := time.Now().UnixMilli()
+	pass(10 * time.Millisecond)
+	return fmt.Sprintf("%08x-%04x-7000-8000-000000000000", ms>>16, ms&0xffff)
+}
+
+// restore takes the user module's list back to its first entries, and lets the gateway notice.
+func (g *revoking) restore(entries int) {
+	g.change(func() { g.all = g.all[:entries] })
+	polls()
+}
+
+func TestLostRevocationsHold(t *testing.T) {
+	for name, backup := range map[string]int{"the backup has none": 0, "the backup has one": 1} {
+		t.Run(name, func(t *testing.T) {
+			withRevocations(t, func(t *testing.T, g *revoking) {
+				roles := func(token string) []string {
+					p, err := g.gate.Authenticate(t.Context(), token)
+					require.NoError(t, err)
+					return p.Roles
+				}
+				g.add(user.Revocation{User: "eve"})
+				phone, laptop, bob, bobKept, carl := newSessionID(), newSessionID(), newSessionID(), newSessionID(), newSessionID()
+				signedOut, demoted := g.token("ada", phone), g.token("carl", carl, "admin")
+				g.add(user.Revocation{User: "ada", Session: phone, Until: time.Now().Add(time.Hour)})
+				g.add(user.Revocation{User: "carl", Role: "admin"})
+				g.add(user.Revocation{User: "user1", Session: user.APIKeyPrefix + keyID(1)})
+				g.add(user.Revocation{User: "bob", Except: bobKept})
+				bobNext := newSessionID()
+				polls()
+				g.restore(backup)
+				g.refuses(signedOut)
+				require.Empty(t, roles(demoted))
+
+				// Each token here is a new one, from a refresh or a sign-in.
+				holds := func() {
+					t.Helper()
+					g.refuses(g.token("ada", phone), g.token("bob", bob))
+					g.accepts(g.token("ada", laptop), g.token("bob", bobKept), g.token("bob", bobNext), g.token("bob", newSessionID()), apiKey(2))
+					require.Empty(t, roles(g.token("carl", carl, "admin")))
+					require.NotEmpty(t, roles(g.token("carl", newSessionID(), "admin")))
+					_, err := g.gate.Authenticate(t.Context(), apiKey(1))
+					require.Equal(t, "invalid_api_key", status.From(err).Name())
+				}
+				holds()
+				g.add(user.Revocation{User: "eve"}) // new tokens now have a higher rev than the lost revocations
+				polls()
+				holds()
+				g.restore(backup)
+				holds()
+				g.stop()
+				pass(29 * 24 * time.Hour)
+				g.restart()
+				g.add(user.Revocation{User: "eve"}) // the first one after a start compacts the list
+				polls()
+				holds()
+			})
+		})
+	}
+}
+
+func TestLostRevocationOfAClockThatWasAhead(t *testing.T) {
+	withRevocations(t, func(_ *testing.T, g *revoking) {
+		old := newSessionID()
+		g.add(user.Revocation{Seq: time.Now().AddDate(1, 0, 0).UnixMicro()})
+		polls()
+		g.restore(0)
+		g.refuses(g.token("ada", old))
+		g.accepts(g.token("ada", newSessionID()))
+	})
+}
+
+// TestExpiredRevocationIsNotLost has the user module remove the gateway's last entry because of its age.
+func TestExpiredRevocationIsNotLost(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		session := newSessionID()
+		g.add(user.Revocation{User: "ada", Role: "admin", Until: time.Now()})
+		pass(time.Minute)
+		g.restore(0)
+		p, err := g.gate.Authenticate(t.Context(), g.token("ada", session, "admin"))
+		require.NoError(t, err)
+		require.True(t, p.Admin(), "the role was given again")
+	})
+}
+
+func TestLostRevocationsAreBounded(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		g.most = 20
+		g.restart()
+		for i := range 600 { // more than one page
+			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i)})
+		}
+		idle := newSessionID()
+		var ended []string
+		for range 3 {
+			for range 30 {
+				session := newSessionID()
+				ended = append(ended, g.token("ada", session))
+				g.add(user.Revocation{User: "ada", Session: session})
+			}
+			polls()
+			g.restore(600)
+			polls()
+			g.refuses(ended...)
+			g.accepts(g.token("bob", idle), g.token("ada", newSessionID()))
+			raw, err := os.ReadFile(g.file())
+			require.NoError(t, err)
+			require.LessOrEqual(t, strings.Count(string(raw), "\n"), g.most)
+		}
+	})
+}
+
+func TestRevocationsAreBounded(t *testing.T) {
+	withRevocations(t, func(t *testing.T, g *revoking) {
+		g.most = 20
+		g.restart()
+		saved := func() int {
+			raw, err := os.ReadFile(g.file())
+			require.NoError(t, err)
+			return strings.Count(string(raw), "\n")
+		}
+		idle := g.token("bob", "1")
+		for i := range 50 {
+			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i), Until: time.Now()})
+			pass(10 * time.Second)
+			require.LessOrEqual(t, saved(), g.most)
+		}
+		g.accepts(idle) // expired revocations made room
+
+		var ended []string
+		var recent string
+		for i := range 50 {
+			ended, recent = append(ended, g.token("ada", strconv.Itoa(i))), g.token("bob", "1")
+			g.add(user.Revocation{User: "ada", Session: strconv.Itoa(i)})
+			polls()
+			require.LessOrEqual(t, saved(), g.most)
+		}
+		g.refuses(ended...)
+		g.refuses(idle)
+		g.accepts(recent)
+	})
+}

@@ -1,0 +1,147 @@
+package auth
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// maxRevocations is how many revocations a gateway keeps, at about 300 bytes each.
+const maxRevocations = 100_000
+
+// lostTTL is how long a gateway keeps a revocation that the user module has lost. It is the default lifetime of a session, because
+// the session is back and can be refreshed.
+const lostTTL = 30 * 24 * time.Hour
+
+var errRevoked = status.New(status.Unauthenticated, "token_revoked", "the token was revoked").
+	With(status.DetailHint, "refresh the session, or sign in again if it has ended")
+
+// origin is where one of holon's own tokens stands in the list of revocations.
+type origin struct {
+	// seq is the last revocation before the token.
+	seq     int64
+	session string
+	// issued and opened are the times of the token and of its session, in microseconds since 1970. Only lost revocations need them.
+	issued, opened int64
+}
+
+// originOf reads the origin from a verified token. Earlier releases wrote none, so the time of issue stands in. It is rounded
+// down: a revocation in the same second applies.
+func originOf(c *claims) *origin {
+	o := &origin{}
+	if json.Unmarshal(c.all["rev"], &o.seq) != nil {
+		o.seq = c.IssuedAt.UnixMicro()
+	}
+	_ = json.Unmarshal(c.all["sid"], &o.session) // a token may have none
+	o.issued = max(o.seq, c.IssuedAt.UnixMicro())
+	o.opened = o.issued
+	if id, err := uuid.Parse(o.session); err == nil {
+		// A UUIDv7 has milliseconds. Round up: a change of the password opens a session just after its revocation.
+		o.opened = time.Unix(id.Time().UnixTime()).Add(time.Millisecond).UnixMicro()
+	}
+	return o
+}
+
+// target is what a revocation is about. The zero target is every token.
+type target struct{ user, session, role string }
+
+// revocation is an entry of the user module's list, as a gateway keeps it.
+type revocation struct {
+	user.Revocation
+	// Lost says that the user module no longer has it, because its data was restored.
+	Lost bool `json:"lost,omitempty"`
+	// Merged says that it stands for the oldest entries of a full list, and ends no session.
+	Merged bool `json:"merged,omitempty"`
+}
+
+// follows reports whether the revocation came after a token. Restored data gives new sessions a low seq, and may give a high one to a
+// session that is back. So for a lost revocation the time decides, and a refresh does not get around it.
+func (v revocation) follows(o *origin) bool {
+	switch {
+	case !v.Lost:
+		return o.seq < v.Seq
+	case v.Merged:
+		return o.issued < v.Seq
+	}
+	return v.Session != "" || o.opened < v.Seq
+}
+
+// revoked holds the last revocation of each target.
+type revoked struct {
+	all map[target]revocation
+	// last is the highest Seq that is not lost. hasLost says that any is.
+	last    int64
+	hasLost bool
+}
+
+func newRevoked(list []revocation) *revoked {
+	r := &revoked{all: make(map[target]revocation, len(list))}
+	r.add(list)
+	return r
+}
+
+// add takes revocations in the order of their Seq.
+func (r *revoked) add(list []revocation) {
+	for _, v := range list {
+		r.all[target{v.User, v.Session, v.Role}], r.hasLost = v, r.hasLost || v.Lost
+		if !v.Lost {
+			r.last = v.Seq
+		}
+	}
+}
+
+// keepLost adds the revocations of an earlier list that r lacks, although they have not expired.
+func (r *revoked) keepLost(earlier *revoked, now time.Time) {
+	for t, v := range earlier.all {
+		if v.Seq <= r.all[t].Seq || now.After(v.Until.Add(leeway)) {
+			continue
+		}
+		if !v.Lost {
+			// Seq is capped, or a clock that was ahead would end sessions that are yet to be opened.
+			v.Lost, v.Seq, v.Until = true, min(v.Seq, now.UnixMicro()), now.Add(lostTTL)
+		}
+		r.add([]revocation{v})
+	}
+}
+
+// apply refuses a token that was revoked, and takes revoked roles from the principal of another.
+func (r *revoked) apply(p contract.Principal, o *origin) (contract.Principal, error) {
+	if o.seq >= r.last && !r.hasLost {
+		return p, nil
+	}
+	hit := func(t target) bool {
+		v, ok := r.all[t]
+		return ok && v.follows(o) && (v.Except == "" || v.Except != o.session)
+	}
+	if hit(target{}) || hit(target{user: p.Subject}) || hit(target{user: p.Subject, session: o.session}) {
+		return contract.Principal{}, errRevoked.WithCause(fmt.Errorf("user %s, session %q", p.Subject, o.session))
+	}
+	lost := func(role string) bool { return hit(target{user: p.Subject, role: role}) }
+	if slices.ContainsFunc(p.Roles, lost) {
+		p.Roles = slices.DeleteFunc(slices.Clone(p.Roles), lost)
+	}
+	return p, nil
+}
+
+// needed returns, in order, the revocations whose tokens may still be valid, and the last one. If they are more than most, a
+// revocation of every token takes the place of the oldest: forgetting must not bring a token back, and the others can refresh.
+func (r *revoked) needed(now time.Time, most int) (list []revocation, merged int) {
+	list = slices.SortedFunc(maps.Values(r.all), func(a, b revocation) int { return cmp.Compare(a.Seq, b.Seq) })
+	list = slices.DeleteFunc(list, func(v revocation) bool { return v.Seq != r.last && now.After(v.Until.Add(leeway)) })
+	if len(list) <= most {
+		return list, 0
+	}
+	merged = len(list) - most + 1
+	longest := slices.MaxFunc(list[:merged], func(a, b revocation) int { return a.Until.Compare(b.Until) })
+	list[merged-1] = revocation{user.Revocation{Seq: list[merged-1].Seq, Until: longest.Until}, list[merged-1].Lost, true}
+	return list[merged-1:], merged
+}
