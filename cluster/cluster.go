@@ -2,73 +2,39 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"log/slog"
-	"sync"
+	"net"
 	"time"
-
-	"holon/transport/wake"
 
 	"github.com/go-kit/kit/sd"
 	"github.com/hashicorp/memberlist"
+
+	"holon/cluster/internal/gossiplog"
 )
 
 // Cluster is this node's part in the cluster. Alone it is a cluster of one.
 type Cluster struct {
-	p     Params
-	log   *slog.Logger
-	name  string // node~boot, the gossip name
-	seeds []seed
+	*nodeEnv
 
-	roster *roster
-	feed   *feed
-	homes  *homes
-	lost   *lost
-	stale  stale
-	// news wakes what makes views out of the roster; changed wakes what acts upon views, homes and joins.
-	news, changed wake.Signal
-	// newHome has the next view made at once: calls may be waiting for it.
-	newHome wake.Signal
-	// again has the cluster joined anew at once.
-	again      wake.Signal
-	lines      *lines
-	announcing announcing
-	search     search
-	loopback   loopbackPeers
-	disk       onDisk
-	tenure     tenure
-	marks      marks
-	faults     chan error
-	lookup     func(ctx context.Context, host string) ([]string, error)
+	// Membership.
+	gossip    *gossip
+	delegate  *delegate
+	contact   *peerContact
+	announcer *announcer
+	joiner    *joiner
+	loopback  *loopbackPeers
+	nameGuard *nameGuard
+	views     *viewPublisher
 
-	list      *memberlist.Memberlist
-	transport memberlist.Transport
-	addr      string
-	group     sync.WaitGroup
-	announcer sync.WaitGroup
-	cancel    context.CancelFunc
-	done      chan struct{} // closed when the goroutines are to end
-	ended     chan struct{} // closed when all is over
+	// Homes.
+	homes     *homes
+	ownHomes  *ownHomes
+	claimer   *claimer
+	homeGuard *homeGuard
 
-	// declaring is held while a home of this node begins, ends or is asserted again. It is taken before mu.
-	declaring sync.Mutex
-
-	mu         sync.Mutex
-	stage      stage
-	met        time.Time // first answer of a peer
-	heard      bool      // a peer of this cluster has told what it remembers
-	joinErr    error
-	settled    map[string]Home // homes of this node
-	instancers map[string]*instancer
+	files *stateFiles
 }
-
-type stage int
-
-const (
-	fresh stage = iota
-	running
-	stopping
-)
 
 // New checks the parameters. It opens nothing and starts nothing.
 func New(p Params) (*Cluster, error) {
@@ -87,74 +53,166 @@ func New(p Params) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{p: p, log: p.Log, name: gossipName(p.Node, p.Boot), seeds: seeds,
+	env := &nodeEnv{p: p, log: p.Log, name: gossipName(p.Node, p.Boot), life: newLifecycle(),
 		roster: newRoster(entry{record: own, node: p.Node, boot: p.Boot}, names),
-		lost:   newLost(), lines: newLines(p.Log, p.Metrics),
-		faults: make(chan error, 8), lookup: lookupHost, cancel: func() {}, done: make(chan struct{}), ended: make(chan struct{}),
-		settled: make(map[string]Home), instancers: make(map[string]*instancer)}
-	c.feed = newFeed(c.roster.view())
-	c.homes = newHomes(&c.changed, func() int { return c.roster.peers() + 1 })
-	return c, nil
+		lines:  gossiplog.New(p.Log, func() { p.Metrics.refused.WithLabelValues(reasonGarbage).Inc() })}
+	return assemble(env, seeds), nil
 }
 
-// View returns the present view.
-func (c *Cluster) View() *View { return c.feed.view() }
+// assemble creates the parts of a Cluster. Each part depends only on parts that are created before it.
+func assemble(env *nodeEnv, seeds []seed) *Cluster {
+	c := &Cluster{nodeEnv: env, contact: &peerContact{changed: &env.changed}, homes: newHomes(&env.changed)}
+	lost, feed := newLost(), newFeed(env.roster.view())
+	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: lost, lookup: net.DefaultResolver.LookupHost,
+		queue: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peers() + 1 }, RetransmitMult: 4}}
+	c.announcer = &announcer{nodeEnv: env, gossip: c.gossip}
+	admission := &admission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
+	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: lost, seeds: seeds,
+		dialing: make(map[string]bool), joined: make(map[string]bool)}
+	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, here: make(map[string]bool), waiting: make(map[string]entry)}
+	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: lost, feed: feed, instancers: make(map[string]*instancer)}
 
-// Watch returns a channel with the present view and each newer one, and a function that ends it. Who reads slowly gets the
-// newest view and misses those before. The channel is closed when it is ended and when the cluster is left.
-func (c *Cluster) Watch() (<-chan *View, func()) { return c.feed.watch() }
+	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
+	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: lost, feed: feed}
+	c.ownHomes = &ownHomes{life: env.life, homeGossip: homeGossip, homes: c.homes,
+		marks: marks{given: make(map[string]string)}, settled: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
+	c.claimer = &claimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
+		homeGossip: homeGossip, homes: c.homes, ownHomes: c.ownHomes, files: c.files}
+	c.homeGuard = &homeGuard{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
+	c.nameGuard = &nameGuard{nodeEnv: env, gossip: c.gossip, contact: c.contact, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
 
-// Instancer returns the instances of a module for go-kit, as strings of the form node~boot@addr;state. A module that restarts in a
-// running node stays among them, as draining: callers then find out by themselves that it is back, however late gossip says so.
-func (c *Cluster) Instancer(module string) sd.Instancer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	i := c.instancers[module]
-	if i == nil {
-		i = newInstancer(module, c.feed)
-		c.instancers[module] = i
-	}
-	return i
+	c.delegate = &delegate{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, loopback: c.loopback, homeGossip: homeGossip}
+	return c
 }
 
-// Homes returns the homes that are known, by module, also those whose node is gone.
-func (c *Cluster) Homes() []Home { return c.homes.list() }
-
-// Fault returns what makes it wrong for this node to go on: *DoubleError, *SupersededError, *ForeignError, and for a home
-// that was lost *TakenError. The process should end.
-func (c *Cluster) Fault() <-chan error { return c.faults }
-
-func (c *Cluster) fail(err error) {
-	select {
-	case c.faults <- err:
-	default: // eight faults nobody looked at say enough
+// SetAddr says where others call this node, host:port of the node port, which is open by now. It comes before Start.
+func (c *Cluster) SetAddr(addr string) error {
+	if err := checkAddr(addr); err != nil {
+		return fmt.Errorf("node address: %w", err)
 	}
+	c.p.Addr = addr
+	c.roster.edit(func(r *record) { r.addr = addr })
+	return nil
+}
+
+// SetBind has Start listen at another address, ip:port, before it is called or after a *BindError.
+func (c *Cluster) SetBind(addr string) error {
+	p := c.p
+	p.Bind = addr
+	if err := p.checkBind(); err != nil {
+		return err
+	}
+	c.p.Bind = addr
+	return nil
+}
+
+// Start opens the gossip port and begins to join; it returns before that is done. It takes no context for longer than it
+// runs. A port that is taken is a *BindError.
+func (c *Cluster) Start(ctx context.Context) (err error) {
+	if c.p.Addr == "" {
+		return errors.New("start: no node address is set")
+	}
+	if c.life.setStage(running) != fresh {
+		return fmt.Errorf("start: %w", ErrStopped)
+	}
+	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	c.life.cancel = cancel
+	defer func() {
+		if _, taken := errors.AsType[*BindError](err); taken { // nothing runs yet: SetBind and another try may help
+			cancel()
+			c.life.setStage(fresh)
+			return
+		}
+		if err != nil {
+			c.life.setStage(stopping)
+			c.end()
+			close(c.life.ended)
+		}
+	}()
+	if err := c.files.recall(); err != nil {
+		return err
+	}
+	if err := c.gossip.open(ctx, run, c.delegate); err != nil {
+		return err
+	}
+	c.views.publish(time.Now())
+	for _, loop := range [...]func(context.Context){
+		c.views.publishViews, c.joiner.keepJoined, c.nameGuard.guardName, c.homeGuard.guardHomes,
+		c.files.remember, c.homeGuard.stalls.keepTouch, c.loopback.confirmLater,
+	} {
+		c.life.group.Go(func() { loop(run) })
+	}
+	c.announcer.group.Go(func() { c.announcer.announceChanges(run) })
+	c.lines.Start()
+	return nil
 }
 
 // Addr returns the address that others send gossip to, once Start has returned.
-func (c *Cluster) Addr() string { return c.addr }
+func (c *Cluster) Addr() string { return c.gossip.addr }
 
-// Joined reports whether a peer has answered since the start. A node without seeds may never be asked by one.
-func (c *Cluster) Joined() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.met.IsZero()
+// Fault returns what makes it wrong for this node to go on: *DoubleError, *SupersededError, *ForeignError, and for a home
+// that was lost *TakenError. The process should end.
+func (c *Cluster) Fault() <-chan error { return c.life.faults }
+
+// View returns the present view.
+func (c *Cluster) View() *View { return c.views.feed.view() }
+
+// Watch returns a channel with the present view and each newer one, and a function that ends it. Who reads slowly gets the
+// newest view and misses those before. The channel is closed when it is ended and when the cluster is left.
+func (c *Cluster) Watch() (<-chan *View, func()) { return c.views.feed.watch() }
+
+// Instancer returns the instances of a module for go-kit, as strings of the form node~boot@addr;state. A module that restarts in a
+// running node stays among them, as draining: callers then find out by themselves that it is back, however late gossip says so.
+func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instancer(module) }
+
+// Meet waits until this node knows who has the modules that are shared: with seeds for a peer's answer, and for the view that
+// has the nodes of that answer. It does not wait where the seeds name no other node, and 15 s at most where none answers.
+func (c *Cluster) Meet(ctx context.Context) error {
+	since := time.Now()
+	err := c.await(ctx, func() bool {
+		if c.Joined() {
+			return c.roster.own().claimed && (c.contact.answered() || c.joiner.tried())
+		}
+		return c.Alone() || c.joiner.givenUp(since)
+	})
+	if err != nil {
+		return err
+	}
+	return c.await(ctx, func() bool { return len(c.View().Nodes) >= len(c.roster.view().Nodes) })
 }
 
+// Joined reports whether a peer has answered since the start. A node without seeds may never be asked by one.
+func (c *Cluster) Joined() bool { return c.contact.joined() }
+
 // JoinError returns why the last attempt to join came to nothing; nil once this node has joined.
-func (c *Cluster) JoinError() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.met.IsZero() {
+func (c *Cluster) JoinError() error { return c.contact.joinError() }
+
+// Tried reports whether all that this node knew of at its start were asked once.
+func (c *Cluster) Tried() bool { return c.joiner.tried() }
+
+// Seeded reports whether the node was told where to join; else it looks for peers of its last run only.
+func (c *Cluster) Seeded() bool { return c.p.seeded() }
+
+// Alone reports whether no peer has answered and the seeds name none: there are no seeds, or they lead only to this node, or their names
+// do not resolve. It is false until Tried.
+func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= noRecords }
+
+// Missing returns the gossip addresses of nodes that were lost in the last hour, or that an earlier run knew and this one has not met, in
+// random order.
+func (c *Cluster) Missing() []string { return c.gossip.lost.pick(maxLost, time.Now()) }
+
+// Unproved returns the nodes that have no certificate of this one's cluster, by name.
+func (c *Cluster) Unproved() []string {
+	if c.p.Trust == nil {
 		return nil
 	}
-	return c.joinErr
+	return c.roster.strangers(c.p.Trust.Has)
 }
 
 // SetState changes the state of this node and tells the others soon; Announce waits until they were told.
 func (c *Cluster) SetState(s State) {
 	c.roster.edit(func(r *record) { r.state = known(s) })
-	c.announce()
+	c.announcer.announce()
 }
 
 // SetModule changes the state of one module of this node. It returns an error when the module is not placed here.
@@ -168,6 +226,126 @@ func (c *Cluster) SetModule(name string, s State) error {
 	if !found {
 		return fmt.Errorf("module %q is not placed on this node", name)
 	}
-	c.announce()
+	c.announcer.announce()
 	return nil
+}
+
+// Place adds a module to this running node, in the state Starting. A module that is placed already keeps its state.
+func (c *Cluster) Place(m Module) error {
+	r, err := m.record()
+	if err == nil {
+		err = c.roster.place(m.Name, r)
+	}
+	if err != nil {
+		return err
+	}
+	c.announcer.announce()
+	c.announcer.applyRecord() // whoever hears that this node is the module's home must know that it has the module
+	return nil
+}
+
+// Unplace removes a module from this running node. It does nothing for a module that is not placed.
+func (c *Cluster) Unplace(name string) {
+	c.roster.edit(func(r *record) {
+		if m := r.module(name); m != nil {
+			m.removed = true
+		}
+	})
+	c.announcer.announce()
+}
+
+// Announce waits until the last change of this node's or its modules' state was sent to the others.
+func (c *Cluster) Announce(ctx context.Context) error { return c.announcer.flush(ctx) }
+
+// Spread tells all nodes now what this node knows: its modules, their states and the homes. Gossip needs some tenths of a second for
+// that. Spread returns when all have answered, and after 100 ms at the latest.
+func (c *Cluster) Spread(ctx context.Context) { c.announcer.push(ctx, c.roster.present()) }
+
+const (
+	// sendTimeout is how long a last change of state may take, leaveTimeout how long the message that this node goes.
+	sendTimeout, leaveTimeout = time.Second, 2 * time.Second
+	// linger is how long a node that has left still answers probes, so that nobody suspects it meanwhile.
+	linger = 500 * time.Millisecond
+)
+
+// Leave tells the others that this node goes, answers them a little longer and closes the gossip port. It returns when all
+// goroutines have ended; ctx cuts the polite part short. A cluster that was left cannot be started again.
+func (c *Cluster) Leave(ctx context.Context) error {
+	if !c.life.stopOnce(c.views.feed.close) {
+		<-c.life.ended
+		return nil
+	}
+	defer close(c.life.ended)
+	err := c.bye(ctx)
+	c.end()
+	return err
+}
+
+// Stop closes the gossip port without a word. To the others it looks like a crash. It returns when all goroutines have
+// ended.
+func (c *Cluster) Stop() {
+	if !c.life.stopOnce(c.views.feed.close) {
+		<-c.life.ended
+		return
+	}
+	defer close(c.life.ended)
+	c.end()
+}
+
+// bye announces that this node is draining, so that the others know it goes on purpose, and then that it is gone.
+func (c *Cluster) bye(ctx context.Context) error {
+	if c.roster.own().state != Draining {
+		c.SetState(Draining)
+	}
+	sent, cancel := context.WithTimeout(ctx, sendTimeout)
+	c.announcer.awaitSent(sent)
+	cancel()
+	c.halt()
+	if c.roster.peers() == 0 {
+		return nil
+	}
+	left := leaveTimeout
+	if until, ok := ctx.Deadline(); ok {
+		left = max(min(left, time.Until(until)), time.Millisecond)
+	}
+	err := c.gossip.list.Leave(left)
+	timer := time.NewTimer(linger)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	if err != nil {
+		return fmt.Errorf("leave the cluster: %w", err)
+	}
+	return nil
+}
+
+// halt ends this package's goroutines; memberlist still answers.
+func (c *Cluster) halt() {
+	select {
+	case <-c.life.done:
+		return
+	default:
+	}
+	close(c.life.done)
+	c.life.cancel()
+	c.views.feed.close()
+	c.life.group.Wait()
+	c.views.waitForInstancers()
+}
+
+// end closes the port. The announcer may still wait for a message to be sent; one that says that this node has left takes
+// its place, and reaches nobody when the port is closed.
+func (c *Cluster) end() {
+	c.halt()
+	if c.gossip.transport != nil {
+		_ = c.gossip.transport.Shutdown()
+	}
+	if c.gossip.list != nil {
+		_ = c.gossip.list.Leave(time.Millisecond) // nobody hears it
+		c.announcer.group.Wait()
+		_ = c.gossip.list.Shutdown()
+	}
+	c.lines.Stop()
 }

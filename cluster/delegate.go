@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"strconv"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -13,36 +12,43 @@ import (
 
 // delegate is what memberlist calls. NotifyJoin, NotifyUpdate, NotifyLeave and NotifyAlive run under its node lock: they
 // copy and signal, and call nothing of memberlist.
-type delegate struct{ c *Cluster }
+type delegate struct {
+	*nodeEnv
+	gossip     *gossip
+	contact    *peerContact
+	admission  *admission
+	loopback   *loopbackPeers
+	homeGossip *homeGossip
+}
 
 // NodeMeta returns this node's metadata, which New has made sure is short enough.
-func (d *delegate) NodeMeta(int) []byte { return d.c.roster.meta() }
+func (d *delegate) NodeMeta(int) []byte { return d.roster.meta() }
 
 // NotifyAlive refuses nodes of other clusters and those that say nothing readable.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
-	if n.Name == d.c.name {
+	if n.Name == d.name {
 		return nil
 	}
 	e, err := readNode(n)
 	if err == nil {
-		err = d.c.admit(e.cluster)
+		err = d.admission.admit(e.cluster)
 	}
-	if err == nil && !d.c.mayReach(e) {
+	if err == nil && !d.loopback.mayReach(e) {
 		return errUnconfirmed
 	}
 	if err != nil {
 		// A node that was let in before it had an id, and took another one since, is no member any more.
-		d.c.roster.drop(n.Name)
-		d.c.news.Send()
-		d.c.refuse(err, address(n))
+		d.roster.drop(n.Name)
+		d.news.Send()
+		d.refuse(err, address(n))
 	}
 	return err
 }
 
 // NotifyMerge looks at a whole cluster before it is merged with this one.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	if err := d.c.admitAll(nodes); err != nil {
-		d.c.refuse(err, "")
+	if err := d.admission.admitAll(nodes); err != nil {
+		d.refuse(err, "")
 		return err
 	}
 	var all []entry
@@ -51,63 +57,63 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 			all = append(all, e)
 		}
 	}
-	d.c.confirm(context.Background(), all)
+	d.loopback.confirm(context.Background(), all)
 	return nil
 }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
 func (d *delegate) NotifyUpdate(n *memberlist.Node) {
-	if n.Name == d.c.name {
-		d.c.roster.show(n.Meta)
+	if n.Name == d.name {
+		d.roster.show(n.Meta)
 		return
 	}
 	e, err := readNode(n)
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
-	d.c.roster.put(n.Name, e)
-	d.c.news.Send()
+	d.roster.put(n.Name, e)
+	d.news.Send()
 }
 
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
-	d.c.roster.drop(n.Name)
-	d.c.news.Send()
+	d.roster.drop(n.Name)
+	d.news.Send()
 }
 
 // NotifyMsg takes a broadcast of a home. It runs on the goroutine that reads packets.
 func (d *delegate) NotifyMsg(b []byte) {
-	m, ok := d.c.readHomes(b)
+	m, ok := d.readHomes(b)
 	if ok {
-		d.c.tell(m.homes...)
-		d.c.hearPages(m.pages)
+		d.homeGossip.tell(m.homes...)
+		d.gossip.hearPages(m.pages)
 	}
 }
 
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
-	return d.c.homes.queue.GetBroadcasts(overhead, limit)
+	return d.gossip.queue.GetBroadcasts(overhead, limit)
 }
 
 // LocalState returns all homes, for a push/pull.
 func (d *delegate) LocalState(bool) []byte {
-	m := homeMessage{cluster: d.c.roster.own().cluster, from: d.c.name, homes: d.c.homes.everything(), pages: d.c.roster.everyPage()}
+	m := homeMessage{cluster: d.roster.own().cluster, from: d.name, homes: d.homeGossip.homes.everything(), pages: d.roster.everyPage()}
 	return m.encode()
 }
 
 // MergeRemoteState takes a peer's homes; it is also how this node knows that a peer has answered. What was news is not
 // broadcast: push/pulls come to all in time.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) {
-	m, ok := d.c.readHomes(b)
-	if !ok || m.from == d.c.name {
+	m, ok := d.readHomes(b)
+	if !ok || m.from == d.name {
 		return
 	}
-	d.c.learn(m.homes...)
-	d.c.hearPages(m.pages)
-	d.c.meet(m.cluster != "")
+	d.homeGossip.learn(m.homes...)
+	d.gossip.hearPages(m.pages)
+	d.contact.meet(m.cluster != "")
 }
 
 // readHomes decodes what another node tells of homes and leaves out what comes from other clusters.
-func (c *Cluster) readHomes(b []byte) (homeMessage, bool) {
+func (c *delegate) readHomes(b []byte) (homeMessage, bool) {
 	m, err := decodeHomes(b)
 	if err != nil {
 		c.refuse(refusal{reasonUnreadable, err.Error()}, "")
@@ -123,29 +129,8 @@ func (c *Cluster) readHomes(b []byte) (homeMessage, bool) {
 		c.refuse(c.foreign(m.cluster), m.from)
 		return m, false
 	}
-	m.homes = c.believe(c.reachable(m.homes, m.from), m.from)
+	m.homes = c.homeGossip.believe(c.loopback.reachable(m.homes, m.from), m.from)
 	return m, true
-}
-
-// meet notes that a peer has answered, and whether it is one that could remember something.
-func (c *Cluster) meet(remembers bool) {
-	c.mu.Lock()
-	news := c.met.IsZero() || remembers && !c.heard
-	if c.met.IsZero() {
-		c.met = time.Now()
-	}
-	c.heard = c.heard || remembers
-	c.mu.Unlock()
-	if news {
-		c.changed.Send()
-	}
-}
-
-// answered reports whether a peer of this cluster has told what it remembers.
-func (c *Cluster) answered() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.heard
 }
 
 // readNode decodes a node; nothing of n is kept but strings and numbers.

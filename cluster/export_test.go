@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,10 +11,9 @@ import (
 
 // What tests see of the inside.
 const (
-	MetaLimit  = metaLimit
-	Echo       = echo
-	Patience   = patience
-	MaxProving = maxProving
+	MetaLimit = metaLimit
+	Echo      = echo
+	Patience  = patience
 )
 
 type (
@@ -24,7 +22,6 @@ type (
 	Entry        = entry
 	HomeMessage  = homeMessage
 	Claimed      = claimed
-	Lines        = lines
 )
 
 var (
@@ -95,20 +92,15 @@ func Roster(self Run, names []string, play func(put func(Run), drop func(Run))) 
 // Feed is a feed alone.
 type Feed struct{ f *feed }
 
-func NewFeed() Feed                                  { return Feed{newFeed(&View{})} }
-func (f Feed) Publish(v *View) bool                  { return f.f.publish(v) }
-func (f Feed) Watch() (<-chan *View, func())         { return f.f.watch() }
-func (f Feed) Close()                                { f.f.close() }
-func (f Feed) Instancer(module string) *instancer    { return newInstancer(module, f.f) }
-func ParseSeed(text string) (string, error)          { s, err := parseSeed(text); return s.String(), err }
-func NewLines(log *slog.Logger) *Lines               { l := newLines(log, newMetrics()); return l }
-func (l *Lines) Start()                              { l.start() }
-func (l *Lines) Stop()                               { l.stop() }
-func (l *Lines) Kinds() int                          { l.mu.Lock(); defer l.mu.Unlock(); return len(l.kinds) }
-func (l *Lines) Warn(kind, msg string, attrs ...any) { l.warn(kind, msg, attrs...) }
+func NewFeed() Feed                               { return Feed{newFeed(&View{})} }
+func (f Feed) Publish(v *View) bool               { return f.f.publish(v) }
+func (f Feed) Watch() (<-chan *View, func())      { return f.f.watch() }
+func (f Feed) Close()                             { f.f.close() }
+func (f Feed) Instancer(module string) *instancer { return newInstancer(module, f.f) }
+func ParseSeed(text string) (string, error)       { s, err := parseSeed(text); return s.String(), err }
 
 // Lookup replaces name resolution. Call it before Start.
-func (c *Cluster) Lookup(f func(context.Context, string) ([]string, error)) { c.lookup = f }
+func (c *Cluster) Lookup(f func(context.Context, string) ([]string, error)) { c.gossip.lookup = f }
 
 // Metrics returns the metrics, registered or not.
 func (c *Cluster) Metrics() *Metrics { return c.p.Metrics }
@@ -137,14 +129,11 @@ func Mark(maxStale time.Duration) func(before, v *View, now time.Time) time.Dura
 	return func(before, v *View, now time.Time) time.Duration { return s.mark(before, v, now, maxStale) }
 }
 
-// KindsKept is how many kinds of lines the node's log tells apart by now.
-func (c *Cluster) KindsKept() int { return c.lines.Kinds() }
-
 // Hear takes a packet about homes as if gossip had brought it.
-func (c *Cluster) Hear(m HomeMessage) { (&delegate{c}).NotifyMsg(m.encode()) }
+func (c *Cluster) Hear(m HomeMessage) { c.delegate.NotifyMsg(m.encode()) }
 
 // StandStill has the node find that it stood still until now.
-func (c *Cluster) StandStill() { c.tenure.doubt.Store(true) }
+func (c *Cluster) StandStill() { c.homeGuard.stalls.doubt.Store(true) }
 
 // Split returns the metadata of a record, and a message for each page of modules that it has no room for.
 func Split(r *Record, name string) (meta []byte, told [][]byte) {
@@ -167,9 +156,9 @@ func Paged(m HomeMessage) (all []ModuleRecord) {
 
 // Unsent returns how many broadcasts are waiting that no packet has room for.
 func (c *Cluster) Unsent() int {
-	for len(c.homes.queue.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
+	for len(c.gossip.queue.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
 	}
-	return c.homes.queue.NumQueued()
+	return c.gossip.queue.NumQueued()
 }
 
 // Keyed gives a record its gossip keys.

@@ -9,17 +9,50 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 
+	"holon/cluster/internal/gossipnet"
 	"holon/transport/trust"
 )
 
+// gossip owns the memberlist instance. It opens the gossip port, queues broadcasts, and exchanges the full state with single peers.
+type gossip struct {
+	*nodeEnv
+	contact *peerContact
+	lost    *lost
+	lookup  func(ctx context.Context, host string) ([]string, error)
+	queue   memberlist.TransmitLimitedQueue
+
+	// The remaining fields are set by open, before any loop of this package starts.
+	list      *memberlist.Memberlist
+	transport memberlist.Transport
+	addr      string
+	startedAt time.Time
+}
+
+// open opens the gossip port and starts memberlist. ctx limits only this call; the connections that memberlist dials end with run.
+func (c *gossip) open(ctx, run context.Context, d *delegate) (err error) {
+	conf := c.settings()
+	conf.Delegate, conf.Events, conf.Merge, conf.Alive = d, d, d, d
+	if err := c.listen(ctx, run, conf); err != nil {
+		return err
+	}
+	c.transport = conf.Transport
+	if c.list, err = memberlist.Create(conf); err != nil {
+		return fmt.Errorf("start gossip: %w", err)
+	}
+	c.addr, c.startedAt = c.list.LocalNode().Address(), time.Now()
+	c.roster.setGossipAddr(c.addr)
+	return nil
+}
+
 // settings chooses memberlist's timings. The tuned ones see a crash among 100 nodes in 4 s; beyond that they cost more than
 // they bring, and the usual ones for a local network take over.
-func (c *Cluster) settings() *memberlist.Config {
+func (c *gossip) settings() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	if !c.p.Large {
 		m.ProbeInterval = 500 * time.Millisecond
@@ -38,69 +71,11 @@ func (c *Cluster) settings() *memberlist.Config {
 	m.Name = c.name
 	m.Keyring = c.p.Keyring
 	m.Logger = log.New(c.lines, "", 0)
-	d := &delegate{c}
-	m.Delegate, m.Events, m.Merge, m.Alive = d, d, d, d
 	return m
 }
 
-// Start opens the gossip port and begins to join; it returns before that is done. It takes no context for longer than it
-// runs. A port that is taken is a *BindError.
-func (c *Cluster) Start(ctx context.Context) (err error) {
-	if c.p.Addr == "" {
-		return errors.New("start: no node address is set")
-	}
-	c.mu.Lock()
-	again := c.stage != fresh
-	c.stage = running
-	c.mu.Unlock()
-	if again {
-		return fmt.Errorf("start: %w", ErrStopped)
-	}
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	c.cancel = cancel
-	defer func() {
-		if _, taken := errors.AsType[*BindError](err); taken { // nothing runs yet: SetBind and another try may help
-			cancel()
-			c.mu.Lock()
-			c.stage = fresh
-			c.mu.Unlock()
-			return
-		}
-		if err != nil {
-			c.mu.Lock()
-			c.stage = stopping
-			c.mu.Unlock()
-			c.end()
-			close(c.ended)
-		}
-	}()
-	if err := c.recall(); err != nil {
-		return err
-	}
-	conf := c.settings()
-	if err := c.listen(ctx, run, conf); err != nil {
-		return err
-	}
-	c.transport = conf.Transport
-	if c.list, err = memberlist.Create(conf); err != nil {
-		return fmt.Errorf("start gossip: %w", err)
-	}
-	c.addr = c.list.LocalNode().Address()
-	c.search.began = time.Now()
-	c.roster.mu.Lock()
-	c.roster.self.gossip = c.addr
-	c.roster.mu.Unlock()
-	c.publish(time.Now())
-	for _, f := range [...]func(context.Context){c.publishViews, c.keepJoined, c.guardName, c.guardHomes, c.remember, c.keepTouch, c.confirmLater} {
-		c.group.Go(func() { f(run) })
-	}
-	c.announcer.Go(func() { c.announceChanges(run) })
-	c.lines.start()
-	return nil
-}
-
 // listen opens the gossip port, unless a transport was given, and fills in the addresses.
-func (c *Cluster) listen(ctx, run context.Context, conf *memberlist.Config) error {
+func (c *gossip) listen(ctx, run context.Context, conf *memberlist.Config) error {
 	if c.p.Transport != nil {
 		conf.Transport = c.p.Transport
 		return nil
@@ -125,17 +100,19 @@ func (c *Cluster) listen(ctx, run context.Context, conf *memberlist.Config) erro
 	if advertised != 0 {
 		conf.AdvertisePort = advertised
 	}
-	open := &transport{NetTransport: t, dialer: cancelled(run)}
+	open := gossipnet.NewTransport(run, t)
 	conf.Transport = open
 	if c.p.Trust != nil {
-		conf.Transport = newGuarded(run, open, c)
+		conf.Transport = gossipnet.NewAuthTransport(open, c.p.Trust, c.roster, func(reason string, err error, from net.Addr) {
+			c.refuse(refusal{reason, err.Error()}, from.String())
+		})
 		conf.UDPBufferSize -= trust.SealedRoom
 	}
 	return nil
 }
 
 // advertised resolves the address for others, because gossip carries numbers only.
-func (c *Cluster) advertised(ctx context.Context) (host string, port int, err error) {
+func (c *gossip) advertised(ctx context.Context) (host string, port int, err error) {
 	host = c.p.Advertise
 	if h, p, err := splitPort(host); err == nil {
 		host, port = h, p
@@ -161,7 +138,7 @@ func (c *Cluster) advertised(ctx context.Context) (host string, port int, err er
 }
 
 // awaitName resolves this node's name for others. Platforms often publish it only after the process has started.
-func (c *Cluster) awaitName(ctx context.Context, host string) ([]string, error) {
+func (c *gossip) awaitName(ctx context.Context, host string) ([]string, error) {
 	say := rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for {
 		ips, err := c.lookup(ctx, host)
@@ -171,10 +148,147 @@ func (c *Cluster) awaitName(ctx context.Context, host string) ([]string, error) 
 		say.Do(func() {
 			c.log.Warn("waiting for DNS to have the name that this node advertises", "name", host, "err", err, "hint", "check --advertise, or use an IP address")
 		})
-		if err := c.pause(ctx, nil, searchEvery); err != nil {
+		if err := c.life.pause(ctx, nil, searchEvery); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// join exchanges all state with the node at an address. Only what memberlist then tells the delegate says whether that
+// was a peer.
+func (c *gossip) join(addr string) error {
+	err := c.mayJoin(addr)
+	if err == nil {
+		_, err = c.list.Join([]string{addr})
+	}
+	if err == nil && !c.contact.joined() {
+		err = ErrOnlySelf
+	}
+	if err != nil {
+		c.p.Metrics.joins.WithLabelValues("failed").Inc()
+		return first(err)
+	}
+	c.p.Metrics.joins.WithLabelValues("ok").Inc()
+	return nil
+}
+
+var errElsewhere = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
+
+// mayJoin keeps a node that announces loopback from telling another machine so.
+func (c *gossip) mayJoin(addr string) error {
+	if c.p.Transport != nil || !onLoopback(c.addr) && !onLoopback(c.p.Addr) || onThisMachine(addr) {
+		return nil
+	}
+	return fmt.Errorf("%s is %w", addr, errElsewhere)
+}
+
+// exchange tells the nodes at some gossip addresses what this node knows, and learns what they know. It returns those that have answered
+// within a second.
+func (c *gossip) exchange(addrs []string) (answered []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
+	defer cancel()
+	return c.exchangeUntil(ctx.Done(), addrs)
+}
+
+// exchangeUntil waits for the answers until enough is closed. The exchanges that have not ended by then go on.
+func (c *gossip) exchangeUntil(enough <-chan struct{}, addrs []string) (answered []string) {
+	answers := make(chan string, len(addrs))
+	if !c.life.beginTasks(len(addrs)) {
+		return nil
+	}
+	for _, addr := range addrs {
+		go func() {
+			defer c.life.group.Done()
+			if c.join(addr) != nil { // counted there
+				addr = ""
+			}
+			answers <- addr
+		}()
+	}
+	for range addrs {
+		select {
+		case addr := <-answers:
+			if addr != "" {
+				answered = append(answered, addr)
+			}
+		case <-enough:
+			return answered
+		}
+	}
+	return answered
+}
+
+// others returns the gossip addresses of all other nodes, some that were lost among them.
+func (c *gossip) others() []string {
+	return append(c.lost.pick(firstLost, time.Now()), c.roster.present()...)
+}
+
+// sendToAll gives each member a message on a connection of its own, in the background. Whoever misses it has it from the next push/pull.
+func (c *gossip) sendToAll(msg []byte) {
+	if !c.life.beginTasks(1) {
+		return
+	}
+	go func() {
+		defer c.life.group.Done()
+		var all sync.WaitGroup
+		for _, e := range c.roster.all() {
+			host, port, err := splitPort(e.gossip)
+			if err != nil {
+				continue
+			}
+			to := &memberlist.Node{Name: gossipName(e.node, e.boot), Addr: net.ParseIP(host), Port: uint16(port)}
+			all.Go(func() { _ = c.list.SendReliable(to, msg) })
+		}
+		all.Wait()
+	}()
+}
+
+// tellPages passes pages on.
+func (c *gossip) tellPages(pages []page) {
+	for _, p := range pages {
+		m := homeMessage{cluster: c.roster.own().cluster, from: c.name, pages: []page{p}}
+		c.queue.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.name, msg: m.encode()})
+	}
+}
+
+// hearPages learns pages and passes on what was news.
+func (c *gossip) hearPages(pages []page) {
+	if news := c.roster.turn(pages); len(news) > 0 {
+		c.news.Send()
+		c.tellPages(news)
+	}
+}
+
+// otherFamily reports whether a gossip address is this machine's in the IP version that this node does not listen on.
+func (c *gossip) otherFamily(addr string) bool {
+	return strings.HasPrefix(addr, "[") != strings.HasPrefix(c.addr, "[") && onThisMachine(addr)
+}
+
+// broadcast is one home on its way to all; a newer word on the same module takes its place in the queue.
+type broadcast struct {
+	name string
+	msg  []byte
+}
+
+func (b *broadcast) Invalidates(other memberlist.Broadcast) bool {
+	o, ok := other.(*broadcast)
+	return ok && o.name == b.name
+}
+
+func (b *broadcast) Name() string { return b.name }
+
+func (b *broadcast) Message() []byte { return b.msg }
+
+func (b *broadcast) Finished() {}
+
+// first takes the one error out of memberlist's list of one, which spans lines.
+func first(err error) error {
+	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
+		if errs := list.WrappedErrors(); len(errs) > 0 {
+			return errs[0]
+		}
+	}
+	return err
 }
 
 func splitPort(addr string) (host string, port int, err error) {
@@ -188,3 +302,5 @@ func splitPort(addr string) (host string, port int, err error) {
 	}
 	return host, int(n), nil
 }
+
+var _ memberlist.NamedBroadcast = (*broadcast)(nil)

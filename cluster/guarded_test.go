@@ -12,6 +12,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/cluster/internal/gossipnet"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -146,7 +147,7 @@ func TestSilentStrangers(t *testing.T) {
 			t.Cleanup(func() { _ = c.Close() })
 		}
 	}
-	strangers(cluster.MaxProving)
+	strangers(gossipnet.MaxHandshakes)
 	m := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Seeds = "m", doorOf(t, a, "m"), []string{n.Cluster.Addr()} })
 	clustertest.Await(t, 20*time.Second, "each other", func() bool {
 		strangers(8)

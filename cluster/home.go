@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -64,19 +65,6 @@ func (h Home) settles(claim Home) bool {
 	return h.sameRun(claim) && (!h.isGiven() || h.compare(claim) < 0)
 }
 
-// mergeHomes adds from to into and returns the homes that were news.
-func mergeHomes(into map[string]Home, from ...Home) []Home {
-	var news []Home
-	for _, h := range from {
-		old, ok := into[h.Module]
-		if !ok || h.compare(old) < 0 {
-			into[h.Module] = h
-			news = append(news, h)
-		}
-	}
-	return news
-}
-
 // run is the run that has the home, as far as the home tells of it.
 func (h Home) run() entry { return entry{record: record{addr: h.Addr}, node: h.Node, boot: h.Boot} }
 
@@ -102,3 +90,13 @@ func (h Home) markedIn(marks []string) bool {
 
 // isClosed reports whether the run that had the home has closed its store.
 func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closed) }
+
+// check holds a home to what a claim may say.
+func (h Home) check() error {
+	for _, s := range [...]string{h.Module, h.StoreID, h.Mark, h.Node, h.Boot} {
+		if err := checkName(s); err != nil {
+			return fmt.Errorf("home: %w", err)
+		}
+	}
+	return checkAddr(h.Addr)
+}

@@ -20,7 +20,9 @@ const maxLoopback = 256
 // loopbackPeers are nodes that announce a loopback address for calls, as a node that other machines reach knows them. Gossip does not say
 // which machine they are on. So each becomes a member only when it has answered at that address.
 type loopbackPeers struct {
-	wake wake.Signal
+	*nodeEnv
+	gossip *gossip
+	wake   wake.Signal
 
 	mu sync.Mutex
 	// here have answered, waiting are to be called. Both are by gossip name.
@@ -31,38 +33,34 @@ type loopbackPeers struct {
 var errUnconfirmed = errors.New("it announces loopback, and has not answered there")
 
 // mustConfirm reports whether an address of a peer may be the loopback of another machine.
-func (c *Cluster) mustConfirm(addr string) bool {
+func (c *loopbackPeers) mustConfirm(addr string) bool {
 	return c.p.Probe != nil && onLoopback(addr) && !onLoopback(c.p.Addr)
 }
 
 // mayReach reports whether a node can be called at the address that it announces. Where that is not known yet, it has it found out in the
 // background: it runs under memberlist's lock.
-func (c *Cluster) mayReach(e entry) bool {
+func (c *loopbackPeers) mayReach(e entry) bool {
 	if !c.mustConfirm(e.addr) {
 		return true
 	}
-	l, name := &c.loopback, gossipName(e.node, e.boot)
+	name := gossipName(e.node, e.boot)
 	if c.roster.has(e.node, e.boot) {
 		return true
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.here[name] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.here[name] {
 		return true
 	}
-	if l.waiting == nil {
-		l.waiting = make(map[string]entry)
-	}
-	if len(l.waiting) < maxLoopback {
-		l.waiting[name] = e
-		l.wake.Send()
+	if len(c.waiting) < maxLoopback {
+		c.waiting[name] = e
+		c.wake.Send()
 	}
 	return false
 }
 
 // confirm calls those of the nodes that announce loopback and are not members. It returns the gossip addresses of those that have answered.
-func (c *Cluster) confirm(ctx context.Context, nodes []entry) (answered []string) {
-	l := &c.loopback
+func (c *loopbackPeers) confirm(ctx context.Context, nodes []entry) (answered []string) {
 	var group sync.WaitGroup
 	for _, e := range nodes {
 		if !c.mustConfirm(e.addr) || c.roster.has(e.node, e.boot) {
@@ -74,12 +72,12 @@ func (c *Cluster) confirm(ctx context.Context, nodes []entry) (answered []string
 					e.addr)}, e.node)
 				return
 			}
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if l.here == nil || len(l.here) >= maxLoopback {
-				l.here = make(map[string]bool)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if len(c.here) >= maxLoopback {
+				clear(c.here)
 			}
-			l.here[gossipName(e.node, e.boot)] = true
+			c.here[gossipName(e.node, e.boot)] = true
 			answered = append(answered, e.gossip)
 		})
 	}
@@ -88,40 +86,25 @@ func (c *Cluster) confirm(ctx context.Context, nodes []entry) (answered []string
 }
 
 // confirmLater calls the nodes that gossip has told of, and joins those that answer.
-func (c *Cluster) confirmLater(ctx context.Context) {
-	for l := &c.loopback; ; {
-		more := l.wake.Next()
-		l.mu.Lock()
-		nodes := slices.Collect(maps.Values(l.waiting))
-		clear(l.waiting)
-		l.mu.Unlock()
-		c.exchange(c.confirm(ctx, nodes))
-		if c.pause(ctx, more, never) != nil || c.pause(ctx, nil, coalesce) != nil {
+func (c *loopbackPeers) confirmLater(ctx context.Context) {
+	for {
+		more := c.wake.Next()
+		c.mu.Lock()
+		nodes := slices.Collect(maps.Values(c.waiting))
+		clear(c.waiting)
+		c.mu.Unlock()
+		c.gossip.exchange(c.confirm(ctx, nodes))
+		if c.life.pause(ctx, more, never) != nil || c.life.pause(ctx, nil, coalesce) != nil {
 			return
 		}
 	}
 }
 
 // reachable leaves out the homes that the sender claims for itself on a loopback address where it has not answered.
-func (c *Cluster) reachable(homes []claimed, from string) []claimed {
+func (c *loopbackPeers) reachable(homes []claimed, from string) []claimed {
 	return slices.DeleteFunc(homes, func(h claimed) bool {
 		return from == gossipName(h.Node, h.Boot) && c.mustConfirm(h.Addr) && !c.roster.has(h.Node, h.Boot)
 	})
-}
-
-var errElsewhere = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
-
-// mayJoin keeps a node that announces loopback from telling another machine so.
-func (c *Cluster) mayJoin(addr string) error {
-	if c.p.Transport != nil || !onLoopback(c.addr) && !onLoopback(c.p.Addr) || onThisMachine(addr) {
-		return nil
-	}
-	return fmt.Errorf("%s is %w", addr, errElsewhere)
-}
-
-// otherFamily reports whether a gossip address is this machine's in the IP version that this node does not listen on.
-func (c *Cluster) otherFamily(addr string) bool {
-	return strings.HasPrefix(addr, "[") != strings.HasPrefix(c.addr, "[") && onThisMachine(addr)
 }
 
 func onLoopback(addr string) bool {

@@ -62,7 +62,3 @@ func (l *lost) pick(n int, now time.Time) []string {
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	return addrs[:min(n, len(addrs))]
 }
-
-// Missing returns the gossip addresses of nodes that were lost in the last hour, or that an earlier run knew and this one has not met, in
-// random order.
-func (c *Cluster) Missing() []string { return c.lost.pick(maxLost, time.Now()) }

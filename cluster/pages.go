@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strconv"
 )
 
 // page holds modules of one run of a node that its metadata has no room for. Pages travel behind the homes, where releases
@@ -117,61 +116,4 @@ func readPages(in *reader) (all []page, err error) {
 		all = append(all, p)
 	}
 	return all, nil
-}
-
-// turn takes pages of nodes that are here, and returns those that were news. A page that comes before its node comes again with a
-// push/pull.
-func (r *roster) turn(pages []page) (news []page) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range pages {
-		if _, here := r.others[p.name]; !here {
-			continue
-		}
-		known := r.books[p.name]
-		if known == nil {
-			known = make(map[uint8]page)
-			r.books[p.name] = known
-		}
-		if old, has := known[p.number]; !has || p.revision > old.revision {
-			known[p.number] = p
-			news = append(news, p)
-		}
-	}
-	return news
-}
-
-// ownPages are this node's pages, everyPage those of all nodes.
-func (r *roster) ownPages() []page {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.self.pages(gossipName(r.self.node, r.self.boot), r.revision)
-}
-
-func (r *roster) everyPage() []page {
-	all := r.ownPages()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, book := range r.books {
-		for _, p := range book {
-			all = append(all, p)
-		}
-	}
-	return all[:min(len(all), maxPages)]
-}
-
-// tellPages passes pages on.
-func (c *Cluster) tellPages(pages []page) {
-	for _, p := range pages {
-		m := homeMessage{cluster: c.roster.own().cluster, from: c.name, pages: []page{p}}
-		c.homes.queue.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.name, msg: m.encode()})
-	}
-}
-
-// hearPages learns pages and passes on what was news.
-func (c *Cluster) hearPages(pages []page) {
-	if news := c.roster.turn(pages); len(news) > 0 {
-		c.news.Send()
-		c.tellPages(news)
-	}
 }

@@ -173,3 +173,5 @@ func (m Module) record() (moduleRecord, error) {
 	}
 	return moduleRecord{hash: hashName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil
 }
+
+func (p *Params) seeded() bool { return len(p.Seeds) > 0 }

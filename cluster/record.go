@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net"
+	"slices"
 	"strings"
 )
 
@@ -207,4 +208,24 @@ func checkName(s string) error {
 		return fmt.Errorf("name %q must have 1 to %d visible ASCII characters and none of ~@;/", s, maxName)
 	}
 	return nil
+}
+
+// module returns a module that is placed, or nil.
+func (r *record) module(name string) *moduleRecord {
+	hash := hashName(name)
+	for i := range r.modules {
+		if m := &r.modules[i]; m.hash == hash && !m.removed {
+			return m
+		}
+	}
+	return nil
+}
+
+// placed leaves out the modules that were removed.
+func placed(modules []moduleRecord) []moduleRecord {
+	removed := func(m moduleRecord) bool { return m.removed }
+	if !slices.ContainsFunc(modules, removed) {
+		return modules
+	}
+	return slices.DeleteFunc(slices.Clone(modules), removed)
 }

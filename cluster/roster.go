@@ -110,15 +110,15 @@ func (r *roster) has(node, boot string) bool {
 	return ok
 }
 
-// keysOf returns the keys that a run of a node reads; known is false for one that is not in the cluster.
-func (r *roster) keysOf(name string) (keys []uint32, known bool) {
+// KeysOf returns the keys that a run of a node reads; known is false for one that is not in the cluster.
+func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, known := r.others[name]
 	return e.keys(), known
 }
 
-func (r *roster) sharesKey(addr string, keys []uint32) bool {
+func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.others {
@@ -206,4 +206,80 @@ func (r *roster) node(e *entry) Node {
 	}
 	slices.SortFunc(n.Modules, func(a, b ModuleState) int { return strings.Compare(a.Name, b.Name) })
 	return n
+}
+
+func (r *roster) setGossipAddr(addr string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.self.gossip = addr
+}
+
+// present returns those of the nodes that are there.
+func (r *roster) present() (addrs []string) {
+	for _, e := range r.all() {
+		addrs = append(addrs, e.gossip)
+	}
+	return addrs
+}
+
+// place adds a module to this node's record. A module that was there before gets its old position.
+func (r *roster) place(name string, m moduleRecord) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if other, ok := r.names[m.hash]; ok && other != name {
+		return fmt.Errorf("modules %q and %q have the same hash: rename one", other, name)
+	}
+	if r.self.module(name) != nil {
+		return nil
+	}
+	r.names[m.hash] = name
+	r.revision++
+	at := slices.IndexFunc(r.self.modules, func(was moduleRecord) bool { return was.hash == m.hash && was.version == m.version })
+	if at < 0 {
+		r.self.modules = append(r.self.modules, m)
+	} else {
+		r.self.modules[at] = m
+	}
+	return nil
+}
+
+// turn takes pages of nodes that are here, and returns those that were news. A page that comes before its node comes again with a
+// push/pull.
+func (r *roster) turn(pages []page) (news []page) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range pages {
+		if _, here := r.others[p.name]; !here {
+			continue
+		}
+		known := r.books[p.name]
+		if known == nil {
+			known = make(map[uint8]page)
+			r.books[p.name] = known
+		}
+		if old, has := known[p.number]; !has || p.revision > old.revision {
+			known[p.number] = p
+			news = append(news, p)
+		}
+	}
+	return news
+}
+
+// ownPages are this node's pages, everyPage those of all nodes.
+func (r *roster) ownPages() []page {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.self.pages(gossipName(r.self.node, r.self.boot), r.revision)
+}
+
+func (r *roster) everyPage() []page {
+	all := r.ownPages()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, book := range r.books {
+		for _, p := range book {
+			all = append(all, p)
+		}
+	}
+	return all[:min(len(all), maxPages)]
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"strconv"
@@ -49,25 +48,4 @@ func parseSeed(text string) (seed, error) {
 		return seed{}, fmt.Errorf("seed %q is not a host or host:port", text)
 	}
 	return s, nil
-}
-
-func (c *Cluster) resolveSeed(ctx context.Context, s seed) ([]string, error) {
-	if ip := net.ParseIP(s.host); ip != nil {
-		return []string{net.JoinHostPort(ip.String(), s.port)}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	ips, err := c.lookup(ctx, s.host)
-	if err != nil {
-		return nil, fmt.Errorf("look up seed %s: %w", s, err)
-	}
-	addrs := make([]string, len(ips))
-	for i, ip := range ips {
-		addrs[i] = net.JoinHostPort(ip, s.port)
-	}
-	return addrs, nil
-}
-
-func lookupHost(ctx context.Context, host string) ([]string, error) {
-	return net.DefaultResolver.LookupHost(ctx, host)
 }

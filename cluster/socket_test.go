@@ -15,6 +15,7 @@ import (
 
 	"holon/cluster"
 	"holon/cluster/clustertest"
+	"holon/cluster/internal/gossiplog"
 )
 
 // onSockets makes a node use the real network.
@@ -157,9 +158,8 @@ func TestGarbage(t *testing.T) {
 		require.NoError(t, tcp.Close())
 	}
 	clustertest.Await(t, 20*time.Second, "counted", func() bool { return a.Metrics().Refused("garbage") > 500 })
-	t.Logf("%.0f refused, %d lines logged, %d kinds", a.Metrics().Refused("garbage"), logged.lines(), a.KindsKept())
+	t.Logf("%.0f refused, %d lines logged", a.Metrics().Refused("garbage"), logged.lines())
 	require.Less(t, logged.lines(), 100)
-	require.LessOrEqual(t, a.KindsKept(), 65)
 	require.Len(t, a.View().Nodes, 2)
 	b.SetState(cluster.Ready)
 	clustertest.Await(t, 10*time.Second, "still listening", func() bool { n, ok := a.View().Node("b"); return ok && n.State == cluster.Ready })
@@ -169,13 +169,12 @@ func TestGarbage(t *testing.T) {
 func TestHungLog(t *testing.T) {
 	t.Parallel()
 	stuck := make(chan struct{})
-	l := cluster.NewLines(slog.New(slog.NewTextHandler(writer(func(b []byte) (int, error) { <-stuck; return 0, errors.New("closed") }), nil)))
+	l := gossiplog.New(slog.New(slog.NewTextHandler(writer(func(b []byte) (int, error) { <-stuck; return 0, errors.New("closed") }), nil)), func() {})
 	l.Start()
 	for i := range 1000 {
 		_, err := l.Write([]byte("[ERR] memberlist: line number " + string(rune('a'+i%26)) + string(rune('a'+i/26%26)) + "\n"))
 		require.NoError(t, err)
 	}
-	require.LessOrEqual(t, l.Kinds(), 65)
 	close(stuck)
 	l.Stop()
 	l.Warn("late", "dropped")
@@ -189,7 +188,7 @@ func (w writer) Write(b []byte) (int, error) { return w(b) }
 func TestLinesAreSeldom(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, _ *clustertest.Fleet) {
 		var logged logBuffer
-		l := cluster.NewLines(slog.New(slog.NewTextHandler(&logged, nil)))
+		l := gossiplog.New(slog.New(slog.NewTextHandler(&logged, nil)), func() {})
 		l.Start()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -1,4 +1,5 @@
-package cluster
+// Package gossiplog is the log of the cluster.
+package gossiplog
 
 import (
 	"context"
@@ -20,13 +21,13 @@ const (
 	quiet = 10
 )
 
-// lines takes log lines, memberlist's among them, and writes each kind seldom: what a peer can cause it can cause without
+// Logger takes log lines, memberlist's among them, and writes each kind seldom: what a peer can cause it can cause without
 // end. Nothing here waits for the log.
-type lines struct {
-	log     *slog.Logger
-	metrics *Metrics
-	queue   chan line
-	group   sync.WaitGroup
+type Logger struct {
+	log       *slog.Logger
+	onGarbage func()
+	queue     chan line
+	group     sync.WaitGroup
 
 	mu    sync.Mutex
 	kinds map[string]*hush
@@ -45,11 +46,11 @@ type hush struct {
 	suppressed int
 }
 
-func newLines(log *slog.Logger, m *Metrics) *lines {
-	return &lines{log: log, metrics: m, queue: make(chan line, lineQueue), kinds: make(map[string]*hush)}
+func New(log *slog.Logger, onGarbage func()) *Logger {
+	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan line, lineQueue), kinds: make(map[string]*hush)}
 }
 
-func (l *lines) start() {
+func (l *Logger) Start() {
 	l.group.Go(func() {
 		for e := range l.queue {
 			l.log.Log(context.Background(), e.level, e.message, e.attrs...) //nolint:sloglint // all messages are constants
@@ -57,8 +58,8 @@ func (l *lines) start() {
 	})
 }
 
-// stop returns when all lines are written; later ones are dropped.
-func (l *lines) stop() {
+// Stop returns when all lines are written; later ones are dropped.
+func (l *Logger) Stop() {
 	l.mu.Lock()
 	if !l.ended {
 		l.ended = true
@@ -68,15 +69,19 @@ func (l *lines) stop() {
 	l.group.Wait()
 }
 
-func (l *lines) info(kind, message string, attrs ...any) {
+func (l *Logger) Debug(kind, message string, attrs ...any) {
+	l.add(kind, line{slog.LevelDebug, message, attrs})
+}
+
+func (l *Logger) Info(kind, message string, attrs ...any) {
 	l.add(kind, line{slog.LevelInfo, message, attrs})
 }
 
-func (l *lines) warn(kind, message string, attrs ...any) {
+func (l *Logger) Warn(kind, message string, attrs ...any) {
 	l.add(kind, line{slog.LevelWarn, message, attrs})
 }
 
-func (l *lines) add(kind string, e line) {
+func (l *Logger) add(kind string, e line) {
 	if !l.log.Enabled(context.Background(), e.level) {
 		return
 	}
@@ -96,7 +101,7 @@ func (l *lines) add(kind string, e line) {
 }
 
 // pass decides whether a line of a kind is written now, and how many were not since the last one.
-func (l *lines) pass(kind string, now time.Time) (suppressed int, ok bool) {
+func (l *Logger) pass(kind string, now time.Time) (suppressed int, ok bool) {
 	h := l.kinds[kind]
 	if h == nil {
 		if len(l.kinds) >= maxClasses {
@@ -130,13 +135,13 @@ var garbage = regexp.MustCompile(`(?i)^(failed to (receive|decode|read remote|de
 var variable = regexp.MustCompile(`\S*[0-9~@:'"(\[]\S*`)
 
 // Write takes a line of memberlist's logger: "[LEVEL] memberlist: text".
-func (l *lines) Write(b []byte) (int, error) {
+func (l *Logger) Write(b []byte) (int, error) {
 	level, text := slog.LevelInfo, strings.TrimSpace(string(b[:min(len(b), 500)]))
 	if word, rest, ok := strings.Cut(strings.TrimPrefix(text, "["), "] "); ok && text[0] == '[' {
 		level, text = levelOf(word), strings.TrimPrefix(rest, "memberlist: ")
 	}
 	if level >= slog.LevelWarn && garbage.MatchString(text) {
-		l.metrics.refused.WithLabelValues(reasonGarbage).Inc()
+		l.onGarbage()
 	}
 	// Of refused nodes this package speaks itself, and with fewer words.
 	if !strings.HasPrefix(text, "ignoring alive message") {

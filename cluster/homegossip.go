@@ -3,32 +3,71 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"time"
 )
+
+// maxBroadcast is what surely fits into a sealed packet. A home that is signed with an RSA key, or has a long chain, does not.
+const maxBroadcast = 1300
+
+// homeGossip connects the table of homes to gossip. It signs and broadcasts this node's homes, and verifies and forwards those of peers.
+type homeGossip struct {
+	*nodeEnv
+	gossip *gossip
+	homes  *homes
+}
 
 // declare tells what this node decides on a home of its own, with a proof that it may have the module. Under a cluster secret nobody
 // checks one.
-func (c *Cluster) declare(h claimed) {
+func (c *homeGossip) declare(h claimed) {
 	h.Proof, h.Chain = "", ""
 	if c.p.Trust != nil && !c.p.Trust.HasSecret() && !c.homes.knows(h) {
 		proof, err := c.p.Trust.Sign(h.statement())
 		if err != nil {
-			c.lines.warn("sign home", "could not sign a home: nodes on other machines will ignore it", "module", h.Module, "err", err.Error())
+			c.lines.Warn("sign home", "could not sign a home: nodes on other machines will ignore it", "module", h.Module, "err", err.Error())
 		}
 		h.Proof, h.Chain = proof, c.p.Trust.Chain()
 	}
 	c.tell(h)
 }
 
-// statement is what a node signs of a home. None of the fields can have a line break.
-func (h claimed) statement() []byte {
-	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
-		h.pending, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)
+// tell learns homes and passes on what was news: to gossip everybody hands on what he did not know.
+func (c *homeGossip) tell(homes ...claimed) {
+	for _, h := range c.learn(homes...) {
+		c.spread(h)
+	}
+}
+
+// learn adds to what is known of homes, and to the view.
+func (c *homeGossip) learn(homes ...claimed) []claimed {
+	news := c.homes.learn(time.Now(), homes...)
+	if len(news) > 0 {
+		c.news.Send()
+	}
+	if slices.ContainsFunc(news, func(h claimed) bool { return !h.pending && !h.isClosed() }) {
+		c.newHome.Send()
+	}
+	return news
+}
+
+func (c *homeGossip) spread(h claimed) {
+	kind := "home "
+	if h.pending {
+		kind = "claim "
+	}
+	own := c.roster.own()
+	m := homeMessage{cluster: own.cluster, from: c.name, homes: []claimed{h}}
+	switch msg := m.encode(); {
+	case len(msg) <= maxBroadcast:
+		c.gossip.queue.QueueBroadcast(&broadcast{name: kind + h.Module, msg: msg})
+	case h.Boot == own.boot: // its own node tells all, so nobody passes it on
+		c.gossip.sendToAll(msg)
+	}
 }
 
 // believe returns the homes that the nodes which have them may have. Those that are known already are among them. On loopback there is
 // nobody who needs to prove anything, and nodes of earlier releases cannot. With a cluster secret every member could sign for any node,
 // and a home outlasts the secret under which it was signed.
-func (c *Cluster) believe(homes []claimed, from string) []claimed {
+func (c *homeGossip) believe(homes []claimed, from string) []claimed {
 	if c.p.Trust == nil || c.p.Trust.HasSecret() || c.p.Trust.Plain(c.roster.own().addr) {
 		return homes
 	}
@@ -51,36 +90,4 @@ func (c *Cluster) believe(homes []claimed, from string) []claimed {
 		}
 		return err != nil
 	})
-}
-
-// knows reports whether a home is no news.
-func (t *homes) knows(h claimed) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s, ok := t.settled[h.Module]; ok && (s.compare(h.Home) == 0 || h.pending && s.settles(h.Home)) {
-		return true
-	}
-	p, ok := t.pending[h.Module]
-	return ok && h.pending && p.compare(h.Home) == 0
-}
-
-// Unproved returns the nodes that have no certificate of this one's cluster, by name.
-func (c *Cluster) Unproved() []string {
-	if c.p.Trust == nil {
-		return nil
-	}
-	return c.roster.strangers(c.p.Trust.Has)
-}
-
-// renewKey tells the others when packets to this node are to be sealed with another key.
-func (c *Cluster) renewKey() {
-	if c.p.Trust == nil {
-		return
-	}
-	keys, own := c.p.Trust.Keys(), c.roster.own()
-	if slices.Equal(keys, own.keys()) {
-		return
-	}
-	c.roster.edit(func(r *record) { r.setKeys(keys) })
-	c.announce()
 }

@@ -8,13 +8,21 @@ import (
 	"time"
 
 	"holon/transport/wake"
-
-	"github.com/hashicorp/memberlist"
 )
 
 // pendingKept is how long a claim that is not settled yet is kept once its node is not in the cluster. A claim may come
 // before the news of its node.
 const pendingKept = 10 * time.Second
+
+// homes is what this node knows of homes: those that are settled, which it remembers for ever, and claims on their way.
+// Its mutex is taken inside memberlist's callbacks.
+type homes struct {
+	changed *wake.Signal
+
+	mu      sync.Mutex
+	settled map[string]Home
+	pending map[string]pending
+}
 
 // pending is a claim that is being settled somewhere, and when this node heard of it.
 type pending struct {
@@ -22,20 +30,8 @@ type pending struct {
 	heard time.Time
 }
 
-// homes is what this node knows of homes: those that are settled, which it remembers for ever, and claims on their way.
-// Its mutex is taken inside memberlist's callbacks.
-type homes struct {
-	changed *wake.Signal
-	queue   memberlist.TransmitLimitedQueue
-
-	mu      sync.Mutex
-	settled map[string]Home
-	pending map[string]pending
-}
-
-func newHomes(changed *wake.Signal, nodes func() int) *homes {
-	return &homes{changed: changed, settled: make(map[string]Home), pending: make(map[string]pending),
-		queue: memberlist.TransmitLimitedQueue{NumNodes: nodes, RetransmitMult: 4}}
+func newHomes(changed *wake.Signal) *homes {
+	return &homes{changed: changed, settled: make(map[string]Home), pending: make(map[string]pending)}
 }
 
 // learn merges what came from elsewhere or was decided here, and returns what was news.
@@ -78,6 +74,19 @@ func (t *homes) learnPending(h Home, now time.Time) bool {
 	return true
 }
 
+// mergeHomes adds from to into and returns the homes that were news.
+func mergeHomes(into map[string]Home, from ...Home) []Home {
+	var news []Home
+	for _, h := range from {
+		old, ok := into[h.Module]
+		if !ok || h.compare(old) < 0 {
+			into[h.Module] = h
+			news = append(news, h)
+		}
+	}
+	return news
+}
+
 // look returns what is known of one module.
 func (t *homes) look(module string) (settled Home, has bool, claim Home, claims bool) {
 	t.mu.Lock()
@@ -85,6 +94,17 @@ func (t *homes) look(module string) (settled Home, has bool, claim Home, claims 
 	settled, has = t.settled[module]
 	p, claims := t.pending[module]
 	return settled, has, p.Home, claims
+}
+
+// knows reports whether a home is no news.
+func (t *homes) knows(h claimed) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s, ok := t.settled[h.Module]; ok && (s.compare(h.Home) == 0 || h.pending && s.settles(h.Home)) {
+		return true
+	}
+	p, ok := t.pending[h.Module]
+	return ok && h.pending && p.compare(h.Home) == 0
 }
 
 // withdraw forgets a claim of this node that came to nothing.

@@ -100,12 +100,8 @@ func decodeHomes(b []byte) (homeMessage, error) {
 	return m, err
 }
 
-// check holds a home to what a claim may say.
-func (h Home) check() error {
-	for _, s := range [...]string{h.Module, h.StoreID, h.Mark, h.Node, h.Boot} {
-		if err := checkName(s); err != nil {
-			return fmt.Errorf("home: %w", err)
-		}
-	}
-	return checkAddr(h.Addr)
+// statement is what a node signs of a home. None of the fields can have a line break.
+func (h claimed) statement() []byte {
+	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
+		h.pending, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)
 }

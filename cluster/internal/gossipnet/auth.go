@@ -1,4 +1,4 @@
-package cluster
+package gossipnet
 
 import (
 	"context"
@@ -16,16 +16,13 @@ import (
 	"holon/transport/trust"
 )
 
-// guarded lets nobody speak to memberlist who cannot prove to be one of the cluster: connections are those of a trust.Door, and
+// AuthTransport lets nobody speak to memberlist who cannot prove to be one of the cluster: connections are those of a trust.Door, and
 // packets are sealed for nodes that can read them.
-type guarded struct {
-	*transport
-	door *trust.PeerAuth
-	// keysOf tells which keys a node reads, and false for one that is not known.
-	keysOf func(gossipName string) (keys []uint32, known bool)
-	// sharesKey tells whether the member at a gossip address reads one of some keys.
-	sharesKey func(addr string, keys []uint32) bool
-	refuse    func(reason string, err error, from net.Addr)
+type AuthTransport struct {
+	*Transport
+	door   *trust.PeerAuth
+	peers  Peers
+	refuse func(reason string, err error, from net.Addr)
 
 	// proving are the connections whose other end has not proved itself yet, the oldest first. mu guards them.
 	mu      sync.Mutex
@@ -41,41 +38,55 @@ type guarded struct {
 const (
 	// handshake is how long whoever connects has to prove itself.
 	handshake = 3 * time.Second
-	// maxProving is how many may be at it at once, so that strangers do not use up the files that this process may open.
-	maxProving = 128
+	// MaxHandshakes is how many may be at it at once, so that strangers do not use up the files that this process may open.
+	MaxHandshakes = 128
 )
 
-func newGuarded(run context.Context, t *transport, c *Cluster) *guarded {
-	g := &guarded{
-		transport: t, door: c.p.Trust, keysOf: c.roster.keysOf, sharesKey: c.roster.sharesKey, refuse: func(reason string, err error, from net.Addr) {
-			c.refuse(refusal{reason, err.Error()}, from.String())
-		},
+// Peers gives the gossip keys of the members.
+type Peers interface {
+	// KeysOf returns the keys that a node accepts. known is false for a node that is not a member.
+	KeysOf(gossipName string) (keys []uint32, known bool)
+	// SharesKey reports whether the member at a gossip address accepts one of keys.
+	SharesKey(addr string, keys []uint32) bool
+}
+
+// The reasons for which AuthTransport refuses a connection or a packet. They are values of a metric's label.
+const (
+	ReasonUnproved = "unproved"
+	ReasonCrowded  = "crowded"
+)
+
+// NewAuthTransport wraps t and starts the goroutines that read from it, which Shutdown ends. It calls refuse for each connection and
+// packet that it refuses.
+func NewAuthTransport(t *Transport, auth *trust.PeerAuth, peers Peers, refuse func(reason string, err error, from net.Addr)) *AuthTransport {
+	g := &AuthTransport{
+		Transport: t, door: auth, peers: peers, refuse: refuse,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
-	g.run, g.end = context.WithCancel(context.WithoutCancel(run)) // what arrives is taken until the ports are closed
+	g.run, g.end = context.WithCancel(context.WithoutCancel(t.run)) // what arrives is taken until the ports are closed
 	g.group.Go(g.takePackets)
 	g.group.Go(g.takeStreams)
 	return g
 }
 
-func (g *guarded) PacketCh() <-chan *memberlist.Packet { return g.packets }
-func (g *guarded) StreamCh() <-chan net.Conn           { return g.streams }
+func (g *AuthTransport) PacketCh() <-chan *memberlist.Packet { return g.packets }
+func (g *AuthTransport) StreamCh() <-chan net.Conn           { return g.streams }
 
 var errRetired = errors.New("it has only a cluster_secret or gossip key that this node has dropped")
 
-func (g *guarded) takePackets() {
+func (g *AuthTransport) takePackets() {
 	for {
 		select {
-		case p := <-g.transport.PacketCh():
+		case p := <-g.Transport.PacketCh():
 			opened, err := g.door.Open(p.Buf, p.From)
 			if hungUp(err) { // holon chaos has cut the link
 				continue
 			}
-			if err == nil && g.door.Retired(p.Buf) && !g.sharesKey(p.From.String(), g.door.Keys()) {
+			if err == nil && g.door.Retired(p.Buf) && !g.peers.SharesKey(p.From.String(), g.door.Keys()) {
 				err = errRetired // it is being locked out, and would tell that all others are dead
 			}
 			if err != nil {
-				g.refuse(reasonUnproved, err, p.From)
+				g.refuse(ReasonUnproved, err, p.From)
 				continue
 			}
 			p.Buf = opened
@@ -90,13 +101,13 @@ func (g *guarded) takePackets() {
 	}
 }
 
-func (g *guarded) takeStreams() {
+func (g *AuthTransport) takeStreams() {
 	for {
 		select {
-		case c := <-g.transport.StreamCh():
+		case c := <-g.Transport.StreamCh():
 			if oldest := g.proves(c); oldest != nil {
 				_ = oldest.Close() // a node would have proved itself by now
-				g.refuse(reasonCrowded, errCrowded, oldest.RemoteAddr())
+				g.refuse(ReasonCrowded, errCrowded, oldest.RemoteAddr())
 			}
 			g.group.Go(func() { g.takeStream(c) })
 		case <-g.run.Done():
@@ -107,10 +118,10 @@ func (g *guarded) takeStreams() {
 
 // proves notes who is to prove itself. Where there are too many, the oldest is returned, which has to go: nobody shall keep nodes out by
 // saying nothing.
-func (g *guarded) proves(c net.Conn) (oldest net.Conn) {
+func (g *AuthTransport) proves(c net.Conn) (oldest net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.proving) >= maxProving {
+	if len(g.proving) >= MaxHandshakes {
 		oldest, g.proving = g.proving[0], g.proving[1:]
 	}
 	g.proving = append(g.proving, c)
@@ -118,13 +129,13 @@ func (g *guarded) proves(c net.Conn) (oldest net.Conn) {
 }
 
 // proved forgets who has done so, or will not.
-func (g *guarded) proved(c net.Conn) {
+func (g *AuthTransport) proved(c net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.proving = slices.DeleteFunc(g.proving, func(one net.Conn) bool { return one == c })
 }
 
-var errCrowded = fmt.Errorf("%d others that have connected are proving who they are", maxProving)
+var errCrowded = fmt.Errorf("%d others that have connected are proving who they are", MaxHandshakes)
 
 // hungUp reports whether the other end went away before it showed anything: a probe of the port, or a node that ran out of time.
 func hungUp(err error) bool {
@@ -132,14 +143,14 @@ func hungUp(err error) bool {
 }
 
 // takeStream hands a connection over whose other end is one of the cluster.
-func (g *guarded) takeStream(c net.Conn) {
+func (g *AuthTransport) takeStream(c net.Conn) {
 	stop := context.AfterFunc(g.run, func() { _ = c.Close() }) // the handshake sees it
 	opened, err := g.accept(c)
 	g.proved(c)
 	if !stop() || err != nil {
 		_ = c.Close() // whoever is there was told what can be told
 		if err != nil && !hungUp(err) {
-			g.refuse(reasonUnproved, err, c.RemoteAddr())
+			g.refuse(ReasonUnproved, err, c.RemoteAddr())
 		}
 		return
 	}
@@ -150,7 +161,7 @@ func (g *guarded) takeStream(c net.Conn) {
 	}
 }
 
-func (g *guarded) accept(c net.Conn) (net.Conn, error) {
+func (g *AuthTransport) accept(c net.Conn) (net.Conn, error) {
 	if err := c.SetDeadline(time.Now().Add(handshake)); err != nil {
 		return nil, err
 	}
@@ -164,15 +175,15 @@ func (g *guarded) accept(c net.Conn) (net.Conn, error) {
 	return opened, c.SetDeadline(time.Time{})
 }
 
-func (g *guarded) WriteTo(b []byte, addr string) (time.Time, error) {
+func (g *AuthTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return g.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
 // errUnreadable is for a packet that only those could read who should not.
 var errUnreadable = errors.New("the node there has no trusted key, and unencrypted packets must not go to another machine")
 
-func (g *guarded) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	keys, known := g.keysOf(a.Name)
+func (g *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	keys, known := g.peers.KeysOf(a.Name)
 	plain := g.door.Plain(a.Addr)
 	if !known && !plain {
 		keys = g.door.Keys()
@@ -184,7 +195,7 @@ func (g *guarded) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 			continue
 		}
 		var err error
-		if sent, err = g.transport.WriteToAddress(sealed, a); known || err != nil {
+		if sent, err = g.Transport.WriteToAddress(sealed, a); known || err != nil {
 			return sent, err
 		} // a node that is not known yet may have any one of the keys
 	}
@@ -195,31 +206,31 @@ func (g *guarded) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 		// As of the network: memberlist gives up on a node that cannot be sent to, and not on one for which this node is at fault.
 		return time.Time{}, &net.OpError{Op: "write", Net: "udp", Err: errUnreadable}
 	}
-	return g.transport.WriteToAddress(b, a)
+	return g.Transport.WriteToAddress(b, a)
 }
 
-func (g *guarded) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (g *AuthTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return g.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-func (g *guarded) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (g *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(g.run, timeout)
 	defer cancel()
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
-		return g.transport.DialTimeout(addr, timeout)
+		return g.Transport.DialTimeout(addr, timeout)
 	}
-	if keys, known := g.keysOf(a.Name); known && g.door.Plain(a.Addr) && !slices.ContainsFunc(keys, g.door.Has) {
+	if keys, known := g.peers.KeysOf(a.Name); known && g.door.Plain(a.Addr) && !slices.ContainsFunc(keys, g.door.Has) {
 		return g.door.DialPlain(dial)(ctx, "tcp", a.Addr)
 	}
 	return g.door.Dial(dial)(ctx, "tcp", a.Addr)
 }
 
 // Shutdown closes the ports first: what comes until then is taken, or memberlist's own transport would wait for ever.
-func (g *guarded) Shutdown() error {
-	err := g.transport.Shutdown()
+func (g *AuthTransport) Shutdown() error {
+	err := g.Transport.Shutdown()
 	g.end()
 	g.group.Wait()
 	return err
 }
 
-var _ memberlist.NodeAwareTransport = (*guarded)(nil)
+var _ memberlist.NodeAwareTransport = (*AuthTransport)(nil)

@@ -3,8 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
+	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -39,10 +40,14 @@ const (
 	onlySelf          // all addresses are this node's own, or there are no seeds
 )
 
-// search is the state of the attempts to join.
-type search struct {
-	// began is set by Start.
-	began time.Time
+// joiner searches for peers for as long as the node runs: it joins the seeds, and nodes that were lost.
+type joiner struct {
+	*nodeEnv
+	gossip    *gossip
+	contact   *peerContact
+	admission *admission
+	lost      *lost
+	seeds     []seed
 
 	mu   sync.Mutex
 	last outcome
@@ -50,36 +55,16 @@ type search struct {
 	dialing, joined map[string]bool
 }
 
-func (s *search) outcome() outcome {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
-}
-
-// tried reports whether all that this node knew of at its start were asked.
-func (c *Cluster) tried() bool { return c.search.outcome() != untried }
-
-// Tried reports whether all that this node knew of at its start were asked once.
-func (c *Cluster) Tried() bool { return c.tried() }
-
-// Seeded reports whether the node was told where to join; else it looks for peers of its last run only.
-func (c *Cluster) Seeded() bool { return len(c.p.Seeds) > 0 }
-
-// Alone reports whether no peer has answered and the seeds name none: there are no seeds, or they lead only to this node, or their names
-// do not resolve. It is false until Tried.
-func (c *Cluster) Alone() bool { return !c.Joined() && c.search.outcome() >= noRecords }
-
 // keepJoined starts rounds of joins. A round that waits for DNS or for a dead address does not put off the next one.
-func (c *Cluster) keepJoined(ctx context.Context) {
-	c.search.dialing, c.search.joined = make(map[string]bool), make(map[string]bool)
+func (c *joiner) keepJoined(ctx context.Context) {
 	var nextFull time.Time
 	for n := 0; ; n++ {
 		again := c.again.Next()
-		r := &round{c: c, first: n == 0, full: !time.Now().Before(nextFull) || !c.Joined() || c.roster.own().cluster == "", outcome: onlySelf}
+		r := &round{c: c, first: n == 0, full: !time.Now().Before(nextFull) || !c.contact.joined() || c.roster.own().cluster == "", outcome: onlySelf}
 		if r.full {
 			nextFull = time.Now().Add(rejoinEvery * 8 / 10)
 		}
-		c.group.Go(func() { r.run(ctx) })
+		c.life.group.Go(func() { r.run(ctx) })
 		timer := time.NewTimer(c.rest(n))
 		select {
 		case <-timer.C:
@@ -90,28 +75,85 @@ func (c *Cluster) keepJoined(ctx context.Context) {
 			timer.Stop()
 			return
 		}
-		c.found()
+		c.admission.found()
 	}
 }
 
 // rest returns the pause after attempt n.
-func (c *Cluster) rest(n int) time.Duration {
+func (c *joiner) rest(n int) time.Duration {
 	every := rejoinEvery
 	switch {
-	case c.Joined() && c.roster.own().cluster == "":
+	case c.contact.joined() && c.roster.own().cluster == "":
 		every = foundAfter / 4 // nobody has an id yet
-	case n < len(soon) && !c.Joined():
+	case n < len(soon) && !c.contact.joined():
 		every = soon[n]
 	}
-	if c.Seeded() && time.Since(c.search.began) < searchFor {
+	if c.p.seeded() && time.Since(c.gossip.startedAt) < searchFor {
 		every = min(every, searchEvery)
 	}
 	return time.Duration(float64(every) * (0.8 + 0.4*rand.Float64()))
 }
 
+var errDialing = errors.New("a join is under way")
+
+// dial joins an address, unless that is under way or has succeeded since the last full round.
+func (c *joiner) dial(addr string) error {
+	c.mu.Lock()
+	busy, done := c.dialing[addr], c.joined[addr]
+	if !busy && !done {
+		c.dialing[addr] = true
+	}
+	c.mu.Unlock()
+	switch {
+	case done:
+		return nil
+	case busy:
+		return errDialing
+	}
+	err := c.gossip.join(addr)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.dialing, addr)
+	if err == nil {
+		c.joined[addr] = true
+	}
+	return err
+}
+
+func (c *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
+	if ip := net.ParseIP(s.host); ip != nil {
+		return []string{net.JoinHostPort(ip.String(), s.port)}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, err := c.gossip.lookup(ctx, s.host)
+	if err != nil {
+		return nil, fmt.Errorf("look up seed %s: %w", s, err)
+	}
+	addrs := make([]string, len(ips))
+	for i, ip := range ips {
+		addrs[i] = net.JoinHostPort(ip, s.port)
+	}
+	return addrs, nil
+}
+
+func (s *joiner) outcome() outcome {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last
+}
+
+// tried reports whether all that this node knew of at its start were asked.
+func (c *joiner) tried() bool { return c.outcome() != untried }
+
+// givenUp reports whether a node that has not joined has waited long enough for a peer.
+func (c *joiner) givenUp(since time.Time) bool {
+	return c.tried() && (!c.p.seeded() || c.p.StartAlone || time.Since(since) >= patience)
+}
+
 // round is one attempt to join. It resolves all seeds and dials their addresses at once, so that one that does not answer costs no time.
 type round struct {
-	c *Cluster
+	c *joiner
 	// A full round also asks some members and some lost nodes. Any other asks only addresses that are new.
 	first, full bool
 	group       sync.WaitGroup
@@ -126,9 +168,9 @@ type round struct {
 func (r *round) run(ctx context.Context) {
 	c := r.c
 	if r.full {
-		c.search.mu.Lock()
-		clear(c.search.joined)
-		c.search.mu.Unlock()
+		c.mu.Lock()
+		clear(c.joined)
+		c.mu.Unlock()
 		r.askLost()
 	}
 	for _, i := range rand.Perm(len(c.seeds)) {
@@ -139,12 +181,12 @@ func (r *round) run(ctx context.Context) {
 		return
 	}
 	r.report()
-	c.search.mu.Lock()
-	news := c.search.last != r.outcome && (r.first || c.search.last != untried)
+	c.mu.Lock()
+	news := c.last != r.outcome && (r.first || c.last != untried)
 	if news {
-		c.search.last = r.outcome
+		c.last = r.outcome
 	}
-	c.search.mu.Unlock()
+	c.mu.Unlock()
 	if news {
 		c.changed.Send()
 	}
@@ -155,7 +197,7 @@ func (r *round) askLost() {
 	switch {
 	case r.first:
 		some = allLost
-	case r.c.Joined():
+	case r.c.contact.joined():
 		some = laterLost
 	}
 	for _, addr := range r.c.lost.pick(some, time.Now()) {
@@ -176,13 +218,13 @@ func (r *round) askSeed(ctx context.Context, s seed) {
 		return
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	members, unknown := r.c.present(), 0
+	members, unknown := r.c.roster.present(), 0
 	for _, addr := range addrs {
 		switch {
-		case addr == r.c.addr:
+		case addr == r.c.gossip.addr:
 			r.note(onlySelf, ErrOnlySelf)
 			continue
-		case slices.Contains(members, addr) && r.c.Joined():
+		case slices.Contains(members, addr) && r.c.contact.joined():
 			if r.note(others, nil); !r.mayAskMember() {
 				continue
 			}
@@ -193,7 +235,7 @@ func (r *round) askSeed(ctx context.Context, s seed) {
 		}
 		r.group.Go(func() {
 			err := r.c.dial(addr)
-			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.c.addr) && r.c.otherFamily(addr) {
+			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.c.gossip.addr) && r.c.gossip.otherFamily(addr) {
 				r.note(onlySelf, ErrOnlySelf)
 				return
 			}
@@ -224,49 +266,20 @@ func (r *round) note(o outcome, err error) {
 // report keeps and logs why the round came to nothing.
 func (r *round) report() {
 	c, err := r.c, r.seedErr
-	if !c.Seeded() {
+	if !c.p.seeded() {
 		err = r.lostErr
 	}
 	if err == nil {
 		return
 	}
-	c.mu.Lock()
-	c.joinErr = err
-	c.mu.Unlock()
+	c.contact.setJoinError(err)
 	switch {
-	case c.Joined():
-	case errors.Is(err, ErrOnlySelf) && c.Seeded():
-		c.lines.info("alone", "the seeds lead to this node only, still looking for others")
-	case c.Seeded() || errors.Is(err, errElsewhere):
-		c.lines.warn("join", "no peer answers yet, still trying", "err", err.Error())
+	case c.contact.joined():
+	case errors.Is(err, ErrOnlySelf) && c.p.seeded():
+		c.lines.Info("alone", "the seeds lead to this node only, still looking for others")
+	case c.p.seeded() || errors.Is(err, errElsewhere):
+		c.lines.Warn("join", "no peer answers yet, still trying", "err", err.Error())
 	default: // it was split once, and may be meant to be by itself again
-		c.lines.add("join", line{slog.LevelDebug, "no peer of the last run answers, still trying for an hour", []any{"err", err.Error()}})
+		c.lines.Debug("join", "no peer of the last run answers, still trying for an hour", "err", err.Error())
 	}
-}
-
-var errDialing = errors.New("a join is under way")
-
-// dial joins an address, unless that is under way or has succeeded since the last full round.
-func (c *Cluster) dial(addr string) error {
-	s := &c.search
-	s.mu.Lock()
-	busy, done := s.dialing[addr], s.joined[addr]
-	if !busy && !done {
-		s.dialing[addr] = true
-	}
-	s.mu.Unlock()
-	switch {
-	case done:
-		return nil
-	case busy:
-		return errDialing
-	}
-	err := c.join(addr)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.dialing, addr)
-	if err == nil {
-		s.joined[addr] = true
-	}
-	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -15,38 +14,39 @@ const (
 	probeAgain = 5 * time.Second
 )
 
+// nameGuard ensures that only one live process uses this node's name.
+type nameGuard struct {
+	*nodeEnv
+	gossip    *gossip
+	contact   *peerContact
+	announcer *announcer
+	homes     *homes
+	ownHomes  *ownHomes
+}
+
 // guardName watches for other runs of this node. A run that meets others claims its name, once no older run answers; an
 // older run that is alive wins, and this one has to exit. Against a newer run that has claimed the name this one loses:
 // it was suspended or cut off when it was asked. So of two at most one exits.
-func (c *Cluster) guardName(ctx context.Context) {
+func (c *nameGuard) guardName(ctx context.Context) {
 	asked := make(map[string]time.Time) // newer runs that did not answer
 	for {
 		changed := c.changed.Next()
-		if c.Joined() {
+		if c.contact.joined() {
 			if fault := c.checkName(ctx, asked); fault != nil {
 				if newer, ok := fault.(*SupersededError); ok { //nolint:errorlint // never wrapped
-					c.yield(newer)
+					c.ownHomes.yield(newer)
 				}
-				c.fail(fault)
+				c.life.fail(fault)
 				return
 			}
 		}
-		if c.pause(ctx, changed, probeAgain) != nil {
+		if c.life.pause(ctx, changed, probeAgain) != nil {
 			return
 		}
 	}
 }
 
-// yield ends this node's part as a home: a newer run of it has taken over, with a copy of its data.
-func (c *Cluster) yield(to *SupersededError) {
-	for _, mine := range c.own() {
-		winner := mine
-		winner.Boot, winner.Addr = to.Boot, to.Addr
-		c.lose(mine, winner)
-	}
-}
-
-func (c *Cluster) checkName(ctx context.Context, asked map[string]time.Time) error {
+func (c *nameGuard) checkName(ctx context.Context, asked map[string]time.Time) error {
 	own := c.roster.own()
 	for _, e := range c.roster.all() {
 		if e.node != own.node || e.boot < own.boot || !e.claimed || time.Since(asked[e.boot]) < probeAgain {
@@ -64,13 +64,13 @@ func (c *Cluster) checkName(ctx context.Context, asked map[string]time.Time) err
 }
 
 // claimName makes this node's name its own, once no older run of it answers.
-func (c *Cluster) claimName(ctx context.Context) error {
+func (c *nameGuard) claimName(ctx context.Context) error {
 	older := c.olderRuns()
 	answer, double := c.probeAll(ctx, older)
 	if answer == silent {
 		// It may be suspended and wake at any moment. Then it asks its peers, so they have to know of this run before it is asked
 		// for the last time: either it answers now, or it hears of its successor before it answers anybody else.
-		c.exchange(c.present())
+		c.gossip.exchange(c.roster.present())
 		answer, double = c.probeAll(ctx, older)
 	}
 	if answer == alive {
@@ -78,7 +78,7 @@ func (c *Cluster) claimName(ctx context.Context) error {
 	}
 	if ctx.Err() == nil {
 		c.roster.edit(func(r *record) { r.claimed = true })
-		c.announce()
+		c.announcer.announce()
 		c.changed.Send()
 	}
 	return nil
@@ -86,7 +86,7 @@ func (c *Cluster) claimName(ctx context.Context) error {
 
 // olderRuns returns the runs of this node that may still be there: those that gossip tells of, and those that had a home and have not
 // closed its store.
-func (c *Cluster) olderRuns() []entry {
+func (c *nameGuard) olderRuns() []entry {
 	own := c.roster.own()
 	runs := make(map[string]entry)
 	for _, h := range c.homes.list() {
@@ -100,53 +100,4 @@ func (c *Cluster) olderRuns() []entry {
 		}
 	}
 	return slices.Collect(maps.Values(runs))
-}
-
-// answer is what comes of asking whether a run is alive.
-type answer int
-
-const (
-	gone   answer = iota // nobody is there, or somebody else
-	silent               // nothing came in time: it may be suspended, or cut off
-	alive
-)
-
-// probeAll asks all of them at once. It returns the best answer, and the error for one that is alive.
-func (c *Cluster) probeAll(ctx context.Context, runs []entry) (best answer, double error) {
-	answers := make([]answer, len(runs))
-	var group sync.WaitGroup
-	for i, e := range runs {
-		group.Go(func() { answers[i] = c.probe(ctx, e) })
-	}
-	group.Wait()
-	for i, e := range runs {
-		if best = max(best, answers[i]); answers[i] == alive {
-			double = &DoubleError{Node: e.node, Boot: e.boot, Addr: e.addr}
-		}
-	}
-	return best, double
-}
-
-// probe asks whether a run is alive. At this node's own address it is not: the port is this one's now.
-func (c *Cluster) probe(ctx context.Context, e entry) (is answer) {
-	if c.p.Probe == nil || e.addr == c.p.Addr {
-		return gone
-	}
-	over := time.Now().Add(probeTimeout)
-	ctx, cancel := context.WithDeadline(ctx, over)
-	defer cancel()
-	defer func() {
-		if p := recover(); p != nil {
-			c.lines.warn("probe", "probe panicked", "panic", p)
-			is = gone
-		}
-	}()
-	switch {
-	case c.p.Probe(ctx, e.addr, e.node, e.boot):
-		return alive
-	case time.Until(over) <= 0: // a connection may know of its deadline before the context does
-		return silent
-	default:
-		return gone
-	}
 }

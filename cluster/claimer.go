@@ -13,36 +13,20 @@ const (
 	echo = time.Second
 )
 
-// Claim asks for this node to be the home of a module.
-type Claim struct {
-	Module string
-	// StoreID is the id that the store carries.
-	StoreID string
-	// Settled is when the store first became a home, as it has kept it; zero if it never was one.
-	Settled time.Time
-	// Marks are those that the store has kept of the homes that it was; none if nobody kept any.
-	Marks []string
-	// NewStore replaces the store that the cluster remembers, whose data nobody sees any more.
-	NewStore bool
-	// Replaces limits NewStore to the homes for which it returns true; against any other the claim is an ordinary one. If no peer has
-	// answered, the new home also yields later to a node that has been serving another store since before. Nil means no limit.
-	Replaces func(Home) bool
-	// Keep has the store keep the home's Settled and Mark. It is called before anybody is told that the home counts, so
-	// that no copy of the store that was made before passes for this one. An error is Settle's. It may be nil.
-	Keep func(context.Context, Home) error
+// claimer runs the protocol by which this node becomes the home of a module.
+type claimer struct {
+	*nodeEnv
+	gossip     *gossip
+	contact    *peerContact
+	joiner     *joiner
+	homeGossip *homeGossip
+	homes      *homes
+	ownHomes   *ownHomes
+	files      *stateFiles
 }
 
-// Settle makes this node the home of a module and returns the home. It waits until ctx ends where it must: with seeds for
-// a peer's answer (a store that was a home before, or is put in its place: 15 s, and not at all where the seeds lead only
-// to this node; with Params.StartAlone only until all were asked once), and up to 15 s for a home on another node
-// to go. It returns *TakenError when another node that is alive has the home, *OtherStoreError when the cluster remembers
-// another store, and *OldStoreError when it remembers a run of this store that the one that was brought knows nothing of. A
-// home that is lost later is reported by Fault.
-//
-// Once a claim was refused, or after an error, it may be made again. A node stays the home while it closes and reopens a store, so a
-// claim for that store returns at once. So does one for a store that its home has released (Release).
-func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
-	held, has := c.held(claim.Module)
+func (c *claimer) claim(ctx context.Context, claim Claim) (Home, error) {
+	held, has := c.ownHomes.held(claim.Module)
 	if has && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
 		if claim.Keep != nil {
 			if err := claim.Keep(ctx, held); err != nil {
@@ -52,7 +36,7 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		return held, nil
 	}
 	own := c.roster.own()
-	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: c.marks.tenure(claim.Module, own.boot), Node: own.node, Boot: own.boot, Addr: own.addr}
+	mine := Home{Module: claim.Module, StoreID: claim.StoreID, Mark: c.ownHomes.marks.tenure(claim.Module, own.boot), Node: own.node, Boot: own.boot, Addr: own.addr}
 	if err := mine.check(); err != nil {
 		return Home{}, err
 	}
@@ -63,7 +47,7 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		return Home{}, err
 	}
 	known, _, _, _ := c.homes.look(claim.Module)
-	if claim.NewStore && claim.Replaces != nil && !c.answered() || known.StoreID == claim.StoreID && known.isProvisional() {
+	if claim.NewStore && claim.Replaces != nil && !c.contact.answered() || known.StoreID == claim.StoreID && known.isProvisional() {
 		mine.Mark += provisional
 	}
 	s := settling{c: c, claim: claim, mine: mine}
@@ -75,22 +59,40 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 		c.homes.withdraw(mine)
 		return Home{}, err
 	}
-	c.declaring.Lock()
-	c.mu.Lock()
-	c.settled[home.Module] = home
-	c.mu.Unlock()
-	c.declare(claimed{Home: home})
-	c.declaring.Unlock()
+	c.ownHomes.add(home)
 	c.changed.Send()
 	if claim.NewStore { // the next start must know it as the one that counts
-		err = c.disk.writeHomes(c)
+		err = c.files.writeHomes()
 	}
 	return home, err
 }
 
+// awaitPeers waits for what must be known before a claim: what others remember, and that this node's name is its own. With
+// seeds it waits for one of them, without for the answers of those that were there before.
+func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
+	known, has, _, _ := c.homes.look(claim.Module)
+	proven := !claim.Settled.IsZero() || claim.NewStore || has && known.StoreID == claim.StoreID
+	since := time.Now()
+	return c.await(ctx, func() bool {
+		switch {
+		case c.contact.joined():
+			return c.contact.answered() && c.roster.own().claimed
+		case !c.joiner.tried():
+			return false
+		case proven:
+			return c.joiner.outcome() == onlySelf || c.joiner.givenUp(since)
+		case !c.p.seeded() || c.p.StartAlone:
+			return true
+		}
+		c.lines.Warn("new store", "a module's data here is new, so the node waits for another node to say whether the cluster has data for it already",
+			"module", claim.Module, "hint", "check --join; if this is the first node, start it with --start-alone")
+		return false
+	})
+}
+
 // settling is one claim on its way.
 type settling struct {
-	c     *Cluster
+	c     *claimer
 	claim Claim
 	mine  Home
 	// since is when this claim came to stand first, zero while it does not.
@@ -117,7 +119,7 @@ func (s *settling) run(ctx context.Context) (Home, error) {
 			if wait = time.Until(over); wait <= 0 {
 				return Home{}, &TakenError{Module: s.claim.Module, Winner: known}
 			}
-			s.c.lines.info("home", "another node runs this module, waiting for it to stop", "module", known.Module, "node", known.Node, "addr", known.Addr)
+			s.c.lines.Info("home", "another node runs this module, waiting for it to stop", "module", known.Module, "node", known.Node, "addr", known.Addr)
 		case claims && s.rival(claim) && claim.compare(s.mine) < 0:
 			s.since, s.asked = time.Time{}, false
 			if wait = time.Until(over); wait <= 0 {
@@ -128,17 +130,17 @@ func (s *settling) run(ctx context.Context) (Home, error) {
 				s.since = time.Now()
 			}
 			// A claim that is not known as the first one was lost on the way or took the place of a dead one: say it.
-			s.c.declare(claimed{Home: s.mine, pending: true})
+			s.c.homeGossip.declare(claimed{Home: s.mine, pending: true})
 			if wait = time.Until(s.since.Add(s.delay(known, has))); wait <= 0 {
 				if s.asked || !s.mayWake(known, has) {
 					return s.mine, nil
 				}
-				s.c.exchange(s.c.others())
+				s.c.gossip.exchange(s.c.gossip.others())
 				s.asked = true
 				continue
 			}
 		}
-		if err := s.c.pause(ctx, changed, wait); err != nil {
+		if err := s.c.life.pause(ctx, changed, wait); err != nil {
 			return Home{}, err
 		}
 	}
@@ -206,19 +208,4 @@ func (s *settling) delay(known Home, has bool) time.Duration {
 		return 0
 	}
 	return echo
-}
-
-// pause waits for a change, at most d.
-func (c *Cluster) pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-c.done:
-		return ErrStopped
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return nil
 }

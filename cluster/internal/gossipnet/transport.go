@@ -1,0 +1,49 @@
+// Package gossipnet has the transports of gossip.
+package gossipnet
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Transport is memberlist's own, with connections that end when this node stops: a peer that does not answer shall not
+// hold up an exit.
+type Transport struct {
+	*memberlist.NetTransport
+	run context.Context
+}
+
+// NewTransport wraps t. When run ends, the transport stops dialing and closes the connections that it has dialed.
+func NewTransport(run context.Context, t *memberlist.NetTransport) *Transport {
+	return &Transport{NetTransport: t, run: run}
+}
+
+func (t *Transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	return t.DialTimeout(a.Addr, timeout)
+}
+
+func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	d := net.Dialer{Timeout: timeout}
+	conn, err := d.DialContext(t.run, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	return &killable{Conn: conn, stop: context.AfterFunc(t.run, func() { _ = conn.Close() })}, nil
+}
+
+type killable struct {
+	net.Conn
+	once sync.Once
+	stop func() bool
+}
+
+func (k *killable) Close() error {
+	k.once.Do(func() { k.stop() })
+	return k.Conn.Close()
+}
+
+var _ memberlist.NodeAwareTransport = (*Transport)(nil)
