@@ -112,7 +112,7 @@ func (c *admission) found() {
 	}
 	if err := c.adopt(c.newID()); err == nil {
 		c.contact.meet(true) // nobody can remember anything of a cluster that begins
-		c.log.Info("created a cluster id", "cluster", c.roster.own().cluster)
+		c.p.Log.Info("created a cluster id", "cluster", c.roster.own().cluster)
 	}
 }
 

@@ -97,9 +97,7 @@ func (c *announcer) awaitSent(ctx context.Context) {
 // push is Spread for the nodes at some gossip addresses.
 func (c *announcer) push(ctx context.Context, addrs []string) {
 	c.applyRecord()
-	ctx, cancel := context.WithTimeout(ctx, spreadWithin)
-	defer cancel()
-	c.gossip.exchangeUntil(ctx.Done(), addrs)
+	c.gossip.exchangeWithin(ctx, spreadWithin, addrs)
 }
 
 // applyRecord gives memberlist this node's present metadata, and does not wait until that was sent.

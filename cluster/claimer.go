@@ -190,10 +190,7 @@ func (s *settling) forked(known Home) bool {
 func (s *settling) draw(known Home, has bool) {
 	switch {
 	case has && known.StoreID == s.claim.StoreID:
-		s.mine.Epoch, s.mine.Turn = known.Epoch, known.Turn+1
-		if s.mine.Settled.IsZero() || known.Settled.Before(s.mine.Settled) {
-			s.mine.Settled = known.Settled
-		}
+		s.mine.succeed(known)
 	case s.claim.NewStore:
 		s.mine.Epoch, s.mine.Turn = max(known.Epoch+1, uint32(time.Now().Unix())), 0
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"holon/cluster/internal/gossiplog"
+	"holon/transport/wake"
 )
 
 // Cluster is this node's part in the cluster. Alone it is a cluster of one.
@@ -53,7 +54,7 @@ func New(p Params) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := &nodeEnv{p: p, log: p.Log, name: gossipName(p.Node, p.Boot), life: newLifecycle(),
+	env := &nodeEnv{p: p, name: gossipName(p.Node, p.Boot), life: newLifecycle(),
 		roster: newRoster(entry{record: own, node: p.Node, boot: p.Boot}, names),
 		lines:  gossiplog.New(p.Log, func() { p.Metrics.refused.WithLabelValues(reasonGarbage).Inc() })}
 	return assemble(env, seeds), nil
@@ -70,7 +71,8 @@ func assemble(env *nodeEnv, seeds []seed) *Cluster {
 	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: lost, seeds: seeds,
 		dialing: make(map[string]bool), joined: make(map[string]bool)}
 	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, here: make(map[string]bool), waiting: make(map[string]entry)}
-	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: lost, feed: feed, instancers: make(map[string]*instancer)}
+	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: lost, feed: feed,
+		stale: stale{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
 
 	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
 	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: lost, feed: feed}
@@ -97,9 +99,7 @@ func (c *Cluster) SetAddr(addr string) error {
 
 // SetBind has Start listen at another address, ip:port, before it is called or after a *BindError.
 func (c *Cluster) SetBind(addr string) error {
-	p := c.p
-	p.Bind = addr
-	if err := p.checkBind(); err != nil {
+	if err := c.p.checkBind(addr); err != nil {
 		return err
 	}
 	c.p.Bind = addr
@@ -309,12 +309,7 @@ func (c *Cluster) bye(ctx context.Context) error {
 		left = max(min(left, time.Until(until)), time.Millisecond)
 	}
 	err := c.gossip.list.Leave(left)
-	timer := time.NewTimer(linger)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	_ = wake.Sleep(ctx, linger)
 	if err != nil {
 		return fmt.Errorf("leave the cluster: %w", err)
 	}

@@ -1,9 +1,6 @@
 package cluster
 
-import (
-	"encoding/binary"
-	"errors"
-)
+import "errors"
 
 var errShort = errors.New("ends in the middle of a field")
 
@@ -23,33 +20,18 @@ func (r *reader) take(n int) []byte {
 	return head
 }
 
-func (r *reader) uint8() uint8 {
-	if b := r.take(1); b != nil {
-		return b[0]
+// number reads a big-endian number of size bytes.
+func (r *reader) number(size int) (n uint64) {
+	for _, b := range r.take(size) {
+		n = n<<8 | uint64(b)
 	}
-	return 0
+	return n
 }
 
-func (r *reader) uint16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.BigEndian.Uint16(b)
-	}
-	return 0
-}
-
-func (r *reader) uint32() uint32 {
-	if b := r.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (r *reader) uint64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
+func (r *reader) uint8() uint8   { return uint8(r.number(1)) }
+func (r *reader) uint16() uint16 { return uint16(r.number(2)) }
+func (r *reader) uint32() uint32 { return uint32(r.number(4)) }
+func (r *reader) uint64() uint64 { return r.number(8) }
 
 func (r *reader) string() string { return string(r.take(int(r.uint8()))) }
 

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"net"
-	"strconv"
 
 	"github.com/hashicorp/memberlist"
 
@@ -38,9 +36,8 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	}
 	if err != nil {
 		// A node that was let in before it had an id, and took another one since, is no member any more.
-		d.roster.drop(n.Name)
-		d.news.Send()
-		d.refuse(err, address(n))
+		d.NotifyLeave(n)
+		d.refuse(err, n.Address())
 	}
 	return err
 }
@@ -83,8 +80,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 
 // NotifyMsg takes a broadcast of a home. It runs on the goroutine that reads packets.
 func (d *delegate) NotifyMsg(b []byte) {
-	m, ok := d.readHomes(b)
-	if ok {
+	if m, ok := d.readHomes(b); ok {
 		d.homeGossip.tell(m.homes...)
 		d.gossip.hearPages(m.pages)
 	}
@@ -143,11 +139,7 @@ func readNode(n *memberlist.Node) (entry, error) {
 	if err != nil {
 		return entry{}, refusal{reasonUnreadable, err.Error()}
 	}
-	return entry{record: r, node: node, boot: boot, gossip: address(n)}, nil
-}
-
-func address(n *memberlist.Node) string {
-	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
+	return entry{record: r, node: node, boot: boot, gossip: n.Address()}, nil
 }
 
 var (

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ type nodeEnv struct {
 	name   string // node~boot, the gossip name
 	roster *roster
 	life   *lifecycle
-	log    *slog.Logger
 	lines  *gossiplog.Logger
 
 	// news wakes what makes views out of the roster.

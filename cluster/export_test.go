@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 // What tests see of the inside.
@@ -27,7 +28,6 @@ type (
 var (
 	DecodeRecord = decodeRecord
 	DecodeHomes  = decodeHomes
-	MergeHomes   = mergeHomes
 	HashName     = hashName
 	GossipName   = gossipName
 )
@@ -125,7 +125,7 @@ func (m *Metrics) Refused(reason string) float64 {
 
 // Mark runs the bookkeeping of stale nodes over views that follow each other.
 func Mark(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
-	var s stale
+	s := stale{gone: make(map[string]goneNode)}
 	return func(before, v *View, now time.Time) time.Duration { return s.mark(before, v, now, maxStale) }
 }
 
@@ -137,12 +137,11 @@ func (c *Cluster) StandStill() { c.homeGuard.stalls.doubt.Store(true) }
 
 // Split returns the metadata of a record, and a message for each page of modules that it has no room for.
 func Split(r *Record, name string) (meta []byte, told [][]byte) {
-	short := r.brief()
 	for _, p := range r.pages(name, 1) {
 		m := homeMessage{from: name, pages: []page{p}}
 		told = append(told, m.encode())
 	}
-	return short.encode(), told
+	return r.metadata(), told
 }
 
 // ModulesOf are those of a record, Paged those on the pages of a message.
@@ -165,4 +164,14 @@ func (c *Cluster) Unsent() int {
 func Keyed(r Record, keys ...uint32) Record {
 	r.setKeys(keys)
 	return r
+}
+
+// MergeHomes adds settled homes to a table with the contents of into, and returns the homes that changed the table.
+func MergeHomes(into map[string]Home, from ...Home) (changed []Claimed) {
+	table := newHomes(new(wake.Signal))
+	table.settled = into
+	for _, h := range from {
+		changed = append(changed, table.learn(time.Now(), claimed{Home: h})...)
+	}
+	return changed
 }

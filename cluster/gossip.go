@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,10 +97,7 @@ func (c *gossip) listen(ctx, run context.Context, conf *memberlist.Config) error
 		return &BindError{Addr: c.p.Bind, Taken: strings.Contains(err.Error(), "address already in use"), Err: err}
 	}
 	conf.BindPort = t.GetAutoBindPort()
-	conf.AdvertisePort = conf.BindPort
-	if advertised != 0 {
-		conf.AdvertisePort = advertised
-	}
+	conf.AdvertisePort = cmp.Or(advertised, conf.BindPort)
 	open := gossipnet.NewTransport(run, t)
 	conf.Transport = open
 	if c.p.Trust != nil {
@@ -146,7 +144,7 @@ func (c *gossip) awaitName(ctx context.Context, host string) ([]string, error) {
 			return ips, nil
 		}
 		say.Do(func() {
-			c.log.Warn("waiting for DNS to have the name that this node advertises", "name", host, "err", err, "hint", "check --advertise, or use an IP address")
+			c.p.Log.Warn("waiting for DNS to have the name that this node advertises", "name", host, "err", err, "hint", "check --advertise, or use an IP address")
 		})
 		if err := c.life.pause(ctx, nil, searchEvery); err != nil {
 			return nil, err
@@ -185,13 +183,13 @@ func (c *gossip) mayJoin(addr string) error {
 // exchange tells the nodes at some gossip addresses what this node knows, and learns what they know. It returns those that have answered
 // within a second.
 func (c *gossip) exchange(addrs []string) (answered []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
-	defer cancel()
-	return c.exchangeUntil(ctx.Done(), addrs)
+	return c.exchangeWithin(context.Background(), askWithin, addrs)
 }
 
-// exchangeUntil waits for the answers until enough is closed. The exchanges that have not ended by then go on.
-func (c *gossip) exchangeUntil(enough <-chan struct{}, addrs []string) (answered []string) {
+// exchangeWithin is like exchange, but waits until the timeout or the end of ctx. The exchanges that have not ended by then go on.
+func (c *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (answered []string) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	answers := make(chan string, len(addrs))
 	if !c.life.beginTasks(len(addrs)) {
 		return nil
@@ -211,7 +209,7 @@ func (c *gossip) exchangeUntil(enough <-chan struct{}, addrs []string) (answered
 			if addr != "" {
 				answered = append(answered, addr)
 			}
-		case <-enough:
+		case <-ctx.Done():
 			return answered
 		}
 	}

@@ -65,6 +65,14 @@ func (h Home) settles(claim Home) bool {
 	return h.sameRun(claim) && (!h.isGiven() || h.compare(claim) < 0)
 }
 
+// succeed makes h the next turn of the store whose last known home is previous.
+func (h *Home) succeed(previous Home) {
+	h.Epoch, h.Turn = previous.Epoch, previous.Turn+1
+	if h.Settled.IsZero() || previous.Settled.Before(h.Settled) {
+		h.Settled = previous.Settled
+	}
+}
+
 // run is the run that has the home, as far as the home tells of it.
 func (h Home) run() entry { return entry{record: record{addr: h.Addr}, node: h.Node, boot: h.Boot} }
 

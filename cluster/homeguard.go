@@ -69,10 +69,7 @@ func (c *homeGuard) guard(mine Home, said map[string]time.Time) {
 		// The other is gone, or has to yield and must be told.
 		said[mine.Module] = time.Now()
 		if has && known.StoreID == mine.StoreID {
-			mine.Epoch, mine.Turn = known.Epoch, known.Turn+1
-			if known.Settled.Before(mine.Settled) {
-				mine.Settled = known.Settled
-			}
+			mine.succeed(known)
 		} else if c.overrules(mine, known) {
 			mine.Epoch = max(mine.Epoch, known.Epoch+1)
 		}
@@ -153,9 +150,8 @@ func (c *homeGuard) awaitRivals() (any bool) {
 
 // rivals reports whether a newer run is about to claim this node's name, or another node one of its homes.
 func (c *homeGuard) rivals() bool {
-	own := c.roster.own()
-	for _, e := range c.roster.all() {
-		if e.node == own.node && e.boot > own.boot && !e.claimed && c.probe(context.Background(), e) == alive {
+	for _, e := range c.roster.newerRuns() {
+		if !e.claimed && c.probe(context.Background(), e) == alive {
 			return true
 		}
 	}
@@ -167,9 +163,8 @@ func (c *homeGuard) rivals() bool {
 
 // successor returns the newer run that has taken over this node's name, nil for none.
 func (c *homeGuard) successor() *SupersededError {
-	own := c.roster.own()
-	for _, e := range c.roster.all() {
-		if e.node == own.node && e.boot > own.boot && e.claimed && c.probe(context.Background(), e) == alive {
+	for _, e := range c.roster.newerRuns() {
+		if e.claimed && c.probe(context.Background(), e) == alive {
 			return &SupersededError{Node: e.node, Boot: e.boot, Addr: e.addr}
 		}
 	}

@@ -46,10 +46,12 @@ func (t *homes) learn(now time.Time, from ...claimed) []claimed {
 			}
 			continue
 		}
-		if _, ok := t.settled[h.Module]; !ok && len(t.settled) >= maxHomes {
+		old, ok := t.settled[h.Module]
+		if !ok && len(t.settled) >= maxHomes {
 			continue
 		}
-		if len(mergeHomes(t.settled, h.Home)) > 0 {
+		if !ok || h.compare(old) < 0 {
+			t.settled[h.Module] = h.Home
 			news = append(news, h)
 		}
 		if p, ok := t.pending[h.Module]; ok && h.settles(p.Home) {
@@ -72,19 +74,6 @@ func (t *homes) learnPending(h Home, now time.Time) bool {
 	}
 	t.pending[h.Module] = pending{Home: h, heard: now}
 	return true
-}
-
-// mergeHomes adds from to into and returns the homes that were news.
-func mergeHomes(into map[string]Home, from ...Home) []Home {
-	var news []Home
-	for _, h := range from {
-		old, ok := into[h.Module]
-		if !ok || h.compare(old) < 0 {
-			into[h.Module] = h
-			news = append(news, h)
-		}
-	}
-	return news
 }
 
 // look returns what is known of one module.

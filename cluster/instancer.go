@@ -65,9 +65,8 @@ func (i *instancer) wait() {
 func (i *instancer) Stop() {}
 
 func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan struct{}) {
-	var sent []string
+	var sent, offer []string
 	first := true
-	var offer []string
 	var out chan<- sd.Event // nil while there is nothing to say
 	for {
 		select {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"holon/transport/wake"
 )
 
 const (
@@ -65,14 +67,11 @@ func (c *joiner) keepJoined(ctx context.Context) {
 			nextFull = time.Now().Add(rejoinEvery * 8 / 10)
 		}
 		c.life.group.Go(func() { r.run(ctx) })
-		timer := time.NewTimer(c.rest(n))
 		select {
-		case <-timer.C:
+		case <-time.After(c.rest(n)):
 		case <-again:
-			timer.Stop()
 			nextFull = time.Time{}
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		}
 		c.admission.found()
@@ -91,7 +90,7 @@ func (c *joiner) rest(n int) time.Duration {
 	if c.p.seeded() && time.Since(c.gossip.startedAt) < searchFor {
 		every = min(every, searchEvery)
 	}
-	return time.Duration(float64(every) * (0.8 + 0.4*rand.Float64()))
+	return wake.Jitter(every)
 }
 
 var errDialing = errors.New("a join is under way")

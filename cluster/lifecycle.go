@@ -76,11 +76,9 @@ func (c *lifecycle) beginTasks(n int) bool {
 
 // pause waits for a change, at most d.
 func (c *lifecycle) pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-timer.C:
+	case <-time.After(d):
 	case <-c.done:
 		return ErrStopped
 	case <-ctx.Done():

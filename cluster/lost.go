@@ -35,11 +35,7 @@ func (l *lost) note(before, v *View, now time.Time) {
 	for _, n := range v.Nodes {
 		delete(l.at, n.Gossip)
 	}
-	for addr, at := range l.at {
-		if now.Sub(at) > lostKept {
-			delete(l.at, addr)
-		}
-	}
+	maps.DeleteFunc(l.at, func(_ string, at time.Time) bool { return now.Sub(at) > lostKept })
 }
 
 // add takes addresses from an earlier run as lost.

@@ -38,14 +38,6 @@ func newMetrics() *Metrics {
 	}
 }
 
-// orUnregistered spares the rest of the package from asking whether there are metrics.
-func (m *Metrics) orUnregistered() *Metrics {
-	if m == nil {
-		return newMetrics()
-	}
-	return m
-}
-
 func (m *Metrics) viewed(v *View) {
 	m.views.Inc()
 	var counts [Draining + 1]int

@@ -48,8 +48,8 @@ func (c *nameGuard) guardName(ctx context.Context) {
 
 func (c *nameGuard) checkName(ctx context.Context, asked map[string]time.Time) error {
 	own := c.roster.own()
-	for _, e := range c.roster.all() {
-		if e.node != own.node || e.boot < own.boot || !e.claimed || time.Since(asked[e.boot]) < probeAgain {
+	for _, e := range c.roster.newerRuns() {
+		if !e.claimed || time.Since(asked[e.boot]) < probeAgain {
 			continue
 		}
 		if c.probe(ctx, e) == alive {

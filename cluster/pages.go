@@ -33,11 +33,11 @@ func (m *moduleRecord) briefSize() int {
 	return 6 + 2 + len(m.version)
 }
 
-// brief is the record as the metadata shows it.
-func (r *record) brief() record {
+// metadata encodes the record with only those modules that fit into the metadata.
+func (r *record) metadata() []byte {
 	short := *r
 	short.modules = placed(r.modules[:r.fitting()])
-	return short
+	return short.encode()
 }
 
 // fitting is how many modules fit into the metadata, whatever id the cluster has.
@@ -102,7 +102,7 @@ func readPages(in *reader) (all []page, err error) {
 			m := moduleRecord{hash: in.uint32(), major: in.uint8()}
 			m.setFlags(in.uint8())
 			m.version = in.string()
-			if len(m.version) > maxVersion || !plain(m.version) {
+			if !validVersion(m.version) {
 				return nil, errors.New("a module's version is too long or has odd characters")
 			}
 			p.modules = append(p.modules, m)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,30 +104,28 @@ func (p *Params) complete() error {
 	if p.ID == nil || p.Log == nil {
 		return errors.New("cluster needs an id store and a logger")
 	}
-	if p.Bind == "" {
-		p.Bind = defaultBind
-	}
-	if err := p.checkBind(); err != nil {
+	p.Bind = cmp.Or(p.Bind, defaultBind)
+	if err := p.checkBind(p.Bind); err != nil {
 		return err
 	}
-	if p.MaxStale == 0 {
-		p.MaxStale = defaultMaxStale
-	}
+	p.MaxStale = cmp.Or(p.MaxStale, defaultMaxStale)
 	if !plain(p.Version) {
 		return fmt.Errorf("version %q has odd characters", p.Version)
 	}
 	p.Version = p.Version[:min(len(p.Version), maxVersion)]
-	p.Metrics = p.Metrics.orUnregistered()
+	if p.Metrics == nil {
+		p.Metrics = newMetrics() // not registered
+	}
 	return nil
 }
 
-func (p *Params) checkBind() error {
-	host, _, err := net.SplitHostPort(p.Bind)
+func (p *Params) checkBind(bind string) error {
+	host, _, err := net.SplitHostPort(bind)
 	if err != nil || net.ParseIP(host) == nil {
-		return fmt.Errorf("gossip address %q is not ip:port", p.Bind)
+		return fmt.Errorf("gossip address %q is not ip:port", bind)
 	}
 	if p.Advertise == "" && net.ParseIP(host).IsUnspecified() {
-		return fmt.Errorf("gossip address %s names no interface: set the address for others with --advertise", p.Bind)
+		return fmt.Errorf("gossip address %s names no interface: set the address for others with --advertise", bind)
 	}
 	return nil
 }
@@ -168,7 +167,7 @@ func (m Module) record() (moduleRecord, error) {
 	if m.Major < 0 || m.Major > 255 {
 		return moduleRecord{}, fmt.Errorf("module %q: major version %d is not within 0 to 255", m.Name, m.Major)
 	}
-	if len(m.Version) > maxVersion || !plain(m.Version) {
+	if !validVersion(m.Version) {
 		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersion)
 	}
 	return moduleRecord{hash: hashName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil

@@ -76,7 +76,7 @@ func (r *record) encode() []byte {
 	b = appendString(b, r.version)
 	b = append(b, byte(len(r.modules)))
 	for _, m := range r.modules {
-		b = append(b, byte(m.hash>>24), byte(m.hash>>16), byte(m.hash>>8), byte(m.hash), m.major, m.flags())
+		b = append(binary.BigEndian.AppendUint32(b, m.hash), m.major, m.flags())
 	}
 	at := len(b)
 	b = append(b, 0)
@@ -163,16 +163,18 @@ func (r *record) check() error {
 	if len(r.cluster) > maxID || !plain(r.cluster) {
 		return errors.New("cluster id is too long or has odd characters")
 	}
-	if len(r.version) > maxVersion || !plain(r.version) {
+	if !validVersion(r.version) {
 		return errors.New("version is too long or has odd characters")
 	}
 	for _, m := range r.modules {
-		if len(m.version) > maxVersion || !plain(m.version) {
+		if !validVersion(m.version) {
 			return errors.New("a module's version is too long or has odd characters")
 		}
 	}
 	return checkAddr(r.addr)
 }
+
+func validVersion(version string) bool { return len(version) <= maxVersion && plain(version) }
 
 func checkAddr(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
@@ -184,12 +186,7 @@ func checkAddr(addr string) error {
 
 // plain reports whether s has visible ASCII characters only.
 func plain(s string) bool {
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // gossipName joins a node's name and boot; splitName takes them apart and checks them.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -55,10 +56,7 @@ func (r *roster) edit(f func(*record)) {
 func (r *roster) own() entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.self.clone()
-}
-
-func (e entry) clone() entry {
+	e := r.self
 	e.modules = slices.Clone(e.modules)
 	return e
 }
@@ -67,8 +65,7 @@ func (e entry) clone() entry {
 func (r *roster) meta() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	short := r.self.brief()
-	return short.encode()
+	return r.self.metadata()
 }
 
 // show notes what memberlist tells others of this node; applied reports whether that is what they should know.
@@ -81,19 +78,20 @@ func (r *roster) show(meta []byte) {
 func (r *roster) applied() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	short := r.self.brief()
-	return bytes.Equal(r.shown, short.encode())
+	return bytes.Equal(r.shown, r.self.metadata())
 }
 
 // all returns the others as they are, doubles included.
 func (r *roster) all() []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make([]entry, 0, len(r.others))
-	for _, e := range r.others {
-		out = append(out, e)
-	}
-	return out
+	return slices.Collect(maps.Values(r.others))
+}
+
+// newerRuns returns the runs of this node that have a later boot id than this run.
+func (r *roster) newerRuns() []entry {
+	own := r.own()
+	return slices.DeleteFunc(r.all(), func(e entry) bool { return e.node != own.node || e.boot <= own.boot })
 }
 
 func (r *roster) peers() int {
@@ -277,9 +275,7 @@ func (r *roster) everyPage() []page {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, book := range r.books {
-		for _, p := range book {
-			all = append(all, p)
-		}
+		all = slices.AppendSeq(all, maps.Values(book))
 	}
 	return all[:min(len(all), maxPages)]
 }

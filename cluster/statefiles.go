@@ -79,7 +79,7 @@ func (c *stateFiles) recall() error {
 	c.recallPeers(c.p.Folder)
 	for _, folder := range c.p.Others {
 		if err := c.recallHomes(folder); err != nil {
-			c.log.Warn("cannot read the homes that another node of this data dir has saved, continuing without them", "err", err)
+			c.p.Log.Warn("cannot read the homes that another node of this data dir has saved, continuing without them", "err", err)
 		}
 		c.recallPeers(folder)
 	}
@@ -108,7 +108,7 @@ func (c *stateFiles) recallHomes(folder string) error {
 func (c *stateFiles) recallPeers(folder string) {
 	peers, err := LastPeers(folder)
 	if err != nil {
-		c.log.Warn("cannot read the last peers, continuing without them", "err", err)
+		c.p.Log.Warn("cannot read the last peers, continuing without them", "err", err)
 		return
 	}
 	c.lost.add(time.Now(), peers...)
@@ -129,17 +129,11 @@ func LastPeers(folder string) ([]string, error) {
 
 // remember writes peers and homes when they change, and keeps the cluster id.
 func (c *stateFiles) remember(ctx context.Context) {
+	defer c.write()
 	for {
 		changed := c.changed.Next()
 		c.write()
-		select {
-		case <-ctx.Done():
-			c.write()
-			return
-		case <-changed:
-		}
-		if c.life.pause(ctx, nil, writeEvery) != nil {
-			c.write()
+		if c.life.pause(ctx, changed, never) != nil || c.life.pause(ctx, nil, writeEvery) != nil {
 			return
 		}
 	}

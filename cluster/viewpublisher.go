@@ -157,9 +157,6 @@ type goneNode struct {
 
 // mark puts the stale nodes into v, the view after before. It returns how long that view holds by itself.
 func (s *stale) mark(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
-	if s.gone == nil {
-		s.gone = make(map[string]goneNode)
-	}
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.
 		if _, here := v.Node(n.Name); !here && n.State != Draining && n.Name != v.Self.Name {

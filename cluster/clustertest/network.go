@@ -154,11 +154,10 @@ func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 // DialTimeout opens a stream. Over a cut it fails after the time-out, where nobody listens at once.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to, open := t.net.reach(t.addr, addr)
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
+	expired := time.After(timeout)
 	if !open {
 		select {
-		case <-timer.C:
+		case <-expired:
 		case <-t.down:
 		}
 		return nil, fmt.Errorf("dial %s: i/o timeout", addr)
@@ -172,7 +171,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 		return stream{here, address(addr)}, nil
 	case <-to.down:
 		return nil, fmt.Errorf("dial %s: %w", addr, errRefused)
-	case <-timer.C:
+	case <-expired:
 		return nil, fmt.Errorf("dial %s: i/o timeout", addr)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"holon/transport/wake"
 )
 
 const (
@@ -17,8 +19,6 @@ const (
 	maxClasses = 64
 	// firstHush and longHush are how long a kind of line is silent after one was written; it doubles while lines keep coming.
 	firstHush, longHush = time.Second, 10 * time.Minute
-	// quiet is for how many times its hush nothing must have come for a kind to be news again.
-	quiet = 10
 )
 
 // Logger takes log lines, memberlist's among them, and writes each kind seldom: what a peer can cause it can cause without
@@ -26,11 +26,11 @@ const (
 type Logger struct {
 	log       *slog.Logger
 	onGarbage func()
+	throttle  wake.LogThrottle[string]
 	queue     chan line
 	group     sync.WaitGroup
 
 	mu    sync.Mutex
-	kinds map[string]*hush
 	ended bool
 }
 
@@ -40,14 +40,9 @@ type line struct {
 	attrs   []any
 }
 
-type hush struct {
-	until      time.Time
-	length     time.Duration
-	suppressed int
-}
-
 func New(log *slog.Logger, onGarbage func()) *Logger {
-	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan line, lineQueue), kinds: make(map[string]*hush)}
+	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan line, lineQueue),
+		throttle: wake.LogThrottle[string]{Interval: wake.Backoff{Min: firstHush, Max: longHush}, MaxKeys: maxClasses}}
 }
 
 func (l *Logger) Start() {
@@ -87,7 +82,7 @@ func (l *Logger) add(kind string, e line) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	suppressed, ok := l.pass(kind, time.Now())
+	suppressed, ok := l.throttle.Allow(kind)
 	if !ok || l.ended {
 		return
 	}
@@ -98,33 +93,6 @@ func (l *Logger) add(kind string, e line) {
 	case l.queue <- e:
 	default:
 	}
-}
-
-// pass decides whether a line of a kind is written now, and how many were not since the last one.
-func (l *Logger) pass(kind string, now time.Time) (suppressed int, ok bool) {
-	h := l.kinds[kind]
-	if h == nil {
-		if len(l.kinds) >= maxClasses {
-			kind = "others"
-		}
-		if h = l.kinds[kind]; h == nil {
-			h = &hush{length: firstHush}
-			l.kinds[kind] = h
-		}
-	}
-	if now.Before(h.until) {
-		h.suppressed++
-		return 0, false
-	}
-	switch {
-	case h.until.IsZero(), now.Sub(h.until) > quiet*h.length:
-		h.length = firstHush
-	default:
-		h.length = min(2*h.length, longHush)
-	}
-	suppressed, h.suppressed = h.suppressed, 0
-	h.until = now.Add(h.length)
-	return suppressed, true
 }
 
 // garbage are the beginnings of memberlist's words for what cannot be a message of a node.

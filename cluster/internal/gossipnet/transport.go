@@ -4,7 +4,6 @@ package gossipnet
 import (
 	"context"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -37,12 +36,11 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 type killable struct {
 	net.Conn
-	once sync.Once
 	stop func() bool
 }
 
 func (k *killable) Close() error {
-	k.once.Do(func() { k.stop() })
+	k.stop()
 	return k.Conn.Close()
 }
 
