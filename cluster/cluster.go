@@ -112,7 +112,7 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	if c.p.Addr == "" {
 		return errors.New("start: no node address is set")
 	}
-	if c.life.setStage(running) != fresh {
+	if !c.life.startOnce() {
 		return fmt.Errorf("start: %w", ErrStopped)
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))

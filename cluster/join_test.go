@@ -152,3 +152,13 @@ func TestStaleInstances(t *testing.T) {
 		require.Len(t, one.View().Instances("work"), 1)
 	})
 }
+
+// TestStartAfterStop checks that a refused Start leaves the node stopped, so that a further Stop does nothing.
+func TestStartAfterStop(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
+		n := f.Add(nil)
+		n.Stop()
+		require.ErrorIs(t, n.Start(t.Context()), cluster.ErrStopped)
+		require.NotPanics(t, n.Stop)
+	})
+}

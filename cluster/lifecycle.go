@@ -30,12 +30,21 @@ func newLifecycle() *lifecycle {
 	return &lifecycle{cancel: func() {}, done: make(chan struct{}), ended: make(chan struct{}), faults: make(chan error, 8)}
 }
 
-// setStage changes the stage and returns the previous one.
-func (c *lifecycle) setStage(next stage) (previous stage) {
+// startOnce reports whether the caller is the one to start the cluster. A cluster that runs or has stopped keeps its stage.
+func (c *lifecycle) startOnce() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	previous, c.stage = c.stage, next
-	return previous
+	if c.stage != fresh {
+		return false
+	}
+	c.stage = running
+	return true
+}
+
+func (c *lifecycle) setStage(next stage) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stage = next
 }
 
 // stopOnce reports whether the caller is the one to stop a running cluster.
