@@ -29,16 +29,6 @@ func (r *Routes) Reload(s *Settings) (Diff, error) {
 // HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a port.
 func (r *Routes) HasCertificate(host string) bool { return r.certificates.Cover(host) }
 
-// Warnings returns a sentence for each route that is valid but probably a mistake, such as one with the path /api/*.
-func (s *Settings) Warnings() (all []string) {
-	for _, r := range s.Routes {
-		if w := r.Warning(); w != "" {
-			all = append(all, w)
-		}
-	}
-	return all
-}
-
 // What a gateway tells those who operate it.
 type (
 	Status      = edge.Status

@@ -1,8 +1,15 @@
 package auth
 
 import (
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"math/big"
 	"slices"
 )
 
@@ -54,4 +61,148 @@ func parseJWKS(raw []byte, algorithms []string) (keyset, error) {
 		return keyset{}, fmt.Errorf("the key set is empty")
 	}
 	return s, nil
+}
+
+// Bounds of RSA: a short modulus can be factored, a long one makes every token a burden.
+const (
+	minModulus  = 2048 // bits
+	maxModulus  = 8192
+	maxExponent = 1<<31 - 1
+)
+
+// jwk is a key as RFC 7517 writes it, with the parameters of RFC 7518 and 8037.
+type jwk struct {
+	Type      string   `json:"kty"`
+	ID        string   `json:"kid"`
+	Use       string   `json:"use"`
+	Ops       []string `json:"key_ops"`
+	Algorithm string   `json:"alg"`
+	Curve     string   `json:"crv"`
+	X         string   `json:"x"`
+	Y         string   `json:"y"`
+	N         string   `json:"n"`
+	E         string   `json:"e"`
+	// D is of a private key: one that is published proves nothing any more.
+	D json.RawMessage `json:"d"`
+}
+
+// parseJWK returns a key that may check signatures, with its id.
+func parseJWK(raw []byte) (id string, k *key, err error) {
+	var j jwk
+	if err := json.Unmarshal(raw, &j); err != nil {
+		return "", nil, err
+	}
+	switch {
+	case j.Use != "" && j.Use != "sig", j.Ops != nil && !slices.Contains(j.Ops, "verify"):
+		return "", nil, fmt.Errorf("key %.40q is not for signatures", j.ID)
+	case j.D != nil:
+		return "", nil, fmt.Errorf("key %.40q is published with its private part", j.ID)
+	}
+	switch {
+	case j.Type == "OKP" && j.Curve == "Ed25519":
+		k, err = j.ed25519()
+	case j.Type == "EC" && j.Curve == "P-256":
+		k, err = j.ecdsa(kindP256, elliptic.P256(), 32)
+	case j.Type == "EC" && j.Curve == "P-384":
+		k, err = j.ecdsa(kindP384, elliptic.P384(), 48)
+	case j.Type == "RSA":
+		k, err = j.rsa()
+	default: // shared secrets (oct) among others
+		err = fmt.Errorf("there is no use for type %.16q with curve %.16q", j.Type, j.Curve)
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("key %.40q: %w", j.ID, err)
+	}
+	k.alg = j.Algorithm
+	return j.ID, k, nil
+}
+
+func (j *jwk) ed25519() (*key, error) {
+	x, err := octets(j.X, ed25519.PublicKeySize)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkEdwards(x); err != nil {
+		return nil, err
+	}
+	return &key{public: ed25519.PublicKey(x), kind: kindEd25519}, nil
+}
+
+func (j *jwk) ecdsa(k kind, curve elliptic.Curve, size int) (*key, error) {
+	x, errX := octets(j.X, size)
+	y, errY := octets(j.Y, size)
+	if err := errors.Join(errX, errY); err != nil {
+		return nil, err
+	}
+	public, err := ecdsa.ParseUncompressedPublicKey(curve, slices.Concat([]byte{4}, x, y)) // refuses what is not on the curve
+	if err != nil {
+		return nil, err
+	}
+	return &key{public: public, kind: k}, nil
+}
+
+func (j *jwk) rsa() (*key, error) {
+	n, errN := octets(j.N, 0)
+	e, errE := octets(j.E, 0)
+	if err := errors.Join(errN, errE); err != nil {
+		return nil, err
+	}
+	modulus, exponent := new(big.Int).SetBytes(n), new(big.Int).SetBytes(e)
+	bits := modulus.BitLen()
+	switch {
+	case bits < minModulus || bits > maxModulus || modulus.Bit(0) == 0:
+		return nil, fmt.Errorf("a modulus of %d bits is no good one: %d to %d, odd", bits, minModulus, maxModulus)
+	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0: // 1 signs by itself
+		return nil, fmt.Errorf("the exponent must be odd and from 3 to %d", maxExponent)
+	}
+	return &key{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil
+}
+
+// octets decodes a parameter, of a size where one is given.
+func octets(text string, size int) ([]byte, error) {
+	raw, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if err != nil {
+		return nil, err
+	}
+	if size > 0 && len(raw) != size {
+		return nil, fmt.Errorf("a parameter has %d bytes, not %d", len(raw), size)
+	}
+	return raw, nil
+}
+
+// checkEdwards refuses 32 bytes that are no point of edwards25519, and points of low order, of which all zeros is one:
+// under those anybody can sign. crypto/ed25519 looks at neither. Nothing here is secret, so it need not be fast or even.
+func checkEdwards(encoded []byte) error {
+	p, d := edwards()
+	digits := slices.Clone(encoded)
+	slices.Reverse(digits) // it is little-endian
+	digits[0] &= 0x7f      // the sign of x, of which there are both
+	y := new(big.Int).SetBytes(digits)
+	if y.Cmp(p) >= 0 {
+		return errors.New("the point is not written as it should be")
+	}
+	// The curve is -x² + y² = 1 + dx²y², so x² is (y²-1) / (dy²+1), and a square where the product of the two is one.
+	one := big.NewInt(1)
+	y2 := new(big.Int).Mul(y, y)
+	dy2 := new(big.Int).Mul(d, y2)
+	product := new(big.Int).Mul(new(big.Int).Sub(y2, one), new(big.Int).Add(dy2, one))
+	if big.Jacobi(product.Mod(product, p), p) == -1 {
+		return errors.New("the point is not on the curve")
+	}
+	// Order 1 and 2 have y² = 1, order 4 has y = 0, and what doubles to that, order 8, has dy⁴ + 2y² = 1.
+	eighth := new(big.Int).Mul(dy2, y2)
+	eighth.Add(eighth, y2).Add(eighth, y2).Mod(eighth, p)
+	if y.Sign() == 0 || new(big.Int).Mod(y2, p).Cmp(one) == 0 || eighth.Cmp(one) == 0 {
+		return errors.New("the point is of low order")
+	}
+	return nil
+}
+
+// edwards returns the curve's prime 2^255-19 and its d = -121665/121666.
+func edwards() (p, d *big.Int) {
+	p = new(big.Int).Lsh(big.NewInt(1), 255)
+	p.Sub(p, big.NewInt(19))
+	d = new(big.Int).ModInverse(big.NewInt(121666), p)
+	d.Mul(d, big.NewInt(-121665))
+	return p, d.Mod(d, p)
 }

@@ -4,10 +4,13 @@ package edge
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"runtime"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -17,6 +20,8 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/internal/api"
 	"holon/modules/gateway/internal/auth"
+	"holon/modules/gateway/internal/guard"
+	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
 	"holon/modules/registry"
 	"holon/transport/adapter"
@@ -132,3 +137,59 @@ func New(p Params) (*web.API, *Routes, error) {
 // about opens the OpenAPI document of a program that has no Description.
 const about = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
 	"rate limit, and 500 to a failure of the server."
+
+// For which targets a gateway looks after itself.
+const (
+	ShedServices = "services"
+	ShedNode     = "node"
+	ShedAll      = "all"
+	ShedNone     = "none"
+)
+
+// newGuard also returns the pulse of a node that protects itself, nil for one that does not.
+func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
+	counts, err := guard.NewMetrics(p.Metrics)
+	if err != nil {
+		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
+	}
+	in := guard.Params{Keys: p.MaxClients, Gateways: gateways(p.Cluster), Client: p.Trusted.ClientAddr, Metrics: counts}
+	var beat *runQueueProbe
+	if p.Shed != ShedNone {
+		in.Crowd, in.Modules = crowd(), p.Shed == ShedAll
+	}
+	if p.Shed == ShedNode || p.Shed == ShedAll {
+		in.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { beat.trigger() })
+		beat = newRunQueueProbe(in.Node.NextRound)
+	}
+	g, err := guard.New(in)
+	return g, beat, err
+}
+
+// crowd begins with more than most targets need at once, and learns: a limit that has to grow first would refuse a crowd
+// that can be served.
+func crowd() *limit.Params {
+	p := limit.DefaultParams()
+	p.Start = 256
+	return &p
+}
+
+// Runners start one after the other and stop the other way.
+type Runners []modules.Runner
+
+// Start stops those that it started when one fails.
+func (r Runners) Start(ctx context.Context) error {
+	for i, one := range r {
+		if err := one.Start(ctx); err != nil {
+			r[:i].Stop()
+			return err
+		}
+	}
+	return nil
+}
+
+// Stop waits until all have ended.
+func (r Runners) Stop() {
+	for _, one := range slices.Backward(r) {
+		one.Stop()
+	}
+}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -108,15 +110,6 @@ func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, who
 	return g.count(h, r, placeOf(c, classFor(r, c, who)), who)
 }
 
-// placeOf is what requests of a route are for.
-func placeOf(c *routes.Compiled, class limit.Class) *place {
-	p := &place{service: c.Name, policy: c.RateLimit, class: class}
-	if c.ToHandler {
-		p.module = c.Service
-	}
-	return p
-}
-
 // EnterOut is like AdmitOut.
 func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, who contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.Modules {
@@ -131,22 +124,6 @@ func TargetOf(c *routes.Compiled) string {
 		return "module:" + c.Service
 	}
 	return "service:" + c.Name
-}
-
-// classFor is how important a request to a service outside is.
-func classFor(r *http.Request, c *routes.Compiled, who contract.Principal) limit.Class {
-	switch c.Priority {
-	case routes.PriorityCritical:
-		return limit.Critical
-	case routes.PriorityWrite:
-		return limit.Write
-	case routes.PriorityRead:
-		return limit.Read
-	case routes.PriorityAnonymous:
-		return limit.Anonymous
-	default:
-		return classOf(r, who)
-	}
 }
 
 // count counts a request against its client's limit.
@@ -172,14 +149,6 @@ func (g *Guard) count(h http.Header, r *http.Request, p *place, who contract.Pri
 	}
 	return status.New(status.Exhausted, "rate_limited", "this is over %s%d requests in %s", share, rule.Policy.Requests, rule.Policy.Per).
 		With(status.DetailRetryAfter, limit.RetryAfter(v.RetryAfter))
-}
-
-// name is what metrics call the place.
-func (p *place) name() string {
-	if p.service != "" {
-		return p.service
-	}
-	return p.route
 }
 
 // enter asks whether the target has room.
@@ -229,3 +198,27 @@ var (
 	_ web.Admission   = (*Guard)(nil)
 	_ proxy.Admission = (*Guard)(nil)
 )
+
+// LimitOf names the rate limits that requests of a route come under, by what kind of requests they are.
+func (g *Guard) LimitOf(c *routes.Compiled) (names string) {
+	all := g.rules.Load()
+	var seen []string
+	for _, class := range []limit.Class{limit.Write, limit.Read, limit.Anonymous} {
+		if i := all.of(placeOf(c, class)); i >= 0 && !slices.Contains(seen, all.all[i].Policy.Name) {
+			seen = append(seen, all.all[i].Policy.Name)
+		}
+	}
+	return strings.Join(seen, ", ")
+}
+
+// keyOf is whose requests are counted together.
+func (g *Guard) keyOf(byAddress bool, who contract.Principal, r *http.Request) limit.Key {
+	switch {
+	case byAddress:
+	case who.Key != "":
+		return limit.Named("key", who.Key)
+	case who.Subject != "":
+		return limit.Named("user", who.Subject)
+	}
+	return limit.Network(g.params.Client(r))
+}

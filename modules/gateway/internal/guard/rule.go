@@ -63,18 +63,6 @@ func newRules(all []Rule) *rules {
 	return r
 }
 
-// LimitOf names the rate limits that requests of a route come under, by what kind of requests they are.
-func (g *Guard) LimitOf(c *routes.Compiled) (names string) {
-	all := g.rules.Load()
-	var seen []string
-	for _, class := range []limit.Class{limit.Write, limit.Read, limit.Anonymous} {
-		if i := all.of(placeOf(c, class)); i >= 0 && !slices.Contains(seen, all.all[i].Policy.Name) {
-			seen = append(seen, all.all[i].Policy.Name)
-		}
-	}
-	return strings.Join(seen, ", ")
-}
-
 // of returns the index of the rule for a place, -1 for none.
 func (r *rules) of(p *place) int {
 	for i := range r.all {
@@ -90,18 +78,6 @@ func (r *rules) of(p *place) int {
 		}
 	}
 	return -1
-}
-
-// keyOf is whose requests are counted together.
-func (g *Guard) keyOf(byAddress bool, who contract.Principal, r *http.Request) limit.Key {
-	switch {
-	case byAddress:
-	case who.Key != "":
-		return limit.Named("key", who.Key)
-	case who.Subject != "":
-		return limit.Named("user", who.Subject)
-	}
-	return limit.Network(g.params.Client(r))
 }
 
 // writing are the methods that change something.
@@ -139,4 +115,37 @@ func Means(word string) bool {
 		return slices.Contains([]string{"*", limit.Write.String(), limit.Read.String(), limit.Anonymous.String(), limit.Critical.String()}, word)
 	}
 	return slices.Contains([]string{"module", "route", "service"}, kind) && name != ""
+}
+
+// placeOf is what requests of a route are for.
+func placeOf(c *routes.Compiled, class limit.Class) *place {
+	p := &place{service: c.Name, policy: c.RateLimit, class: class}
+	if c.ToHandler {
+		p.module = c.Service
+	}
+	return p
+}
+
+// name is what metrics call the place.
+func (p *place) name() string {
+	if p.service != "" {
+		return p.service
+	}
+	return p.route
+}
+
+// classFor is how important a request to a service outside is.
+func classFor(r *http.Request, c *routes.Compiled, who contract.Principal) limit.Class {
+	switch c.Priority {
+	case routes.PriorityCritical:
+		return limit.Critical
+	case routes.PriorityWrite:
+		return limit.Write
+	case routes.PriorityRead:
+		return limit.Read
+	case routes.PriorityAnonymous:
+		return limit.Anonymous
+	default:
+		return classOf(r, who)
+	}
 }

@@ -3,6 +3,8 @@ package limit
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 )
@@ -108,4 +110,174 @@ func (c *Concurrency) call(now time.Time) {
 		w.ticket = c.admit(w.class, now)
 		close(w.done)
 	}
+}
+
+// Outcome is what a request tells of its target.
+type Outcome uint8
+
+// The outcomes. What counts is whether the target worked: an answer that says no for a good reason is one it worked for.
+const (
+	// Served is an answer, whatever it says of the request.
+	Served Outcome = iota
+	// Dropped is a sign of overload: the target said so (503), or its answer was not there in time.
+	Dropped
+	// Ignored tells nothing: the caller went away, the request could not be sent.
+	Ignored
+)
+
+// Ticket is a request that may be made. It is a value and not safe for concurrent use. Done on the zero Ticket does
+// nothing, nor does a second one on the same Ticket; of copies only one may be done.
+//
+// It is held for as long as the target works for the request. Whoever passes on a stream is done at its first byte: how
+// long it is told nothing of the target.
+type Ticket struct {
+	of      *Concurrency
+	began   time.Time
+	window  uint64
+	watched bool
+}
+
+// Done ends the request and tells what came of it.
+func (t *Ticket) Done(o Outcome) {
+	c := t.of
+	if c == nil {
+		return
+	}
+	t.of = nil
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch o {
+	case Served:
+		c.totals.Served++
+	case Dropped:
+		c.totals.Dropped++
+	case Ignored:
+		c.totals.Ignored++
+	}
+	changed := c.adaptive.done(t, o, c.inFlight, now)
+	c.inFlight--
+	if changed {
+		c.follow()
+	}
+	c.call(now)
+}
+
+// Refused is the error of a request that the target should not be asked now. Nothing of it has been done: it may be
+// repeated, whatever it is.
+type Refused struct {
+	// Class is the request's, Limit what the limit was.
+	Class Class
+	Limit int
+	// RetryAfter is when to come back. It is a hint: at least a second, later the less important the class, and random, so
+	// that those who were refused together do not come back together.
+	RetryAfter time.Duration
+}
+
+// Error is for logs.
+func (r *Refused) Error() string {
+	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
+}
+
+func refused(class Class, limit int) *Refused {
+	spread := time.Duration(class+1) * time.Second
+	return &Refused{Class: class, Limit: limit, RetryAfter: time.Second + rand.N(spread)}
+}
+
+var _ error = (*Refused)(nil)
+
+// Totals are what there has been since a Concurrency was made.
+type Totals struct {
+	// Admitted and Refused are by class.
+	Admitted, Refused [Classes]uint64
+	// Left are those whose context ended while they waited.
+	Left uint64
+	// Served, Dropped and Ignored are the outcomes of those admitted.
+	Served, Dropped, Ignored uint64
+}
+
+// Shed returns all that were refused.
+func (t Totals) Shed() uint64 {
+	var sum uint64
+	for _, n := range t.Refused {
+		sum += n
+	}
+	return sum
+}
+
+// Snapshot is a Concurrency at one moment, for people and metrics.
+type Snapshot struct {
+	// Limit is how many there may be at once, InFlight how many there are, Queued how many wait.
+	Limit, InFlight, Queued int
+	// Unloaded is how long the target takes when it is not busy, as far as is known, and Latency how long it took of late:
+	// both averages, 0 before there is any.
+	Unloaded, Latency time.Duration
+	Totals
+}
+
+// Snapshot returns what is known at this moment. It changes nothing.
+func (c *Concurrency) Snapshot() Snapshot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Snapshot{
+		Limit:    c.adaptive.whole(),
+		InFlight: c.inFlight,
+		Queued:   len(c.queue),
+		Unloaded: time.Duration(c.adaptive.unloaded),
+		Latency:  time.Duration(c.adaptive.latency),
+		Totals:   c.totals,
+	}
+}
+
+// waiter is a request that waits for its turn. Its fields are guarded by the lock of its Concurrency until done is closed,
+// and never change after that.
+type waiter struct {
+	class  Class
+	done   chan struct{}
+	ticket Ticket // the zero one where it was refused
+}
+
+// queue are the requests that wait, the next one last: by class, and in a class the newest is next. Under a load that
+// does not end the oldest have waited so long that their answer is worth least (adaptive LIFO, Maurer, Fail at Scale,
+// ACM Queue 2015).
+type queue []*waiter
+
+// add puts a request into the queue, and returns whom it takes the place of when there are no more than size: the
+// oldest of the least important, which may be nobody but itself.
+func (q *queue) add(w *waiter, size int) (out *waiter) {
+	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *waiter, class Class) int {
+		if other.class >= class {
+			return -1
+		}
+		return 1
+	})
+	if len(*q) < size {
+		*q = slices.Insert(*q, at, w)
+		return nil
+	}
+	if at == 0 {
+		return w // all are more important, or there is no queue
+	}
+	out = (*q)[0]
+	copy((*q)[:at-1], (*q)[1:at])
+	(*q)[at-1] = w
+	return out
+}
+
+// next returns who is next, nil when nobody waits.
+func (q queue) next() *waiter {
+	if len(q) == 0 {
+		return nil
+	}
+	return q[len(q)-1]
+}
+
+// remove takes a request out, and reports whether it was there.
+func (q *queue) remove(w *waiter) bool {
+	at := slices.Index(*q, w)
+	if at < 0 {
+		return false
+	}
+	*q = slices.Delete(*q, at, at+1)
+	return true
 }

@@ -2,6 +2,8 @@ package limit
 
 import (
 	"hash/maphash"
+	"math/bits"
+	"sync"
 	"time"
 )
 
@@ -89,4 +91,121 @@ func (r *Rates) Counts() Counts {
 		s.mu.Unlock()
 	}
 	return all
+}
+
+const (
+	shards = 64
+	// ways are the places a key has to choose from. Sixteen lie in eight cache lines and overflow seldom: of a table that
+	// is 60 % full about one set in fifty.
+	ways = 16
+)
+
+// shard is a part of the table under a lock of its own: sets of ways places each. A key has one set, and is in any of its
+// places. That is the layout of a processor's cache: all memory is had at once, none is ever moved, no collector
+// looks at it, and whoever is to be evicted is among sixteen neighbours.
+type shard struct {
+	mu     sync.Mutex
+	places []bucket
+	counts Counts
+	_      [64]byte // keeps the lock of the next shard in another cache line
+}
+
+// set returns the places of a hash. The upper six bits have chosen the shard, the others spread evenly over the sets
+// (Lemire, Fast Random Integer Generation in an Interval, 2019).
+func (s *shard) set(hash uint64) []bucket {
+	sets := uint64(len(s.places) / ways)
+	at, _ := bits.Mul64(hash<<6, sets)
+	return s.places[at*ways : at*ways+ways : at*ways+ways]
+}
+
+// find returns the bucket of a hash, a full one where it is new. The caller holds mu.
+//
+// A new key in a set without a free place takes that of the fullest bucket. One that is full again says no more than
+// none would. If there is none, what is forgotten is the least that any of the sixteen keys has used of its burst.
+func (s *shard) find(hash uint64, now int64) *bucket {
+	set := s.set(hash)
+	var free *bucket
+	for i := range set {
+		switch set[i].hash {
+		case hash:
+			return &set[i]
+		case 0:
+			free = &set[i]
+		}
+	}
+	if free == nil {
+		free = s.evict(set, now)
+	} else {
+		s.counts.Keys++
+	}
+	*free = newBucket(hash, now)
+	return free
+}
+
+// evict chooses the place to take. The caller holds mu.
+func (s *shard) evict(set []bucket, now int64) *bucket {
+	victim, least := &set[0], set[0].used(now)
+	for i := range set[1:] {
+		if u := set[1+i].used(now); u < least {
+			victim, least = &set[1+i], u
+		}
+	}
+	if least > 0 {
+		s.counts.Forgotten++
+	}
+	return victim
+}
+
+// bucket is the state of one key under one policy: 32 bytes without a pointer.
+//
+// It is the generic cell rate algorithm (GCRA, ITU-T I.371 annex A, "virtual scheduling"), a token bucket of which only a
+// time is kept, so that nothing ever has to be refilled: here the time at which it was empty, there the theoretical
+// arrival time, which is later by a full bucket. What it holds is what has run in since, and no more than a full one.
+type bucket struct {
+	// hash is the key's, 0 for a place that is free.
+	hash uint64
+	// empty is in nanoseconds of the table's clock; each and burst are the terms under which it was written.
+	empty, each, burst int64
+}
+
+// newBucket is one that is full, whatever the terms.
+func newBucket(hash uint64, now int64) bucket {
+	return bucket{hash: hash, empty: now - int64(MaxRefill), each: 1, burst: 1}
+}
+
+// held is the time that the bucket holds, each of which is a request. Under other terms than its own it holds as many
+// requests as it did, up to a full bucket: a change gives nobody anything but another rate. A clock that went back
+// leaves it empty at worst.
+func (b *bucket) held(now int64, t terms) int64 {
+	h := max(now-b.empty, 0)
+	if b.each != t.each {
+		if h/b.each >= t.burst {
+			return t.room
+		}
+		hi, lo := bits.Mul64(uint64(h), uint64(t.each))
+		q, _ := bits.Div64(hi, lo, uint64(b.each)) // no overflow: it is less than t.room
+		h = int64(q)
+	}
+	return min(h, t.room)
+}
+
+// take counts a request, if there is one left.
+func (b *bucket) take(now int64, t terms) Verdict {
+	h := b.held(now, t)
+	v := Verdict{Allowed: h >= t.each, Limit: int(t.burst)}
+	if v.Allowed {
+		h -= t.each
+	} else {
+		v.RetryAfter = time.Duration(t.each - h)
+	}
+	b.empty, b.each, b.burst = now-h, t.each, t.burst
+	v.Remaining = int(h / t.each)
+	v.Reset, v.Next = time.Duration(t.room-h), time.Duration(min(t.each-h%t.each, t.room-h))
+	return v
+}
+
+// used is the part of a full bucket that is missing, from 0 to 1.
+func (b *bucket) used(now int64) float64 {
+	room := b.each * b.burst
+	return 1 - float64(min(max(now-b.empty, 0), room))/float64(room)
 }

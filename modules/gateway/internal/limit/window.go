@@ -83,3 +83,8 @@ func (w *window) latency(now time.Time) (average, off float64) {
 	variance := w.squares/max(n-float64(w.open), 1) - mean*mean
 	return average, math.Sqrt(max(variance, 0) / n)
 }
+
+// overloaded reports whether the target drops so much that it must have too much.
+func (w *window) overloaded() bool {
+	return w.drops >= fewestDrops && float64(w.drops) >= dropPart*float64(w.drops+w.answers)
+}

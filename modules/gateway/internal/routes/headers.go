@@ -95,11 +95,6 @@ func dash(c rune) rune {
 	return c
 }
 
-// Passes reports whether pass_headers names a header.
-func (r *Route) Passes(name string) bool {
-	return slices.ContainsFunc(r.PassHeaders, func(own string) bool { return strings.EqualFold(own, name) })
-}
-
 // checkPassed refuses a name that pass_headers cannot let through.
 func checkPassed(name string) error {
 	switch canonical := http.CanonicalHeaderKey(name); {

@@ -3,10 +3,8 @@ package routes
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -26,29 +24,6 @@ type Table struct {
 	// hosts has the patterns by host, as routes write it. Those for any host are under "", with the modules' routes among them, so that
 	// the more specific of two wins.
 	hosts map[string]*tree
-}
-
-// Compiled is a route that was checked. Its Index is its place in the table.
-type Compiled struct {
-	Route
-	Index int
-	// ToModule says that the service is a module with routes of its own, Adapted that it is a handler that has become one; what
-	// is neither leases.
-	ToModule, ToHandler bool
-	// Implicit says that the route is that of a handler's prefix, and of no configuration.
-	Implicit bool
-	pattern  pattern
-}
-
-// Leased reports whether instances come from leases.
-func (c *Compiled) Leased() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
-
-// Scope is what an API key needs for it.
-func (c *Compiled) Scope() string {
-	if c.ToHandler {
-		return "module:" + c.Service
-	}
-	return "service:" + c.Name
 }
 
 // ProgramRoutes is what the binary has of itself, beside which routes stand.
@@ -169,21 +144,6 @@ func orAny(list []string) []string {
 	return list
 }
 
-// refused says why a route's pattern cannot be added.
-func (c *Compiled) refused(err error) error {
-	hit, collides := errors.AsType[collision](err)
-	switch {
-	case !collides:
-		return fmt.Errorf("%s cannot be routed: %w", quote(c.Path), err)
-	case hit.with.route == c:
-		return fmt.Errorf("%s cannot be routed: the route names a host or a method twice", quote(c.Path))
-	case hit.with.route != nil:
-		return fmt.Errorf("%s and that of route %q take the same requests, and neither is the more specific", quote(c.Path), hit.with.route.Name)
-	}
-	b := hit.with.builtin
-	return fmt.Errorf("%s takes requests of %s %s of module %s: give it hosts or another path", quote(c.Path), b.Method, b.Path, b.Module)
-}
-
 // Routes are those of the table in the order in which they were given.
 func (t *Table) Routes() []*Compiled { return t.routes }
 
@@ -238,20 +198,12 @@ func hostOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// UpstreamPath is the escaped path that an upstream gets for a request that the route takes.
-func (c *Compiled) UpstreamPath(u *url.URL) string {
-	return c.pattern.changed(RequestPath(u), c.Strip, c.Rewrite)
-}
-
-// Prefixes returns the beginning of a request's path that the route replaces, and what it puts there. Both are "" for a rewrite that
-// does not end with the rest of the path: that cannot be undone for other paths.
-func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
-	last := len(c.pattern.segments) - 1
-	before, same := strings.CutSuffix(c.Rewrite, "/"+c.pattern.segments[last])
-	if !same || !strings.HasSuffix(c.Rewrite, "...}") {
-		return escape(c.Strip, ""), ""
+// GuardedRoutes returns the names of the routes that have a guard.
+func (t *Table) GuardedRoutes() (names []string) {
+	for _, c := range t.Routes() {
+		if c.Guard {
+			names = append(names, c.Name)
+		}
 	}
-	path := RequestPath(u)
-	outer = strings.Join(strings.Split(path, "/")[:last+1], "/")
-	return outer, strings.TrimSuffix(c.pattern.changed(path, "", before+"/"), "/")
+	return names
 }
