@@ -60,7 +60,7 @@ var rules = []rule{
 		why: "rules are read and tested without a transport or a database"},
 	{of: "holon/modules/gateway/internal/auth", never: []string{"net/http"},
 		neverDeep: []string{"go.uber.org/fx", "github.com/go-kit/...", "github.com/ThreeDotsLabs/...",
-			"github.com/hashicorp/memberlist", "database/sql", "modernc.org/...", "github.com/jackc/..."},
+			"github.com/hashicorp/...", "database/sql", "modernc.org/...", "github.com/jackc/..."},
 		why: "authentication is read and tested without a transport or a database"},
 	{of: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
 	{of: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},

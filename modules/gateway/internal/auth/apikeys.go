@@ -1,18 +1,20 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // How long what was said of an API key is believed, from when it was asked: a revocation holds everywhere by then.
@@ -47,22 +49,24 @@ type ProgramsParams struct {
 //
 // Its goroutines ask, between Start and Stop; whoever needs an answer waits for it as long as the own request lasts.
 type Programs struct {
-	users     KeyChecker
-	questions int
-	log       *slog.Logger
-	now       func() time.Time
+	users KeyChecker
+	log   *slog.Logger
+	now   func() time.Time
 
 	good    *cache[*program]
 	refused *cache[refused]
 
-	// known and strange are the lines of questions, of keys that have been good before and of others.
-	known, strange chan *question
-	// mu guards pending, in which there is no more than one question for a key. Nothing is locked or waited for under it.
-	mu      sync.Mutex
-	pending map[digest]*question
+	// checks merges concurrent checks of one key, by its digest.
+	checks singleflight.Group
+	// A check holds a token from one of these channels while it calls the user module. Only keys that were valid before may
+	// take a token from reservedSlots, so a flood of invented keys cannot delay them. Start fills both channels.
+	reservedSlots, sharedSlots chan struct{}
+	// running counts the checks that wait for a slot or hold one.
+	running wake.InFlight
 
+	// ctx lasts from Start to Stop. The calls use it instead of a request's context, because many requests may share one call.
+	ctx    context.Context
 	cancel context.CancelFunc
-	done   chan struct{}
 }
 
 // program is a key that was good when it was asked for.
@@ -82,12 +86,31 @@ type refused struct {
 
 // NewPrograms returns programs that nobody asks for until Start.
 func NewPrograms(p ProgramsParams) *Programs {
+	slots := max(p.Questions, 2)
+	reserved := max(slots/4, 1)
 	return &Programs{
-		users: p.Users, questions: max(p.Questions, 2), log: p.Log, now: p.Now,
+		users: p.Users, log: p.Log, now: p.Now,
 		good: newCache[*program](p.Remembered), refused: newCache[refused](refusedKeys),
-		known: make(chan *question), strange: make(chan *question), pending: make(map[digest]*question),
-		done: make(chan struct{}),
+		reservedSlots: make(chan struct{}, reserved), sharedSlots: make(chan struct{}, slots-reserved),
 	}
+}
+
+// Start allows calls to the user module. Until then, checks wait.
+func (p *Programs) Start(ctx context.Context) error {
+	p.ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	for _, slots := range []chan struct{}{p.reservedSlots, p.sharedSlots} {
+		for range cap(slots) {
+			slots <- struct{}{}
+		}
+	}
+	return nil
+}
+
+// Stop cancels the running checks and waits until they have ended.
+func (p *Programs) Stop() {
+	p.running.Close()
+	p.cancel()
+	<-p.running.Idle()
 }
 
 // Authenticate answers Unauthenticated "invalid_api_key" or "api_key_expired" for a key that is not good, and
@@ -97,8 +120,9 @@ func (p *Programs) Authenticate(ctx context.Context, text string) (contract.Prin
 	now := p.now()
 	k, known := p.good.get(d)
 	if known && now.Sub(k.asked) < answerLife {
-		if now.Sub(k.asked) >= time.Duration(k.renewAt.Load()) {
-			p.renew(k.principal.Key, d)
+		// The swap lets only one request per renewAgain start a renewal.
+		if age, due := now.Sub(k.asked), k.renewAt.Load(); int64(age) >= due && k.renewAt.CompareAndSwap(due, int64(age+renewAgain)) {
+			go p.renew(k.principal.Key, d)
 		}
 		return k.at(now)
 	}
@@ -139,191 +163,106 @@ func unchecked(why error) error {
 		With(status.DetailRetryAfter, "1").WithCause(why)
 }
 
-// question is one about an API key, for all who wait for its answer.
-type question struct {
-	id     string
-	digest digest
-	came   chan struct{} // closed when what follows is settled
-	key    *program
-	err    error
-	// calls has the call of the user module.
+// checkResult is the outcome of one call to the user module. All requests that waited for the call share it.
+type checkResult struct {
+	key *program
+	err error
+	// calls is the call's entry for the journals of those requests.
 	calls contract.Tree
-	// dropped says that nobody was asked, because who stood in line with it has gone.
-	dropped bool
 }
 
-// ask waits for the answer to the question that is pending for a key, or else stands in line with a new one.
-func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*program, error) {
-	began, line := time.Now(), p.strange
-	if known {
-		line = p.known
-	}
-	for {
-		q, own := p.join(id, d)
-		if own {
-			if err := p.queue(ctx, line, q); err != nil {
-				p.drop(q)
-				return nil, unchecked(err)
-			}
-		}
-		select {
-		case <-p.done:
-			return nil, unchecked(errStopped)
-		case <-ctx.Done():
-			return nil, unchecked(ctx.Err())
-		case <-q.came:
-			if !q.dropped {
-				q.note(ctx, began)
-				return q.key, q.err
-			}
-		}
-	}
-}
-
-// note adds the call of the user module to the journal of a request that has waited for it since began. So the meter shows that the request
-// needed that module.
-func (q *question) note(ctx context.Context, began time.Time) {
-	now := time.Now()
-	for _, b := range q.calls.Calls {
-		b.Took = min(b.Took, now.Sub(began)) // the request may have joined a call that was under way
-		b.Served, b.Goroutine = min(b.Served, b.Took), 0
-		contract.JournalOf(ctx).Add(now.Add(-b.Took), b)
-	}
-}
-
-// queue waits until somebody takes the question.
-func (p *Programs) queue(ctx context.Context, line chan<- *question, q *question) error {
-	select {
-	case line <- q:
-		return nil
-	case <-p.done:
-		return errStopped
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// renew asks for a key in the background, if anybody is free to.
+// renew checks a cached key again before its entry expires, so that no request has to wait. If no slot becomes free in time, a
+// later request tries again.
 func (p *Programs) renew(id string, d digest) {
-	q, own := p.join(id, d)
-	if !own {
-		return
-	}
-	select {
-	case p.known <- q:
-	default:
-		p.drop(q) // the next use tries again
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), renewAgain)
+	defer cancel()
+	_, _ = p.ask(ctx, id, d, true) // the result goes into the cache
 }
 
-// join returns the question that is pending for a key, or a new one that is the caller's own to put or to drop.
-func (p *Programs) join(id string, d digest) (q *question, own bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if q, ok := p.pending[d]; ok {
-		return q, false
-	}
-	q = &question{id: id, digest: d, came: make(chan struct{})}
-	p.pending[d] = q
-	return q, true
-}
-
-func (p *Programs) drop(q *question) {
-	q.dropped = true
-	p.finish(q)
-}
-
-// finish hands the answer to those who wait and makes room for the next question.
-func (p *Programs) finish(q *question) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.pending, q.digest)
-	close(q.came)
-}
-
-// Start begins to ask.
-func (p *Programs) Start(ctx context.Context) error {
-	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	var all sync.WaitGroup
-	reserved := max(p.questions/4, 1)
-	for i := range p.questions {
-		strange := p.strange
-		if i < reserved {
-			strange = nil // who floods us with made-up keys does not keep good ones waiting
-		}
-		all.Go(func() { p.work(ctx, strange) })
-	}
-	go func() {
-		all.Wait()
-		close(p.done)
-	}()
-	return nil
-}
-
-// Stop ends the asking, in the middle of questions too.
-func (p *Programs) Stop() {
-	p.cancel()
-	<-p.done
-}
-
-// work puts one question after the other.
-func (p *Programs) work(ctx context.Context, strange chan *question) {
-	for {
-		var q *question
+// ask joins the running check of a key, or starts one, and waits for the result until ctx ends.
+func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*program, error) {
+	for began := time.Now(); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
-			return
-		case q = <-p.known:
-		case q = <-strange:
+		case shared := <-p.checks.DoChan(string(d[:]), func() (any, error) { return p.check(ctx, id, d, known) }):
+			// An error means that the request which started the check ended before it got a slot. The loop then starts a new check.
+			if shared.Err == nil {
+				result := shared.Val.(checkResult)
+				result.addToJournal(ctx, began)
+				return result.key, result.err
+			}
 		}
-		asked := p.now()
-		measured, journal := contract.WithJournal(ctx, time.Now())
-		journal.Measure()
-		reply, err := p.put(measured, q)
-		q.calls = journal.End()
-		p.settle(q, asked, reply, err)
 	}
+	return nil, unchecked(ctx.Err())
 }
 
-// put asks the user module. What is called is foreign to this package, and a panic there must not end the process.
-func (p *Programs) put(ctx context.Context, q *question) (reply user.CheckAPIKeyReply, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("panic: %v", v)
-		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	return p.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: q.id, Digest: q.digest[:]})
+// check waits for a slot and calls the user module. ctx limits only the wait, and the only error is that of ctx.
+func (p *Programs) check(ctx context.Context, id string, d digest, known bool) (checkResult, error) {
+	if !p.running.Begin() {
+		return checkResult{err: unchecked(errStopped)}, nil
+	}
+	defer p.running.End()
+	var reserved chan struct{}
+	if known {
+		reserved = p.reservedSlots
+	}
+	select {
+	case slot := <-reserved:
+		defer func() { reserved <- slot }()
+	case slot := <-p.sharedSlots:
+		defer func() { p.sharedSlots <- slot }()
+	case <-ctx.Done():
+		return checkResult{}, ctx.Err()
+	}
+	if p.running.Closed() {
+		return checkResult{err: unchecked(errStopped)}, nil
+	}
+	asked := p.now()
+	measured, journal := contract.WithJournal(p.ctx, time.Now())
+	journal.Measure()
+	reply, err := callSafely(measured, askTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
+		return p.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: d[:]})
+	})
+	result := checkResult{calls: journal.End()}
+	result.key, result.err = p.settle(id, d, asked, reply, err)
+	return result, nil
+}
+
+// addToJournal adds the call to the journal of a request that has waited for it since began. The meter then shows that the request
+// needed the user module.
+func (r checkResult) addToJournal(ctx context.Context, began time.Time) {
+	now := time.Now()
+	for _, call := range r.calls.Calls {
+		call.Took = min(call.Took, now.Sub(began)) // the request may have joined a call that was already running
+		call.Served, call.Goroutine = min(call.Served, call.Took), 0
+		contract.JournalOf(ctx).Add(now.Add(-call.Took), call)
+	}
 }
 
 // settle remembers an answer and hands it to those who wait. An answer that comes too late to be believed is none.
-func (p *Programs) settle(q *question, asked time.Time, reply user.CheckAPIKeyReply, err error) {
+func (p *Programs) settle(id string, d digest, asked time.Time, reply user.CheckAPIKeyReply, err error) (*program, error) {
 	late := p.now().Sub(asked) >= answerLife
 	switch {
-	case err == nil && !late && reply.Subject != "" && reply.Key == q.id:
-		q.key = &program{
-			principal: contract.Principal{Subject: reply.Subject, Scopes: slices.Clone(reply.Scopes), Key: reply.Key},
-			expires:   reply.ExpiresAt, asked: asked,
-		}
-		q.key.renewAt.Store(int64(renewAfter))
-		if _, before := p.good.get(q.digest); !before {
-			p.log.Info("API key in use", "audit", "api_key", "key", reply.Key, "owner", reply.Subject, "scopes", reply.Scopes)
-		}
-		p.good.put(q.digest, q.key)
 	case status.CodeOf(err) == status.Unauthenticated:
-		q.err = err
-		p.good.drop(q.digest)
-		p.refused.put(q.digest, refused{err, asked})
-	default:
-		if err == nil {
-			err = errors.New("the answer came too late, or is about another key")
-		}
-		q.err = unchecked(err)
-		p.log.Debug("API key not checked", "key", q.id, "err", err)
-		if k, ok := p.good.get(q.digest); ok {
+		p.good.drop(d)
+		p.refused.put(d, refused{err, asked})
+		return nil, err
+	case err != nil || late || reply.Subject == "" || reply.Key != id:
+		err = cmp.Or(err, errors.New("the answer came too late, or is about another key"))
+		p.log.Debug("API key not checked", "key", id, "err", err)
+		if k, ok := p.good.get(d); ok {
 			k.renewAt.Store(int64(p.now().Sub(k.asked) + renewAgain))
 		}
+		return nil, unchecked(err)
 	}
-	p.finish(q)
+	k := &program{
+		principal: contract.Principal{Subject: reply.Subject, Scopes: slices.Clone(reply.Scopes), Key: reply.Key},
+		expires:   reply.ExpiresAt, asked: asked,
+	}
+	k.renewAt.Store(int64(renewAfter))
+	if _, before := p.good.get(d); !before {
+		p.log.Info("API key in use", "audit", "api_key", "key", reply.Key, "owner", reply.Subject, "scopes", reply.Scopes)
+	}
+	p.good.put(d, k)
+	return k, nil
 }

@@ -97,3 +97,16 @@ func (g *Gatekeeper) check(ctx context.Context, token string) (entry, error) {
 	}
 	return a.check(ctx, token)
 }
+
+// callSafely calls another module or an issuer with a timeout. It turns a panic into an error, because the callers are background
+// goroutines, where a panic would end the process.
+func callSafely[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (_ T, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v", v)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return call(ctx)
+}

@@ -74,44 +74,40 @@ func within(in map[string]json.RawMessage, path string, deep int) json.RawMessag
 
 // list returns the texts of a claim that is a list or one text, none for a claim that is not there.
 func (c *claims) list(name string) ([]string, error) {
-	var value any
-	if raw := c.named(name); raw != nil {
-		if err := json.Unmarshal(raw, &value); err != nil {
-			return nil, err
-		}
+	items, err := c.items(name)
+	if items == nil {
+		return nil, err
 	}
-	switch v := value.(type) {
-	case nil:
+	texts := make([]string, 0, len(items))
+	for _, item := range items {
+		text, ok := item.(string)
+		if !ok {
+			return nil, errors.New("the claim is not a string or a list of strings")
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+// items decodes a claim as a list. A single value becomes a list of one, and a missing or null claim an empty list.
+func (c *claims) items(name string) ([]any, error) {
+	raw := c.named(name)
+	if raw == nil {
 		return nil, nil
-	case string:
-		return []string{v}, nil
-	case []any:
-		texts := make([]string, 0, len(v))
-		for _, one := range v {
-			text, ok := one.(string)
-			if !ok {
-				return nil, errors.New("it has something else than texts")
-			}
-			texts = append(texts, text)
-		}
-		return texts, nil
 	}
-	return nil, errors.New("it is neither a text nor a list")
+	var value any
+	if err := json.Unmarshal(raw, &value); err != nil || value == nil {
+		return nil, err
+	}
+	if items, ok := value.([]any); ok {
+		return items, nil
+	}
+	return []any{value}, nil
 }
 
 // roles returns the roles of a claim: a text, an object with roles as its keys, or a list of either.
 func (c *claims) roles(name string) (roles []string, err error) {
-	var value any
-	if raw := c.named(name); raw != nil {
-		err = json.Unmarshal(raw, &value)
-	}
-	if value == nil {
-		return nil, err
-	}
-	items, ok := value.([]any)
-	if !ok {
-		items = []any{value}
-	}
+	items, err := c.items(name)
 	for _, item := range items {
 		switch item := item.(type) {
 		case string:
@@ -126,7 +122,7 @@ func (c *claims) roles(name string) (roles []string, err error) {
 			return nil, errors.New("a role is neither a text nor the key of an object")
 		}
 	}
-	return roles, nil
+	return roles, err
 }
 
 // grants reports whether the value under a role's name gives the role: true, or the organisations that have granted it.

@@ -1,7 +1,9 @@
 package auth
 
 import (
+	"context"
 	"crypto"
+	"crypto/ed25519"
 	"time"
 )
 
@@ -37,9 +39,7 @@ func (c *cache[V]) len() int {
 
 // Remembered is how many good and refused keys are remembered, and how many questions are pending.
 func (p *Programs) Remembered() (good, refused, pending int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.good.len(), p.refused.len(), len(p.pending)
+	return p.good.len(), p.refused.len(), p.running.Count()
 }
 
 // ParseJWKS is parseJWKS with what matters of its answer.
@@ -54,3 +54,19 @@ func ParseJWKS(raw []byte, algorithms []string) (keys map[string]crypto.PublicKe
 
 // Forget empties the gatekeeper's cache.
 func (g *Gatekeeper) Forget() { g.cache = newCache[entry](g.cache.size) }
+
+// Key returns the public key of an id. Without any keys it asks, and answers Unavailable when nobody can tell;
+// an id that is unknown even after asking is Unauthenticated.
+func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error) {
+	found, err := k.ring.key(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return found.public.(ed25519.PublicKey), nil
+}
+
+// Holds reports whether the key is good now, without asking.
+func (k *Keyring) Holds(id string) bool {
+	_, ok := k.ring.held()[id]
+	return ok
+}

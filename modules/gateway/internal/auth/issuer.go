@@ -68,7 +68,7 @@ func (i *Issuer) Validate() error {
 		bad("algorithms must name at least one of %s", strings.Join(Algorithms(), ", "))
 	}
 	for _, alg := range i.Algorithms {
-		if kindFor(alg) == "" {
+		if keyKinds[alg] == "" {
 			bad("algorithms must be of %s, not %q", strings.Join(Algorithms(), ", "), alg)
 		}
 	}

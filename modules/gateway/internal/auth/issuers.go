@@ -14,6 +14,7 @@ import (
 	"holon/modules/gateway"
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // How outside issuers are asked.
@@ -83,7 +84,7 @@ func newOutside(i Issuer, p IssuersParams) *outside {
 			return parseJWKS(raw, i.Algorithms)
 		},
 		every: p.Every, jitter: true, timeout: fetchTimeout, keep: keepKeys, loud: true,
-		again: func(failures int) time.Duration { return min(fetchSoonest<<min(failures-1, 10), fetchLatest) },
+		again: wake.Backoff{Min: fetchSoonest, Max: fetchLatest},
 		empty: status.New(status.Unavailable, "no_keys", "tokens of issuer %s cannot be checked: this gateway could not get its keys", i.Name).
 			With(status.DetailRetryAfter, "5"),
 	}
@@ -227,5 +228,3 @@ func (f issuerFile) read() (keyset, error) {
 func (f issuerFile) write(s keyset) error {
 	return save(f.path, keptKeys{f.issuer.Issuer, f.issuer.JWKS, s.asked.UTC(), s.raw})
 }
-
-var _ shelf = issuerFile{}

@@ -24,20 +24,8 @@ const (
 	kindRSA     kind = "RSA"
 )
 
-// kindFor returns the one kind of key an algorithm is for, "" for an algorithm that is none of ours.
-func kindFor(alg string) kind {
-	switch alg {
-	case algEdDSA:
-		return kindEd25519
-	case algES256:
-		return kindP256
-	case algES384:
-		return kindP384
-	case algRS256, algPS256:
-		return kindRSA
-	}
-	return ""
-}
+// keyKinds has the only kind of key that each algorithm may be used with.
+var keyKinds = map[string]kind{algEdDSA: kindEd25519, algES256: kindP256, algES384: kindP384, algRS256: kindRSA, algPS256: kindRSA}
 
 // key is a public key. It is never changed, and a ring gives out the same one for as long as its issuer publishes it.
 type key struct {
@@ -50,7 +38,7 @@ type key struct {
 // fits reports whether a token of this algorithm may be checked by the key. The algorithm is the token's own word, so
 // nothing but this may choose how a key is used (RFC 8725, 3.1).
 func (k *key) fits(alg string) bool {
-	return kindFor(alg) == k.kind && (k.alg == "" || k.alg == alg)
+	return keyKinds[alg] == k.kind && (k.alg == "" || k.alg == alg)
 }
 
 // equal reports whether both are the same key for the same use.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // unknownEvery is how often, at the most, an unknown key id makes a ring ask again: such ids are free to invent.
@@ -28,7 +29,7 @@ type habits struct {
 	jitter  bool          // nodes that started together are not to ask together
 	timeout time.Duration // of a question
 	// again is when a question that failed is asked again.
-	again func(failures int) time.Duration
+	again wake.Backoff
 	// eager lets whoever brings a token to an empty ring make it ask, however often.
 	eager bool
 	// keep is how long an answer is good while no other comes, 0 for ever.
@@ -52,17 +53,19 @@ type ring struct {
 	set atomic.Pointer[keyset]
 	// answered is closed when the issuer has sent keys for the first time since the start.
 	answered chan struct{}
-	// wake tells the goroutine that somebody waits.
-	wake chan struct{}
+	// fetchNow tells the goroutine that somebody waits.
+	fetchNow chan struct{}
 	// kept says that the shelf has the keys, and keptAt as of when; they belong to the goroutine.
 	kept   bool
 	keptAt time.Time
 
 	// mu guards what follows up to the next comment.
 	mu sync.Mutex
-	// next is the answer that will come next, and asked whether its question was put already.
-	next        *answer
-	asked       bool
+	// asked is true from the request for a fetch until the end of that fetch.
+	asked bool
+	// fetched wakes the waiting requests when a fetch has ended, and lastErr is that fetch's error.
+	fetched     wake.Signal
+	lastErr     error
 	lastUnknown time.Time
 
 	cancel context.CancelFunc
@@ -73,7 +76,7 @@ type ring struct {
 func newRing(h habits, s shelf, log *slog.Logger, now func() time.Time) *ring {
 	return &ring{
 		habits: h, shelf: s, log: log, now: now,
-		answered: make(chan struct{}), wake: make(chan struct{}, 1), next: newAnswer(), done: make(chan struct{}),
+		answered: make(chan struct{}), fetchNow: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 }
 
@@ -102,7 +105,7 @@ func (r *ring) key(ctx context.Context, id string) (*key, error) {
 	if k, ok := r.held()[id]; ok {
 		return k, nil
 	}
-	err := r.askForMore(ctx)
+	_, err := r.askForMore(ctx)
 	held := r.held()
 	if k, ok := held[id]; ok {
 		return k, nil
@@ -117,20 +120,12 @@ func (r *ring) key(ctx context.Context, id string) (*key, error) {
 		WithCause(fmt.Errorf("its kid is %.40q, and there are %.200q", id, slices.Sorted(maps.Keys(held))))
 }
 
-// askForMore waits for an answer, where one may ask for a key that is not here.
-func (r *ring) askForMore(ctx context.Context) error {
-	if len(r.held()) == 0 && r.eager || r.mayAskForUnknown() {
-		return r.await(ctx)
-	}
-	return nil
-}
-
 // only returns the id of the one key that fits an algorithm, for tokens that name none.
 func (r *ring) only(ctx context.Context, alg string) (string, error) {
 	var err error
 	fitting := r.fitting(alg)
 	if len(fitting) == 0 {
-		err = r.askForMore(ctx)
+		_, err = r.askForMore(ctx)
 		fitting = r.fitting(alg)
 	}
 	switch {
@@ -154,7 +149,8 @@ func (r *ring) fitting(alg string) (ids []string) {
 
 // renewed reports whether an issuer that does not name its keys has another one by now in the place of this.
 func (r *ring) renewed(ctx context.Context, id string, k *key) bool {
-	return r.mayAskForUnknown() && r.await(ctx) == nil && !r.holds(id, k, r.now())
+	fetched, _ := r.askForMore(ctx)
+	return fetched && !r.holds(id, k, r.now())
 }
 
 // holds reports whether this very key is good now under the id, without asking.
@@ -178,7 +174,7 @@ func (r *ring) tooOld(s *keyset, now time.Time) bool { return r.keep > 0 && now.
 func (r *ring) pause(failures int) time.Duration {
 	d := r.every
 	if failures > 0 {
-		d = min(d, r.again(failures))
+		d = min(d, r.again.Delay(failures-1))
 	}
 	if r.jitter {
 		d -= rand.N(d/10 + 1)
@@ -188,14 +184,6 @@ func (r *ring) pause(failures int) time.Duration {
 
 // stampEvery is how far the time on a shelf may lag behind that of the last answer, where an answer's age matters.
 const stampEvery = time.Minute
-
-// answer is what came of a question, for all who wait for it.
-type answer struct {
-	came chan struct{} // closed when err is settled
-	err  error
-}
-
-func newAnswer() *answer { return &answer{came: make(chan struct{})} }
 
 // run is the ring's goroutine.
 func (r *ring) run(ctx context.Context) {
@@ -208,7 +196,7 @@ func (r *ring) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.wake:
+		case <-r.fetchNow:
 		case <-time.After(r.pause(failures)):
 		}
 	}
@@ -231,45 +219,35 @@ func (r *ring) report(ctx context.Context, err error, failures int) int {
 	return 0
 }
 
-// await waits for the answer to the question that is under way, or else to a new one: many at once ask once.
-func (r *ring) await(ctx context.Context) error {
+// askForMore waits for the running fetch, or starts one, because a token needs a key that is not cached. It reports whether a fetch
+// has succeeded. Anybody can invent key IDs, so it starts at most one fetch per unknownEvery, and otherwise returns at once.
+func (r *ring) askForMore(ctx context.Context) (fetched bool, err error) {
+	unlimited := r.eager && len(r.held()) == 0
 	r.mu.Lock()
-	next := r.next
-	r.putQuestion()
-	r.mu.Unlock()
-	select {
-	case <-next.came:
-		return next.err
-	case <-r.done:
-		return errStopped
-	case <-ctx.Done():
-		return ctx.Err()
+	if !r.asked && !unlimited {
+		now := r.now()
+		if now.Sub(r.lastUnknown) < unknownEvery {
+			r.mu.Unlock()
+			return false, nil
+		}
+		r.lastUnknown = now
 	}
-}
-
-// putQuestion has the next answer asked for. The caller holds mu.
-func (r *ring) putQuestion() {
 	if !r.asked {
 		r.asked = true
-		r.wake <- struct{}{} // has room: it is emptied before asked is taken back
+		wake.Notify(r.fetchNow)
 	}
-}
-
-// mayAskForUnknown lets one caller in a while ask. A question that is under way anyway may be waited for by all: it
-// may well bring the key.
-func (r *ring) mayAskForUnknown() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.asked {
-		return true
+	ended := r.fetched.Next()
+	r.mu.Unlock()
+	select {
+	case <-ended:
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.lastErr == nil, r.lastErr
+	case <-r.done:
+		return false, errStopped
+	case <-ctx.Done():
+		return false, ctx.Err()
 	}
-	now := r.now()
-	if now.Sub(r.lastUnknown) < unknownEvery {
-		return false
-	}
-	r.lastUnknown = now
-	r.putQuestion() // at once, or the next caller would find neither a question nor the right to one
-	return true
 }
 
 // begin makes the question that follows the one that everybody waits for.
@@ -278,7 +256,7 @@ func (r *ring) begin() {
 	defer r.mu.Unlock()
 	r.asked = true
 	select {
-	case <-r.wake:
+	case <-r.fetchNow:
 	default:
 	}
 }
@@ -287,22 +265,14 @@ func (r *ring) begin() {
 func (r *ring) settle(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.next.err = err
-	close(r.next.came)
-	r.next, r.asked = newAnswer(), false
+	r.asked, r.lastErr = false, err
+	r.fetched.Send()
 }
 
 // refresh asks for the keys. Who is asked is foreign to this package, and a panic there must not end the process.
-func (r *ring) refresh(ctx context.Context) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
+func (r *ring) refresh(ctx context.Context) error {
 	asked := r.now()
-	s, err := r.ask(ctx)
+	s, err := callSafely(ctx, r.timeout, r.ask)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"holon/modules/user"
 	"holon/transport/formats"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // askAgain is when the user module is asked again after a failure: at a node's start it is mostly late by milliseconds,
@@ -36,7 +37,7 @@ func NewKeyring(s Source, path string, every time.Duration, log *slog.Logger, no
 	return &Keyring{newRing(habits{
 		ask:   func(ctx context.Context) (keyset, error) { return ownKeys(ctx, s) },
 		every: every, timeout: askTimeout, eager: true,
-		again: func(int) time.Duration { return askAgain },
+		again: wake.Backoff{Min: askAgain, Max: askAgain},
 		empty: status.New(status.Unavailable, "no_keys", "tokens cannot be checked: this gateway has no keys yet").
 			With(status.DetailRetryAfter, "1").
 			With(status.DetailHint, "the keys come from module user, and are saved under the node's name (--name): start this node once while user runs"),
@@ -73,24 +74,8 @@ func (k *Keyring) Start(ctx context.Context) error {
 // Stop ends the asking, in the middle of a question too.
 func (k *Keyring) Stop() { k.ring.stop() }
 
-// Key returns the public key of an id. Without any keys it asks, and answers Unavailable when nobody can tell;
-// an id that is unknown even after asking is Unauthenticated.
-func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error) {
-	found, err := k.ring.key(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return found.public.(ed25519.PublicKey), nil
-}
-
 // Filled reports whether the ring has any keys, without asking.
 func (k *Keyring) Filled() bool { return len(k.ring.held()) > 0 }
-
-// Holds reports whether the key is good now, without asking.
-func (k *Keyring) Holds(id string) bool {
-	_, ok := k.ring.held()[id]
-	return ok
-}
 
 // keyFile is where holon's own public keys are kept between starts: a JSON object of key id to base64.
 type keyFile string
@@ -142,5 +127,3 @@ func save(path string, v any) error {
 	}
 	return formats.Replace(path, raw)
 }
-
-var _ shelf = keyFile("")

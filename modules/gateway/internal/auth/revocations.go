@@ -3,7 +3,6 @@ package auth
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 const (
@@ -166,10 +166,8 @@ func (r *Revocations) run(ctx context.Context) {
 			r.params.Log.Debug("revocations not refreshed", "err", err)
 		}
 		failed = err != nil
-		select {
-		case <-ctx.Done():
+		if wake.Sleep(ctx, pollEvery) != nil {
 			return
-		case <-time.After(pollEvery):
 		}
 	}
 }
@@ -178,7 +176,9 @@ func (r *Revocations) run(ctx context.Context) {
 func (r *Revocations) poll(ctx context.Context) error {
 	var fresh *revoked
 	for more := r.params.List != nil; more; {
-		page, err := r.ask(ctx, cmp.Or(fresh, r.known).last)
+		page, err := callSafely(ctx, pollTimeout, func(ctx context.Context) (user.RevocationPage, error) {
+			return r.params.List(ctx, user.ListRevocationsRequest{After: cmp.Or(fresh, r.known).last})
+		})
 		if err != nil {
 			return err
 		}
@@ -203,18 +203,6 @@ func (r *Revocations) poll(ctx context.Context) error {
 		r.compact(fresh)
 	}
 	return nil
-}
-
-// ask calls the user module. What is called is foreign to this package, and a panic there must not end the process.
-func (r *Revocations) ask(ctx context.Context, after int64) (page user.RevocationPage, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("panic: %v", v)
-		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
-	defer cancel()
-	return r.params.List(ctx, user.ListRevocationsRequest{After: after})
 }
 
 // add puts revocations into effect, and then into the file.
