@@ -53,7 +53,7 @@ func With(o Options) modules.Module {
 			modules.Methods(func(c *acme.Keeper) []rpc.Handler {
 				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.Tell)}
 			}),
-			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newPrograms, newGatekeeper, newCertificateFile, newKeeper, newCertificates),
+			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newPrograms, newGatekeeper, newKeeper),
 			o.authentication(),
 			fx.Provide(o.style, fx.Private),
 			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Keeper).Config),
@@ -87,7 +87,7 @@ func newRevocations(s edge.Accounts, k *auth.Keyring, link rpc.Link, n modules.N
 
 func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*auth.Issuers, error) {
 	return auth.NewIssuers(auth.IssuersParams{
-		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots).Fetch, Dir: n.Dir, Every: settings.IssuerRefresh, Log: log, Now: time.Now,
+		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots), Dir: n.Dir, Every: settings.IssuerRefresh, Log: log, Now: time.Now,
 	})
 }
 
@@ -104,40 +104,34 @@ func newGatekeeper(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *aut
 	})
 }
 
-// newCertificateFile returns nil where the settings name none.
-func newCertificateFile(settings *Settings, log *slog.Logger) (*web.Certificate, error) {
-	if settings.TLS.CertFile == "" {
-		return nil, nil
-	}
-	return web.LoadCertificate(settings.TLS.CertFile, settings.TLS.KeyFile, log)
-}
-
 type keeperParams struct {
 	fx.In
 	Settings *Settings
-	File     *web.Certificate
 	Node     modules.Node
 	Link     rpc.Link
 	Log      *slog.Logger
 	Cluster  *cluster.Cluster `optional:"true"`
 }
 
-func newKeeper(p keeperParams) (*acme.Keeper, error) {
+func newKeeper(p keeperParams) (_ *acme.Keeper, err error) {
+	var file *web.Certificate
+	if p.Settings.TLS.CertFile != "" {
+		if file, err = web.LoadCertificate(p.Settings.TLS.CertFile, p.Settings.TLS.KeyFile, p.Log); err != nil {
+			return nil, err
+		}
+	}
 	s := p.Settings.ACME
 	binding, err := s.binding()
 	if err != nil {
 		return nil, err
 	}
 	return acme.New(acme.Params{
-		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewDirectory(s.Directory, s.Email, binding, p.Node.Roots), File: p.File, DataDir: p.Node.DataDir,
+		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewDirectory(s.Directory, s.Email, binding, p.Node.Roots),
+		File: file, FilePath: p.Settings.TLS.CertFile, DataDir: p.Node.DataDir,
 		Wait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake has no longer
 		Self: p.Node.Name, Others: edge.Others(p.Cluster), Ask: rpc.BindAt(p.Link, gateway.Certificates),
 		Port: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
 	}), nil
-}
-
-func newCertificates(settings *Settings, file *web.Certificate, issued *acme.Keeper) *edge.Certificates {
-	return edge.NewCertificates(settings.TLS.CertFile, file, issued)
 }
 
 func newRecorder(settings *Settings) *web.Recorder { return web.NewRecorder(settings.SlowRequest) }
@@ -149,7 +143,7 @@ type edgeParams struct {
 	Style        edge.Style
 	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
-	Certificates *edge.Certificates
+	Certificates *acme.Keeper
 	Limits       web.Limits
 	Recorder     *web.Recorder
 	Node         modules.Node

@@ -2,6 +2,7 @@ package gatewayfx
 
 import (
 	"holon/modules/gateway"
+	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/edge"
 )
@@ -10,7 +11,7 @@ import (
 type Routes struct {
 	*edge.Routes
 	keys         *auth.Keyring
-	certificates *edge.Certificates
+	certificates *acme.Keeper
 }
 
 // HasKeys reports whether the gateway can check the user module's tokens without asking that module first.
@@ -27,7 +28,7 @@ func (r *Routes) Reload(s *Settings) (Diff, error) {
 }
 
 // HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a port.
-func (r *Routes) HasCertificate(host string) bool { return r.certificates.Cover(host) }
+func (r *Routes) HasCertificate(host string) bool { return r.certificates.Serves(host) }
 
 // What a gateway tells those who operate it.
 type (

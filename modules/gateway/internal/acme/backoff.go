@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"holon/transport/formats"
+	"holon/transport/wake"
 )
 
 const (
@@ -34,7 +35,7 @@ func delay(failures int) time.Duration {
 	if failures < 1 {
 		return 0
 	}
-	return min(soonest<<min(failures-1, 10), latest)
+	return wake.Backoff{Min: soonest, Max: latest}.Delay(failures - 1)
 }
 
 // begun is what remains of an order if the node stops before its end. The first such order costs no delay: it may be an ordinary restart.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	protocol "golang.org/x/crypto/acme"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 )
 
@@ -40,7 +41,7 @@ func TestCrashLoop(t *testing.T) {
 			require.NotEmpty(t, k.States()[0].Fault, "the operator is told why there is no certificate")
 			k.Retry()
 			synctest.Wait()
-			require.Equal(t, []acme.State{{Host: host, Until: shown(t, k).NotAfter}}, k.States())
+			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown(t, k).NotAfter}}, k.States())
 		})
 	}
 }

@@ -55,11 +55,9 @@ func (k *Keeper) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, erro
 	if p, soon := k.now(n); p != nil || !soon {
 		return certificateOf(p, host)
 	}
-	enough := time.NewTimer(k.p.Wait)
-	defer enough.Stop()
 	select {
 	case <-n.came:
-	case <-enough.C:
+	case <-time.After(k.p.Wait):
 	case <-hello.Context().Done():
 	case <-k.ended:
 	}

@@ -242,5 +242,3 @@ func authorize(ctx context.Context, c *acme.Client, address, host string, show f
 	}
 	return errors.New("the issuer does not support tls-alpn-01")
 }
-
-var _ Issuer = (*Directory)(nil)

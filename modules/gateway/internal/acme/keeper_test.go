@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/acme"
 )
 
@@ -88,14 +89,14 @@ func TestRenewal(t *testing.T) {
 		state := k.States()[0]
 		require.Equal(t, "out of ink", state.Fault)
 		require.Equal(t, first.NotAfter, state.Until)
-		require.Positive(t, time.Until(state.Next))
+		require.Positive(t, time.Until(state.NextOrder))
 
 		s.issuer.fails(nil)
 		pass(6 * time.Hour)
 		shown, err = hello(k, host)
 		require.NoError(t, err)
 		require.True(t, shown.NotAfter.After(first.NotAfter))
-		require.Equal(t, []acme.State{{Host: host, Until: shown.NotAfter}}, k.States())
+		require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.States())
 	})
 }
 

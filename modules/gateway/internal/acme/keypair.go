@@ -1,7 +1,6 @@
 package acme
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,20 +21,11 @@ func newPair(c tls.Certificate) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	var text bytes.Buffer
-	for _, b := range append([]*pem.Block{{Type: "PRIVATE KEY", Bytes: key}}, blocks(c.Certificate)...) {
-		if err := pem.Encode(&text, b); err != nil {
-			return nil, err
-		}
+	text := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
+	for _, der := range c.Certificate {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	return parsePair(text.Bytes())
-}
-
-func blocks(chain [][]byte) (all []*pem.Block) {
-	for _, der := range chain {
-		all = append(all, &pem.Block{Type: "CERTIFICATE", Bytes: der})
-	}
-	return all
+	return parsePair(text)
 }
 
 // parsePair refuses a key that is of another certificate.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holon/modules/gateway"
+	"holon/transport/wake"
 	"holon/transport/web"
 )
 
@@ -37,6 +38,8 @@ type Params struct {
 	Issuer    Issuer
 	// File is the certificate that goes first, nil for none.
 	File *web.Certificate
+	// FilePath is where File was loaded from.
+	FilePath string
 	// DataDir is the node's data dir, which other gateways may share.
 	DataDir string
 	// Wait is how long a client may wait for the first certificate of a host.
@@ -111,8 +114,8 @@ func (k *Keeper) Start(ctx context.Context) error {
 			"storage", kind, "hint", "put the data dir on a volume that lasts; Let's Encrypt issues only five certificates a week for one name")
 	}
 	for _, s := range k.States() {
-		if s.Fault != "" && time.Until(s.Next) > 0 {
-			k.p.Log.Warn("the next order of a certificate waits, because the last one failed", "host", s.Host, "err", s.Fault, "next_try", s.Next, "retry", retryHint)
+		if s.Fault != "" && time.Until(s.NextOrder) > 0 {
+			k.p.Log.Warn("the next order of a certificate waits, because the last one failed", "host", s.Hosts[0], "err", s.Fault, "next_try", s.NextOrder, "retry", retryHint)
 		}
 	}
 	k.group.Go(func() { k.run(ctx) })
@@ -127,12 +130,7 @@ func (k *Keeper) Stop() {
 }
 
 // Retry ends the backoff of all hosts, as far as the issuer's Retry-After allows. It does not wait for the orders.
-func (k *Keeper) Retry() {
-	select {
-	case k.retry <- struct{}{}:
-	default: // it has been told
-	}
-}
+func (k *Keeper) Retry() { wake.Notify(k.retry) }
 
 // restore reads the shelf. What is damaged is ordered again.
 func (k *Keeper) restore() error {
@@ -281,7 +279,9 @@ func (k *Keeper) round(ctx context.Context) (soon bool) {
 	if k.lacks() {
 		k.refresh()
 	}
-	heard := k.hear(ctx, others)
+	endTurn := k.gossip.turn()
+	heard := k.ask(ctx, others)
+	endTurn()
 	if !heard.enough {
 		return false
 	}
@@ -444,18 +444,13 @@ func (k *Keeper) accountKey() (crypto.Signer, error) {
 	return k.account.key, nil
 }
 
-// State is how it stands with a certificate.
-type State struct {
-	Host string
-	// Until is when it ends, zero before there is one.
-	Until time.Time
-	// Fault is why the last order of a new one failed; the next one is made at Next.
-	Fault string
-	Next  time.Time
-}
-
-// States returns one for each host that no file covers, in the order of the settings.
-func (k *Keeper) States() (all []State) {
+// States returns the status of the certificate file, if there is one, and then of each host that the file does not cover, in the order
+// of the settings.
+func (k *Keeper) States() (all []gateway.Certificate) {
+	if k.p.File != nil {
+		leaf := k.p.File.Leaf()
+		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: k.p.FilePath, Until: leaf.NotAfter})
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, host := range k.p.Hosts {
@@ -463,12 +458,12 @@ func (k *Keeper) States() (all []State) {
 		if k.covered(host) {
 			continue
 		}
-		s := State{Host: host}
+		s := gateway.Certificate{Hosts: []string{host}}
 		if n.pair != nil {
 			s.Until = n.pair.until()
 		}
 		if n.backoff.Fault != "" {
-			s.Fault, s.Next = n.backoff.Fault, n.backoff.Next
+			s.Fault, s.NextOrder = n.backoff.Fault, n.backoff.Next
 		}
 		all = append(all, s)
 	}

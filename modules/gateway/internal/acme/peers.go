@@ -67,12 +67,6 @@ func (h heard) leaves(host string) bool {
 	return false
 }
 
-// hear asks all other gateways for what they have, and takes it over.
-func (k *Keeper) hear(ctx context.Context, others []string) heard {
-	defer k.gossip.turn()()
-	return k.ask(ctx, others)
-}
-
 // ask is called by one goroutine at a time.
 func (k *Keeper) ask(ctx context.Context, others []string) heard {
 	began, replies := time.Now(), make([]gateway.CertificatesReply, len(others))
@@ -201,26 +195,19 @@ func (k *Keeper) proofFor(ctx context.Context, host string) *pair {
 		return own
 	}
 	defer k.gossip.turn()()
-	if !k.gossip.since(came) { // else somebody has asked for this one too
-		if !k.rest(ctx) {
-			return nil
-		}
-		others, _ := k.p.Others()
-		k.ask(ctx, others)
+	if k.gossip.since(came) { // a poll for another handshake has begun in the meantime
+		return k.gossip.proof(host)
 	}
-	return k.gossip.proof(host)
-}
-
-// rest waits until others may be asked again.
-func (k *Keeper) rest(ctx context.Context) bool {
 	if k.gossip.since(time.Now().Add(-pause)) {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return false
+			return nil
 		case <-k.ended:
-			return false
+			return nil
 		}
 	}
-	return true
+	others, _ := k.p.Others()
+	k.ask(ctx, others)
+	return k.gossip.proof(host)
 }

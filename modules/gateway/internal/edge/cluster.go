@@ -54,21 +54,20 @@ type placing struct {
 	// mesh is nil where a node is by itself.
 	mesh  *mesh.Node
 	door  *proxy.Router
-	names []string
 	stops []func()
 }
 
-func (p *placing) start() {
+func (p *placing) start(handlers []routes.Route) {
 	if p.mesh == nil {
 		return
 	}
-	for _, name := range p.names {
-		p.stops = append(p.stops, p.mesh.Follow(name, func(instances []mesh.Instance) {
+	for _, handler := range handlers {
+		p.stops = append(p.stops, p.mesh.Follow(handler.Service, func(instances []mesh.Instance) {
 			var at []routes.Target
 			for _, in := range instances {
 				at = append(at, routes.Target{ID: in.ID, URL: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, LastResort: in.Draining})
 			}
-			p.door.SetModuleInstances(name, at)
+			p.door.SetModuleInstances(handler.Service, at)
 		}))
 	}
 }

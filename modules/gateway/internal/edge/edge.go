@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"holon/modules/gateway/internal/acme"
 	"log/slog"
 	"net/http"
 	"runtime"
@@ -48,7 +49,7 @@ type Params struct {
 	Auth         web.Authenticator
 	Style        Style
 	Issuers      *auth.Issuers
-	Certificates *Certificates
+	Certificates *acme.Keeper
 	Node         modules.Node
 	// Modules are all of this program.
 	Modules  []modules.Module
@@ -94,18 +95,25 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
 	}
+	var prefixes []string
+	versions := make(map[string]string)
+	for _, m := range p.Modules {
+		if m.HTTP != nil {
+			prefixes, versions[m.Name] = append(prefixes, m.HTTP.Prefix), m.HTTP.Version
+		}
+	}
 	public, err := web.New(web.Params{
 		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, about), License: s.License,
 		Schemes: s.Schemes, Cookie: s.Cookie, Errors: s.Errors, Lenient: s.Lenient, Middleware: s.Middleware,
 		Auth: p.Auth, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
-		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes(p.Modules),
+		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	door := proxy.New(proxy.Params{
 		Auth: p.Auth, Admission: g, TrustedProxies: p.Trusted, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.Trust,
-		Versions: handlerVersions(p.Modules), Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
+		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
 		OnRouteRemoved: func(p *web.ProxyRoute) {
 			public.Forget(p)
 			g.Forget(p.Name)
@@ -117,9 +125,6 @@ func New(p Params) (*web.API, *Routes, error) {
 		follow:  &following{service: p.Registry, door: door, log: p.Log},
 		placing: &placing{mesh: p.Mesh, door: door},
 		majors:  make(map[string]int), handlers: handlerRoutes(p.Modules, p.Limits.RequestTimeout, p.MaxUpload),
-	}
-	for _, own := range r.handlers {
-		r.placing.names = append(r.placing.names, own.Service)
 	}
 	for _, c := range modules.Contracts(p.Modules) {
 		r.majors[c.Module] = c.Major

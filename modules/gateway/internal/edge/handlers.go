@@ -39,16 +39,6 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 	return own
 }
 
-// prefixes are those of the modules that are handlers.
-func prefixes(all []modules.Module) (out []string) {
-	for _, m := range all {
-		if m.HTTP != nil {
-			out = append(out, m.HTTP.Prefix)
-		}
-	}
-	return out
-}
-
 // collisions says which routes of modules lie below a handler's prefix: half of its requests would go astray in silence. A
 // handler of everything has what is left.
 func collisions(handlers []routes.Route, own []routes.ModuleRoute) error {
@@ -61,15 +51,4 @@ func collisions(handlers []routes.Route, own []routes.ModuleRoute) error {
 		}
 	}
 	return nil
-}
-
-// handlerVersions are those of this binary, by module.
-func handlerVersions(all []modules.Module) map[string]string {
-	out := make(map[string]string)
-	for _, m := range all {
-		if m.HTTP != nil {
-			out[m.Name] = m.HTTP.Version
-		}
-	}
-	return out
 }

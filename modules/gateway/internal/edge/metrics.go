@@ -2,6 +2,7 @@ package edge
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"holon/modules/gateway/internal/acme"
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/proxy"
@@ -10,7 +11,7 @@ import (
 // collector shows Prometheus what the door knows of its services, and when certificates end.
 type collector struct {
 	door         *proxy.Router
-	certificates *Certificates
+	certificates *acme.Keeper
 }
 
 var (

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"holon/modules/gateway/internal/acme"
 	"net/http"
 	"net/url"
 	"slices"
@@ -27,7 +28,7 @@ type Routes struct {
 	guard *guard.Guard
 	// issuers are those outside.
 	issuers      *auth.Issuers
-	certificates *Certificates
+	certificates *acme.Keeper
 	// ports are this node's, of which there are none before it starts.
 	ports   *modules.Ports
 	follow  *following
@@ -135,7 +136,7 @@ func (r *Routes) Start(ctx context.Context) error {
 		return err
 	}
 	r.door.Start()
-	r.placing.start()
+	r.placing.start(r.handlers)
 	r.follow.start(ctx)
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holon/modules/gateway"
-	"holon/modules/gateway/internal/guard"
 	"holon/modules/gateway/internal/proxy"
 	"holon/transport/web"
 )
@@ -36,18 +35,14 @@ func (r *Routes) List() []gateway.RouteState {
 	out := []gateway.RouteState{}
 	for _, c := range r.door.Table().Routes() {
 		s := services[c.Name]
-		module, service := c.Service, ""
-		access := c.Auth
+		module, service, access := "", c.Service, c.Auth
 		if c.ToModule {
-			access = "the module's own"
-		}
-		if !c.ToModule {
-			module, service = "", c.Service
+			module, service, access = c.Service, "", "the module's own"
 		}
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
 			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.Scope(),
 			RateLimit: r.guard.LimitOf(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
-			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.Limited(c.Name), Shed: r.guard.Shed(guard.TargetOf(c)), Instances: s.Instances, Why: s.Why})
+			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.Limited(c.Name), Shed: r.guard.Shed(c.Scope()), Instances: s.Instances, Why: s.Why})
 	}
 	return out
 }

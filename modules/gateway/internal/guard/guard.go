@@ -115,15 +115,7 @@ func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compile
 	if c.ToHandler && !g.params.Modules {
 		return func(int) {}, nil
 	}
-	return g.enter(ctx, TargetOf(c), classFor(r, c, who))
-}
-
-// TargetOf is whose room the requests of a route take.
-func TargetOf(c *routes.Compiled) string {
-	if c.ToHandler {
-		return "module:" + c.Service
-	}
-	return "service:" + c.Name
+	return g.enter(ctx, c.Scope(), classFor(r, c, who))
 }
 
 // count counts a request against its client's limit.
@@ -141,7 +133,7 @@ func (g *Guard) count(h http.Header, r *http.Request, p *place, who contract.Pri
 	if v.Allowed {
 		return nil
 	}
-	g.params.Metrics.limited(p.name(), rule.Policy.Name)
+	g.params.Metrics.limits.WithLabelValues(p.name(), rule.Policy.Name).Inc()
 	g.refusedAt(p.name()).limited.Add(1)
 	share := ""
 	if gateways > 1 {
@@ -158,7 +150,7 @@ func (g *Guard) enter(ctx context.Context, target string, class limit.Class) (fu
 	}
 	t, err := g.target(target).Acquire(ctx, class)
 	if refused, ok := errors.AsType[*limit.Refused](err); ok {
-		g.params.Metrics.shed(target, class)
+		g.params.Metrics.sheds.WithLabelValues(target, class.String()).Inc()
 		g.refusedAt(target).shed.Add(1)
 		return nil, status.New(status.Unavailable, "crowded", "this service is overloaded").
 			With(status.DetailRetryAfter, limit.RetryAfter(refused.RetryAfter))

@@ -219,7 +219,9 @@ func TestWords(t *testing.T) {
 
 func BenchmarkGuards(b *testing.B) {
 	crowd := limit.DefaultParams()
-	g, err := guard.New(guard.Params{Keys: 100_000, Client: func(*http.Request) netip.Addr { return netip.Addr{} }, Crowd: &crowd, Modules: true})
+	metrics, err := guard.NewMetrics(prometheus.NewRegistry())
+	require.NoError(b, err)
+	g, err := guard.New(guard.Params{Keys: 100_000, Metrics: metrics, Client: func(*http.Request) netip.Addr { return netip.Addr{} }, Crowd: &crowd, Modules: true})
 	require.NoError(b, err)
 	g.Load([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
 	r := httptest.NewRequest(http.MethodGet, "http://h/", nil)

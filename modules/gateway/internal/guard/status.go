@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -40,8 +41,8 @@ func (g *Guard) Forget(service string) {
 func (g *Guard) Crowds() []gateway.Crowd {
 	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
-		if s := n.Snapshot(); s.Limit > 0 || s.Shed() > 0 {
-			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed()})
+		if s := n.Snapshot(); s.Limit > 0 || s.Shed > 0 {
+			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed})
 		}
 	}
 	g.targets.Range(func(name, c any) bool {
@@ -82,22 +83,5 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 			Name: "holon_gateway_shed_total", Help: "Requests that were not let in because their target was crowded (503), by target and class.",
 		}, []string{"target", "class"}),
 	}
-	for _, c := range []prometheus.Collector{m.limits, m.sheds} {
-		if err := r.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
-}
-
-func (m *Metrics) limited(route, policy string) {
-	if m != nil && m.limits != nil {
-		m.limits.WithLabelValues(route, policy).Inc()
-	}
-}
-
-func (m *Metrics) shed(target string, class limit.Class) {
-	if m != nil && m.sheds != nil {
-		m.sheds.WithLabelValues(target, class.String()).Inc()
-	}
+	return m, errors.Join(r.Register(m.limits), r.Register(m.sheds))
 }

@@ -22,18 +22,10 @@ const (
 
 // String returns the name as metrics have it: "critical", "write", "read", "anonymous".
 func (c Class) String() string {
-	switch c {
-	case Critical:
-		return "critical"
-	case Write:
-		return "write"
-	case Read:
-		return "read"
-	case Anonymous:
-		return "anonymous"
-	default:
+	if c >= Classes {
 		return "class " + strconv.Itoa(int(c))
 	}
+	return [Classes]string{Critical: "critical", Write: "write", Read: "read", Anonymous: "anonymous"}[c]
 }
 
 // known takes a class that there is none of for the least important.

@@ -20,7 +20,6 @@ type Concurrency struct {
 	room     [Classes]int
 	inFlight int
 	queue    queue
-	totals   Totals
 }
 
 // NewConcurrency returns a limit that nobody has used. Its error is that of Params.Validate.
@@ -75,16 +74,15 @@ func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 		return w.ticket, nil // its turn may have come together with its end
 	}
 	if err != nil {
-		c.totals.Left++
 		return Ticket{}, err
 	}
 	return Ticket{}, c.refuse(w.class)
 }
 
-// refuse counts a refusal. The caller holds mu.
+// refuse returns the error for a rejected request. The caller holds mu.
 func (c *Concurrency) refuse(class Class) error {
-	c.totals.Refused[class]++
-	return refused(class, c.adaptive.whole())
+	spread := time.Duration(class+1) * time.Second
+	return &Refused{Class: class, Limit: c.adaptive.whole(), RetryAfter: time.Second + rand.N(spread)}
 }
 
 // admit begins a request. The caller holds mu.
@@ -92,7 +90,6 @@ func (c *Concurrency) admit(class Class, now time.Time) Ticket {
 	t := Ticket{of: c, began: now}
 	t.window, t.watched = c.adaptive.admit(c.inFlight, now)
 	c.inFlight++
-	c.totals.Admitted[class]++
 	return t
 }
 
@@ -147,14 +144,6 @@ func (t *Ticket) Done(o Outcome) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch o {
-	case Served:
-		c.totals.Served++
-	case Dropped:
-		c.totals.Dropped++
-	case Ignored:
-		c.totals.Ignored++
-	}
 	changed := c.adaptive.done(t, o, c.inFlight, now)
 	c.inFlight--
 	if changed {
@@ -179,54 +168,19 @@ func (r *Refused) Error() string {
 	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
 }
 
-func refused(class Class, limit int) *Refused {
-	spread := time.Duration(class+1) * time.Second
-	return &Refused{Class: class, Limit: limit, RetryAfter: time.Second + rand.N(spread)}
-}
-
-var _ error = (*Refused)(nil)
-
-// Totals are what there has been since a Concurrency was made.
-type Totals struct {
-	// Admitted and Refused are by class.
-	Admitted, Refused [Classes]uint64
-	// Left are those whose context ended while they waited.
-	Left uint64
-	// Served, Dropped and Ignored are the outcomes of those admitted.
-	Served, Dropped, Ignored uint64
-}
-
-// Shed returns all that were refused.
-func (t Totals) Shed() uint64 {
-	var sum uint64
-	for _, n := range t.Refused {
-		sum += n
-	}
-	return sum
-}
-
 // Snapshot is a Concurrency at one moment, for people and metrics.
 type Snapshot struct {
 	// Limit is how many there may be at once, InFlight how many there are, Queued how many wait.
 	Limit, InFlight, Queued int
-	// Unloaded is how long the target takes when it is not busy, as far as is known, and Latency how long it took of late:
-	// both averages, 0 before there is any.
-	Unloaded, Latency time.Duration
-	Totals
+	// Shed is how many requests a Node has rejected. A Concurrency leaves the counting to its caller.
+	Shed uint64
 }
 
 // Snapshot returns what is known at this moment. It changes nothing.
 func (c *Concurrency) Snapshot() Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Snapshot{
-		Limit:    c.adaptive.whole(),
-		InFlight: c.inFlight,
-		Queued:   len(c.queue),
-		Unloaded: time.Duration(c.adaptive.unloaded),
-		Latency:  time.Duration(c.adaptive.latency),
-		Totals:   c.totals,
-	}
+	return Snapshot{Limit: c.adaptive.whole(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
 // waiter is a request that waits for its turn. Its fields are guarded by the lock of its Concurrency until done is closed,
@@ -272,12 +226,9 @@ func (q queue) next() *waiter {
 	return q[len(q)-1]
 }
 
-// remove takes a request out, and reports whether it was there.
-func (q *queue) remove(w *waiter) bool {
-	at := slices.Index(*q, w)
-	if at < 0 {
-		return false
+// remove takes a request out of the queue, if it is there.
+func (q *queue) remove(w *waiter) {
+	if at := slices.Index(*q, w); at >= 0 {
+		*q = slices.Delete(*q, at, at+1)
 	}
-	*q = slices.Delete(*q, at, at+1)
-	return true
 }

@@ -52,9 +52,6 @@ func TestShareOfEachClass(t *testing.T) {
 	s := c.Snapshot()
 	require.Equal(t, 100, s.Limit)
 	require.Equal(t, 100, s.InFlight)
-	require.Equal(t, [limit.Classes]uint64{5, 10, 15, 70}, s.Admitted)
-	require.Equal(t, [limit.Classes]uint64{1, 1, 1, 2}, s.Refused)
-	require.Equal(t, uint64(5), s.Shed())
 }
 
 func TestRefused(t *testing.T) {
@@ -90,7 +87,6 @@ func TestDoneOnce(t *testing.T) {
 	}
 	s := c.Snapshot()
 	require.Zero(t, s.InFlight)
-	require.Equal(t, []uint64{1, 1, 1}, []uint64{s.Served, s.Dropped, s.Ignored})
 }
 
 // waiting is requests that wait, and the order in which they came to an end.
@@ -152,7 +148,7 @@ func TestWhoIsNext(t *testing.T) {
 		w.free(&tickets, 5)
 		require.Equal(t, []string{"critical 2", "critical 1", "write 1", "read 3", "read 2"}, w.began)
 		w.running.Wait()
-		require.Equal(t, [limit.Classes]uint64{0, 0, 1, 3}, w.limit.Snapshot().Refused)
+		require.Len(t, w.refused, 4)
 	})
 }
 
@@ -200,8 +196,6 @@ func TestWaitingEnds(t *testing.T) {
 		require.Equal(t, 20*time.Millisecond, time.Since(start))
 		s := c.Snapshot()
 		require.Zero(t, s.Queued)
-		require.Equal(t, uint64(1), s.Left)
-		require.Equal(t, uint64(1), s.Shed())
 	})
 }
 
@@ -232,10 +226,4 @@ func TestConcurrencyTogether(t *testing.T) {
 	s := c.Snapshot()
 	require.Zero(t, s.InFlight)
 	require.Zero(t, s.Queued)
-	var admitted uint64
-	for _, n := range s.Admitted {
-		admitted += n
-	}
-	require.Equal(t, admitted, s.Served+s.Dropped+s.Ignored)
-	require.Equal(t, uint64(16_000), admitted+s.Shed()+s.Left)
 }

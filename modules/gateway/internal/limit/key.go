@@ -27,19 +27,8 @@ func Address(a netip.Addr) netip.Prefix {
 	if a.Is4() {
 		bits = 32
 	}
-	p, err := a.Prefix(bits)
-	if err != nil {
-		return netip.Prefix{} // only the zero Addr
-	}
+	p, _ := a.Prefix(bits) // bits is in range, so there is no error
 	return p
-}
-
-// String returns the key for people: "user:42", "addr:192.0.2.1/32".
-func (k Key) String() string {
-	if k.network.IsValid() {
-		return k.kind + ":" + k.network.String()
-	}
-	return k.kind + ":" + k.id
 }
 
 // hash returns what the table knows of a key under a policy, never 0. Hashes are 64 bits under a secret seed: that two of

@@ -25,13 +25,6 @@ func TestAddress(t *testing.T) {
 	require.Zero(t, limit.Address(netip.Addr{}))
 }
 
-func TestKeyString(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, "user:42", limit.Named("user", "42").String())
-	require.Equal(t, "addr:192.0.2.1/32", limit.Network(netip.MustParseAddr("192.0.2.1")).String())
-	require.Equal(t, "addr:", limit.Network(netip.Addr{}).String())
-}
-
 // Of one request each all are allowed if they are different.
 func TestKeysAreDifferent(t *testing.T) {
 	t.Parallel()
@@ -46,10 +39,10 @@ func TestKeysAreDifferent(t *testing.T) {
 		limit.Network(netip.MustParseAddr("2001:db8::1")), limit.Network(netip.MustParseAddr("2001:db8:0:1::1")),
 	}
 	for _, k := range keys {
-		require.True(t, r.Take(one, k, 1, now).Allowed, "%s", k)
+		require.True(t, r.Take(one, k, 1, now).Allowed, "%v", k)
 	}
 	for _, k := range keys {
-		require.False(t, r.Take(one, k, 1, now).Allowed, "%s", k)
+		require.False(t, r.Take(one, k, 1, now).Allowed, "%v", k)
 	}
 	require.False(t, r.Take(one, limit.Network(netip.MustParseAddr("::ffff:192.0.2.1")), 1, now).Allowed, "the same address")
 	require.False(t, r.Take(one, limit.Network(netip.MustParseAddr("2001:db8::2")), 1, now).Allowed, "the same network")

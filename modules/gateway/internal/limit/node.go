@@ -40,7 +40,7 @@ type Node struct {
 	queues  [Classes][]held
 	waiting int
 	turns   int
-	totals  Totals
+	shed    uint64
 }
 
 // held is a request that waits to be told whether it is admitted.
@@ -129,7 +129,7 @@ func (n *Node) NextRound(runnable int, now time.Time) {
 func (n *Node) Snapshot() Snapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s := Snapshot{Queued: n.waiting, Totals: n.totals}
+	s := Snapshot{Queued: n.waiting, Shed: n.shed}
 	if n.waiting > 0 {
 		s.Limit, s.InFlight = n.size, n.begun
 	}
@@ -149,7 +149,7 @@ func (n *Node) refuseLate(now time.Time) {
 		for q := &n.queues[class]; len(*q) > 0 && now.Sub((*q)[0].came) > bound; *q = (*q)[1:] {
 			(*q)[0].turn <- false
 			n.waiting--
-			n.totals.Refused[class]++
+			n.shed++
 		}
 	}
 }

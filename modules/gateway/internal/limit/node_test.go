@@ -145,7 +145,7 @@ func TestLateOnesAreRefused(t *testing.T) {
 		<-time.After(time.Second)
 		require.Equal(t, map[string]int{"in time": 10}, n.round(0, 0))
 		require.Equal(t, int64(400), n.out.Load())
-		require.Equal(t, uint64(400), n.Snapshot().Shed())
+		require.Equal(t, uint64(400), n.Snapshot().Shed)
 	})
 }
 

@@ -99,14 +99,7 @@ type Verdict struct {
 // (draft-ietf-httpapi-ratelimit-headers-10). It tells of the whole policy, not of a gateway's share, because it should
 // be the same in all answers; make it once. Several members are joined by ", ".
 func (p Policy) Header() string {
-	b := make([]byte, 0, 80)
-	b = append(b, '"')
-	b = append(b, p.Name...)
-	b = append(b, `";q=`...)
-	b = strconv.AppendInt(b, int64(p.Requests), 10)
-	b = append(b, ";w="...)
-	b = strconv.AppendInt(b, wholeSeconds(p.Per), 10)
-	return string(b)
+	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, wholeSeconds(p.Per))
 }
 
 // Header returns the verdict under the policy of that name as a member of the RateLimit field: `"default";r=42;t=17`. Where nothing

@@ -24,7 +24,6 @@ const (
 // that is near its limit or over it. To make the table forget a key that is over its limit somebody must bring fifteen
 // others of its set, that is nearly all of the table, as far as that. What it then gets is one more burst. The price: a
 // key that comes seldom enough to be forgotten in between is not limited during a flood, by as much as it is forgotten.
-// Counts.Forgotten tells how often that was.
 type Rates struct {
 	seed   maphash.Seed
 	start  time.Time
@@ -57,40 +56,7 @@ func (r *Rates) Take(p Policy, k Key, share int, now time.Time) Verdict {
 	s := &r.shards[hash>>58]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v := s.find(hash, at).take(at, t)
-	if v.Allowed {
-		s.counts.Allowed++
-	} else {
-		s.counts.Refused++
-	}
-	return v
-}
-
-// Counts are what a table has done since it was made.
-type Counts struct {
-	// Keys are the places that are taken, Capacity those there are.
-	Keys, Capacity int
-	// Allowed and Refused are verdicts.
-	Allowed, Refused uint64
-	// Forgotten are keys that were evicted before their bucket was full again. When it grows there are more busy keys
-	// than places.
-	Forgotten uint64
-}
-
-// Counts adds up the shards, one after the other: at one moment it need not be exact.
-func (r *Rates) Counts() Counts {
-	var all Counts
-	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		all.Keys += s.counts.Keys
-		all.Capacity += len(s.places)
-		all.Allowed += s.counts.Allowed
-		all.Refused += s.counts.Refused
-		all.Forgotten += s.counts.Forgotten
-		s.mu.Unlock()
-	}
-	return all
+	return s.find(hash, at).take(at, t)
 }
 
 const (
@@ -106,8 +72,9 @@ const (
 type shard struct {
 	mu     sync.Mutex
 	places []bucket
-	counts Counts
-	_      [64]byte // keeps the lock of the next shard in another cache line
+	// forgotten counts the keys that were evicted before their bucket had refilled. Tests judge the eviction by it.
+	forgotten uint64
+	_         [64]byte // keeps the lock of the next shard in another cache line
 }
 
 // set returns the places of a hash. The upper six bits have chosen the shard, the others spread evenly over the sets
@@ -135,8 +102,6 @@ func (s *shard) find(hash uint64, now int64) *bucket {
 	}
 	if free == nil {
 		free = s.evict(set, now)
-	} else {
-		s.counts.Keys++
 	}
 	*free = newBucket(hash, now)
 	return free
@@ -151,7 +116,7 @@ func (s *shard) evict(set []bucket, now int64) *bucket {
 		}
 	}
 	if least > 0 {
-		s.counts.Forgotten++
+		s.forgotten++
 	}
 	return victim
 }

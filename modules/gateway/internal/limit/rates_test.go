@@ -130,7 +130,6 @@ func TestAFloodOfKeys(t *testing.T) {
 	require.Equal(t, limit.MinKeys, c.Capacity)
 	require.Equal(t, c.Capacity, c.Keys)
 	require.Greater(t, c.Forgotten, uint64(100_000))
-	require.Equal(t, uint64(200_000+allowed), c.Allowed)
 }
 
 // Keys that are as they were in the beginning go before all others.

@@ -1,6 +1,7 @@
 package routes
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 )
@@ -39,13 +40,9 @@ func Compare(before, after *Table) Diff {
 			d.Changed = append(d.Changed, r.Name)
 		}
 	}
-	for _, r := range before.Routes() {
-		if _, gone := was[r.Name]; gone {
-			d.Removed = append(d.Removed, r.Name)
-		}
-	}
-	for _, list := range [][]string{d.Added, d.Removed, d.Changed} {
-		slices.Sort(list)
-	}
+	d.Removed = slices.AppendSeq(d.Removed, maps.Keys(was))
+	slices.Sort(d.Added)
+	slices.Sort(d.Removed)
+	slices.Sort(d.Changed)
 	return d
 }

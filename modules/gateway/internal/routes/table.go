@@ -77,10 +77,7 @@ func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) 
 			continue
 		}
 		names[r.Name] = i
-		p, err := parsePattern(r.Path)
-		if err != nil {
-			return nil, err
-		}
+		p, _ := parsePattern(r.Path) // check has accepted it
 		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: own}
 		c.ToHandler = r.Service != "" && beside.handler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && beside.module(r.Service) >= 0
