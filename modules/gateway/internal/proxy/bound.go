@@ -9,26 +9,23 @@ import (
 	"holon/transport/web"
 )
 
-// streams reports whether the answer to a request may go on for hours.
-func (h *handler) streams(r *http.Request) bool {
-	return (h.route.Streams || h.route.Upgrade && r.Header.Get("Upgrade") != "") && !web.Preflight(r)
+// isStream reports whether the answer to a request may go on for hours.
+func isStream(c *routes.Compiled, r *http.Request) bool {
+	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.Preflight(r)
 }
 
 // bound has the answer begin in time, counted from when the request has been sent, and not be silent for longer than that. One that
 // streams only has to begin. Whatever lasts ends when its caller may not ask any more.
-func (h *handler) bound(r *http.Request, e *errand, body *sending) (context.Context, context.CancelFunc) {
+func (f *forwarder) bound(r *http.Request, e *errand) (context.Context, context.CancelFunc) {
 	bounded, cancel := context.WithCancelCause(r.Context())
-	e.clock = newClock(h.route.Timeout, cancel)
+	e.clock = newClock(f.route.Timeout, cancel)
 	left := func() bool { return true }
-	if h.streams(r) {
+	if e.trip.streams {
 		left = web.OnLeaving(r.Context(), func() { cancel(errLeaving) })
 	}
-	confirmed := h.confirm(r, cancel)
-	if body != nil {
+	confirmed := f.authorizer.confirm(r, cancel)
+	if body := e.trip.body; body != nil {
 		body.clock = e.clock
-	}
-	if h.streams(r) {
-		e.began = e.clock.stop
 	}
 	return bounded, func() {
 		left()
@@ -39,13 +36,13 @@ func (h *handler) bound(r *http.Request, e *errand, body *sending) (context.Cont
 }
 
 // confirm has a request ended when its caller may not ask any more, until stop is called.
-func (h *handler) confirm(r *http.Request, end func(why error)) (stop func()) {
-	if h.route.Auth == routes.AuthNone || web.Preflight(r) {
+func (a *authorizer) confirm(r *http.Request, end func(why error)) (stop func()) {
+	if a.route.Auth == routes.AuthNone || web.Preflight(r) {
 		return func() {}
 	}
 	authorization := r.Header["Authorization"]
 	return web.Confirm(r.Context(), func(ctx context.Context) error {
-		_, err := h.admit(ctx, authorization)
+		_, err := a.authorize(ctx, authorization)
 		return err
 	}, func(err error) { end(&errDismissed{err}) })
 }

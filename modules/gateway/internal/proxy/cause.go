@@ -11,14 +11,14 @@ import (
 
 // causeOf says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
 // address in it, or its bytes. net/http has no types for most of these errors, so their texts decide.
-func (h *handler) causeOf(err error) string {
+func (ew *errorWriter) causeOf(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }
 	_, badHeader := errors.AsType[textproto.ProtocolError](err)
 	switch {
 	case errors.Is(err, errLongHead), has("response headers exceeded"), has("header list larger"):
 		limit := configs.Bytes(maxAnswerHeader)
-		if h.route.ToHandler {
+		if ew.route.ToHandler {
 			limit = maxNodeHeader
 		}
 		return fmt.Sprintf("sent response headers of over %s", limit)

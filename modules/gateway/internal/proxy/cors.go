@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -16,19 +15,6 @@ func cors(c *routes.Compiled) *web.CORS {
 		said.Methods = c.Methods
 	}
 	return said
-}
-
-// preflight has the service answer a browser's question that the gateway has no word on. Browsers ask without a token, so it goes to the
-// service without one, and nothing comes back but what browsers look at.
-func (h *handler) preflight(w http.ResponseWriter, r *http.Request) {
-	r.Header.Del("Authorization")
-	r.Header.Del("Cookie")
-	w = terse{w}
-	if err := h.guard.AdmitOut(w.Header(), r, h.route, contract.Principal{}); err != nil {
-		web.WriteProblem(w, r, err)
-		return
-	}
-	h.receive(w, r, contract.Principal{})
 }
 
 // terse passes on of an answer whether a page may send something. A service that takes no notice of methods would tell everybody more.

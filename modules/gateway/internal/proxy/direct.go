@@ -11,9 +11,9 @@ import (
 
 // direct is what a handler of this process writes its answer to: the client's connection, for as long as somebody waits for the answer.
 type direct struct {
-	handler *handler
-	errand  *errand
-	to      http.ResponseWriter
+	forwarder *forwarder
+	errand    *errand
+	to        http.ResponseWriter
 	// header is the handler's own until the answer begins.
 	header http.Header
 
@@ -83,7 +83,7 @@ func (d *direct) send() {
 		return
 	}
 	d.said = nil
-	d.handler.answered(d.errand, d.status, said)
+	d.forwarder.answered(d.errand, d.status, said)
 	d.merge(said)
 	d.to.WriteHeader(d.status)
 	if len(d.unsent) > 0 {

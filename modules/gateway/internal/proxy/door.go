@@ -51,10 +51,9 @@ type Router struct {
 	leases         leases
 	checks         checks
 	// nodes go to handlers on other nodes; places are where those are. Both are by module.
-	nodes   map[string]*pool
-	places  map[string][]routes.Target
-	buffers *buffers
-	bodies  atomic.Int64
+	nodes  map[string]*pool
+	places map[string][]routes.Target
+	bodies atomic.Int64
 
 	loading sync.Mutex // held while a table is exchanged
 	now     atomic.Pointer[state]
@@ -74,7 +73,7 @@ func New(p Params) *Router {
 	if p.Guards == nil {
 		p.Guards = balance.NewGuards(p.Log)
 	}
-	d := &Router{params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log), nodes: make(map[string]*pool), buffers: newBuffers()}
+	d := &Router{params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log), nodes: make(map[string]*pool)}
 	d.checks = newChecks(d, p.Control, p.Roots)
 	d.leases.of = make(map[string]map[string]routes.Target)
 	d.now.Store(&state{table: &routes.Table{}})
@@ -169,11 +168,13 @@ func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
 		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}
 		return p
 	}
-	h := &handler{route: c, service: s, auth: rt.params.Auth, guard: rt.params.Admission, trusted: rt.params.TrustedProxies, bodies: &rt.bodies, log: rt.params.Log, buffers: rt.buffers,
-		traced: rt.params.Traced, hygiene: clean,
-		via: viaOf(c.Name, rt.pseudonym)}
-	h.proxy = h.reverseProxy()
-	p.Handler = h
+	auth := &authorizer{route: c, auth: rt.params.Auth}
+	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: viaOf(c.Name, rt.pseudonym), traced: rt.params.Traced}
+	errs := &errorWriter{route: c, service: s, log: rt.params.Log}
+	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
+	f.proxy = f.reverseProxy(rt.params.Log)
+	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, hygiene: clean, rewriter: rw, errors: errs, bodies: &rt.bodies, http: f,
+		grpc: &grpcForwarder{route: c, service: s, admission: rt.params.Admission, authorizer: auth, rewriter: rw, errors: errs}}
 	return p
 }
 

@@ -13,14 +13,11 @@ type errand struct {
 	id    string
 	trip  *trip
 	clock *clock
-	// in is the request as it came, body what of it is to be sent.
-	in   *http.Request
-	body *sending
+	// in is the request as it came.
+	in     *http.Request
+	writer *watched
 	// prefix is what the service is told in X-Forwarded-Prefix.
 	prefix string
-	began  func() // the answer has begun
-	// hint passes on what is not the answer yet.
-	hint func(*http.Response)
 	// leave says how the answer began: the request takes no place any more.
 	leave func(httpStatus int)
 	// measured ends the request's call of a module's handler. It is nil for other services.
@@ -36,5 +33,12 @@ func errandOf(ctx context.Context) *errand { return ctx.Value(errandKey{}).(*err
 func (e *errand) called(httpStatus int, response http.Header) {
 	if e.measured != nil {
 		e.measured(e.trip.at != nil || !e.trip.service.here(), httpStatus, response)
+	}
+}
+
+// began stops the timeout of a stream, whose response only has to begin in time.
+func (e *errand) began() {
+	if e.trip.streams {
+		e.clock.stop()
 	}
 }

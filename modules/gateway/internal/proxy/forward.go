@@ -18,8 +18,8 @@ import (
 const wireBody = 16 << 10
 
 // plain reports whether a request can go by a wire, as most can: all of it is there, and what comes back is one answer.
-func (h *handler) plain(r *http.Request, body *sending) bool {
-	return watches && h.service.members.Load().plain && !h.route.Streams && r.Header["Upgrade"] == nil &&
+func (f *forwarder) plain(r *http.Request, body *sending) bool {
+	return watches && f.service.members.Load().plain && !f.route.Streams && r.Header["Upgrade"] == nil &&
 		(body == nil || body.keeps && r.ContentLength > 0 && r.ContentLength <= wireBody)
 }
 
@@ -33,17 +33,16 @@ func tellable(who contract.Principal) bool {
 func untellable(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
 
 // forward does for a plain request what httputil.ReverseProxy does for the others, without a goroutine of its own.
-func (h *handler) forward(w *watched, r *http.Request, e *errand) {
-	e.hint = func(early *http.Response) { hint(w, early) }
-	out := h.outgoing(r, r.Header) // nobody needs them as they came any more
+func (f *forwarder) forward(w *watched, r *http.Request, e *errand) {
+	out := f.rewriter.outgoing(r, r.Header) // nobody needs them as they came any more
 	resp, err := e.trip.RoundTrip(out)
 	if err == nil {
-		if err = h.modify(resp); err != nil {
+		if err = f.modify(resp); err != nil {
 			_ = resp.Body.Close() // nobody wants it
 		}
 	}
 	if err != nil {
-		h.fail(w, out, err)
+		f.fail(w, out, err)
 		return
 	}
 	defer func() { _ = resp.Body.Close() }() // all that matters of it has been read
@@ -56,7 +55,7 @@ func (h *handler) forward(w *watched, r *http.Request, e *errand) {
 		head["Trailer"] = append(head["Trailer"], strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", "))
 	}
 	w.WriteHeader(resp.StatusCode)
-	if err := h.pass(w, resp); err != nil {
+	if err := pass(w, resp); err != nil {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}
 	if len(resp.Trailer) == 0 {
@@ -82,7 +81,8 @@ func add(to, from http.Header) {
 }
 
 // hint passes on a provisional answer. What the gateway says stays for the one that follows.
-func hint(w http.ResponseWriter, early *http.Response) {
+func (e *errand) hint(early *http.Response) {
+	w := e.writer
 	h := w.Header()
 	own := maps.Clone(h)
 	adapter.DropHop(early.Header)
@@ -93,7 +93,7 @@ func hint(w http.ResponseWriter, early *http.Response) {
 }
 
 // pass copies the body of an answer. What has no length may be made while it is sent, so the client gets each piece when it comes.
-func (h *handler) pass(w *watched, resp *http.Response) error {
+func pass(w *watched, resp *http.Response) error {
 	if resp.Body == http.NoBody {
 		return nil
 	}
@@ -104,8 +104,8 @@ func (h *handler) pass(w *watched, resp *http.Response) error {
 			return err
 		}
 	}
-	buffer := h.buffers.Get()
-	defer h.buffers.Put(buffer)
+	buffer := buffers.Get()
+	defer buffers.Put(buffer)
 	for {
 		n, err := resp.Body.Read(buffer)
 		if n > 0 {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
+	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
 	"holon/transport/balance"
 	"holon/transport/contract"
@@ -22,13 +23,24 @@ import (
 	"holon/transport/web"
 )
 
+// grpcForwarder forwards the admitted calls of a gRPC route.
+type grpcForwarder struct {
+	route        *routes.Compiled
+	service      *Service
+	admission    Admission
+	authorizer   *authorizer
+	rewriter     *rewriter
+	errors       *errorWriter
+	unaryMethods unaryMethods
+}
+
 // call is one gRPC call on its way through a route.
 type call struct {
-	*handler
-	errand errand
-	trip   trip
-	life   lifetime
-	ctx    context.Context
+	forwarder *grpcForwarder
+	errand    errand
+	trip      trip
+	life      lifetime
+	ctx       context.Context
 	// deadline is the client's, zero for none.
 	deadline time.Time
 	// slack is how long before the deadline a cancellation counts as the deadline: the client's timer starts first.
@@ -42,9 +54,9 @@ type call struct {
 	entry balance.Attempt
 }
 
-// serveGRPC serves a call that has passed authentication and the rate limits.
-func (h *handler) serveGRPC(w http.ResponseWriter, r *http.Request, who contract.Principal) {
-	c := &call{handler: h, unary: h.unaryMethods.has(r.URL.Path)}
+// serve serves a call that has passed authentication and the rate limits.
+func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, who contract.Principal) {
+	c := &call{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), errandKey{}, &c.errand))
 	defer cancel(nil)
 	if given := r.Header[grpcTimeout]; given != nil {
@@ -58,28 +70,28 @@ func (h *handler) serveGRPC(w http.ResponseWriter, r *http.Request, who contract
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
-	done, err := h.guard.EnterOut(ctx, r, h.route, who)
+	done, err := g.admission.EnterOut(ctx, r, g.route, who)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
 	c.ctx, c.body = ctx, newReplay(r.Body)
 	defer c.body.close(w)
-	c.life.start(r.Context(), c.body, h.route.Timeout, cancel, done)
+	c.life.start(r.Context(), c.body, g.route.Timeout, cancel, done)
 	defer c.life.end()
 	if !c.unary {
 		c.life.leave(0)
 	}
-	defer h.confirm(r, c.life.stop)()
-	c.trip = trip{service: h.service, repeatable: h.repeatable(r), client: r.Context(), call: c}
+	defer g.authorizer.confirm(r, c.life.stop)()
+	c.trip = trip{service: g.service, repeatable: isRepeatable(g.route, r), client: r.Context(), call: c}
 	c.errand = errand{who: who, id: w.Header().Get(web.RequestIDHeader), trip: &c.trip}
-	h.service.budget.Earn()
+	g.service.budget.Earn()
 	c.forward(w, r.WithContext(ctx))
 }
 
 // forward sends the call, passes its response on, and reports the outcome.
 func (c *call) forward(w http.ResponseWriter, r *http.Request) {
-	out := c.outgoing(r, r.Header)
+	out := c.forwarder.rewriter.outgoing(r, r.Header)
 	out.Header["Te"] = []string{"trailers"}
 	out.RequestURI = ""
 	resp, err := c.trip.RoundTrip(out)
@@ -100,7 +112,7 @@ func (c *call) forward(w http.ResponseWriter, r *http.Request) {
 	c.life.leave(c.load(web.NoteGRPC(w, uint32(code)), nil))
 	requests, _ := c.body.state()
 	if unary := requests == 1 && c.life.messages() == 1; code == codes.OK && unary != c.unary {
-		c.unaryMethods.set(r.URL.Path, unary)
+		c.forwarder.unaryMethods.set(r.URL.Path, unary)
 	}
 }
 
@@ -111,17 +123,17 @@ const mostRefusals = 3
 func (c *call) carry(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.sent.Store(true) }}))
 	at := c.trip.at
-	slow := time.AfterFunc(balance.HangThreshold, func() { c.service.checkFrozen(at) })
+	slow := time.AfterFunc(balance.HangThreshold, func() { c.trip.service.checkFrozen(at) })
 	defer func() {
 		if slow.Stop() && err != nil && c.ctx.Err() != nil {
-			c.service.checkFrozen(at)
+			c.trip.service.checkFrozen(at)
 		}
 	}()
 	for range mostRefusals {
 		if out.Body = c.body.attempt(); out.Body == nil {
 			break
 		}
-		conn, err := c.service.carrier.pool.http2.reserve(c.ctx, out.URL)
+		conn, err := c.trip.service.carrier.pool.http2.reserve(c.ctx, out.URL)
 		if err != nil {
 			return nil, false, err
 		}
@@ -152,7 +164,7 @@ func (c *call) unsendable(err error) *gatewayError {
 	case err == nil, c.sent.Load():
 		return nil
 	case strings.Contains(err.Error(), "header list larger"):
-		return &gatewayError{http.StatusRequestHeaderFieldsTooLarge, "metadata_too_large", "the metadata is larger than service " + c.route.Name + " accepts"}
+		return &gatewayError{http.StatusRequestHeaderFieldsTooLarge, "metadata_too_large", "the metadata is larger than service " + c.forwarder.route.Name + " accepts"}
 	case strings.Contains(err.Error(), "invalid header"):
 		return &gatewayError{http.StatusBadRequest, "malformed", "the metadata, or a claim of the token, has a control character"}
 	}
@@ -189,7 +201,7 @@ func (e *gatewayError) Error() string { return e.detail }
 
 // notGRPC is for a response that gRPC clients cannot read.
 func (c *call) notGRPC(httpStatus int, format string, args ...any) error {
-	return &gatewayError{httpStatus, "bad_gateway", "service " + c.route.Name + " " + fmt.Sprintf(format, args...)}
+	return &gatewayError{httpStatus, "bad_gateway", "service " + c.forwarder.route.Name + " " + fmt.Sprintf(format, args...)}
 }
 
 // respond passes a response on, and returns its status. After an error the client has got none.
@@ -205,7 +217,7 @@ func (c *call) respond(w http.ResponseWriter, resp *http.Response) (codes.Code, 
 	head := w.Header()
 	delete(head, "X-Content-Type-Options")
 	adapter.DropHop(resp.Header)
-	c.dropOwn(resp.Header)
+	c.forwarder.rewriter.dropOwn(resp.Header)
 	head["Date"] = nil // clients would take it, and a length, for metadata
 	add(head, resp.Header)
 	head["Content-Length"] = nil
@@ -220,7 +232,7 @@ func (c *call) respond(w http.ResponseWriter, resp *http.Response) (codes.Code, 
 	if !found {
 		return code, c.notGRPC(http.StatusInternalServerError, "ended its response without a grpc-status")
 	}
-	c.dropOwn(resp.Trailer)
+	c.forwarder.rewriter.dropOwn(resp.Trailer)
 	for name, values := range resp.Trailer {
 		head[http.TrailerPrefix+name] = values
 	}
@@ -230,8 +242,8 @@ func (c *call) respond(w http.ResponseWriter, resp *http.Response) (codes.Code, 
 // copyMessages sends the headers, and then each piece as it comes.
 func (c *call) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	control := http.NewResponseController(w)
-	buffer := c.buffers.pool.Get().(*[]byte)
-	defer c.buffers.pool.Put(buffer)
+	buffer := buffers.pool.Get().(*[]byte)
+	defer buffers.pool.Put(buffer)
 	for {
 		if err := control.Flush(); err != nil {
 			return &clientError{err}
@@ -271,7 +283,7 @@ func (c *call) outcome(code codes.Code, err error) balance.Outcome {
 		return balance.Unreached
 	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.expired():
 		switch waited := c.life.waited(c.deadline); {
-		case waited >= c.route.Timeout:
+		case waited >= c.forwarder.route.Timeout:
 			return balance.Failed
 		case waited >= fairWait, time.Until(c.deadline) >= fairWait: // the second is a timeout of the service's own
 			return balance.Late
@@ -296,7 +308,7 @@ func (c *call) outcome(code codes.Code, err error) balance.Outcome {
 
 // load is the status for the service's concurrency limit, which 503 and 504 lower. What the service is not to blame for must not.
 func (c *call) load(httpStatus int, err error) int {
-	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.life.waited(c.deadline) < c.route.Timeout || errors.Is(err, errLeaving) {
+	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.life.waited(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errLeaving) {
 		return 0
 	}
 	return httpStatus
@@ -314,7 +326,7 @@ func resetBy(err error) http2.ErrCode {
 
 // refuse ends the call with a status of the gateway's, and returns the HTTP status that stands for it.
 func (c *call) refuse(w http.ResponseWriter, r *http.Request, err error) int {
-	name := c.route.Name
+	name := c.forwarder.route.Name
 	refusal := func(httpStatus int, code, detail string) int {
 		web.WriteRefusal(w, r, httpStatus, code, detail)
 		return httpStatus
@@ -334,7 +346,7 @@ func (c *call) refuse(w http.ResponseWriter, r *http.Request, err error) int {
 	case isReady:
 		return refusal(ready.httpStatus, ready.code, ready.detail)
 	case isNobody && c.ctx.Err() == nil:
-		return problem(c.unavailable(nobody.last))
+		return problem(c.forwarder.errors.unavailable(nobody.last))
 	case c.expired():
 		return refusal(http.StatusGatewayTimeout, "deadline_exceeded", "service "+name+" did not finish within the deadline of the call (grpc-timeout): the call may have taken effect")
 	case client, c.ctx.Err() != nil:
@@ -342,11 +354,11 @@ func (c *call) refuse(w http.ResponseWriter, r *http.Request, err error) int {
 	case errors.Is(err, errTurnedAway):
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))
 	case strings.Contains(err.Error(), "header list larger"):
-		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.causeOf(err))
+		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.causeOf(err))
 	}
 	switch code := resetBy(err); code {
 	case http2.ErrCodeNo:
-		c.log.DebugContext(c.ctx, "upstream failed", "route", name, "err", err)
+		c.forwarder.errors.log.DebugContext(c.ctx, "upstream failed", "route", name, "err", err)
 		return refusal(http.StatusBadGateway, "bad_gateway", "the connection to service "+name+" broke during the call: the call may have taken effect")
 	case http2.ErrCodeCancel:
 		return problem(status.New(status.Canceled, "", "service %s canceled the call", name))

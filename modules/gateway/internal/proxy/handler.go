@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -29,24 +30,36 @@ type Admission interface {
 	EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, who contract.Principal) (done func(httpStatus int), err error)
 }
 
-// handler serves the requests of one route.
+// handler admits the requests of one route, and passes them to the route's forwarder.
 type handler struct {
-	route   *routes.Compiled
-	service *Service
-	auth    web.Authenticator
-	guard   Admission
-	trusted TrustedProxies
-	hygiene *hygiene
-	bodies  *atomic.Int64
-	log     *slog.Logger
-	proxy   *httputil.ReverseProxy
-	buffers *buffers
-	// traced says that this process keeps spans of requests.
-	traced bool
-	// via is what it adds to Via.
-	via via
-	// unaryMethods are for a gRPC route.
-	unaryMethods unaryMethods
+	route      *routes.Compiled
+	admission  Admission
+	authorizer *authorizer
+	hygiene    *hygiene
+	rewriter   *rewriter
+	errors     *errorWriter
+	// bodies counts the bytes of the request bodies that all routes hold in memory.
+	bodies *atomic.Int64
+	http   *forwarder
+	grpc   *grpcForwarder
+}
+
+// authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
+type authorizer struct {
+	route *routes.Compiled
+	auth  web.Authenticator
+}
+
+// forwarder sends the admitted HTTP requests of a route to its service, and copies the responses to the clients.
+type forwarder struct {
+	route      *routes.Compiled
+	service    *Service
+	table      func() *routes.Table
+	authorizer *authorizer
+	rewriter   *rewriter
+	errors     *errorWriter
+	// proxy serves the requests that cannot take the fast path.
+	proxy *httputil.ReverseProxy
 }
 
 // roundTripper finds the trip of a request.
@@ -56,58 +69,65 @@ func (roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 	return errandOf(r.Context()).trip.RoundTrip(r)
 }
 
-func (h *handler) reverseProxy() *httputil.ReverseProxy {
+func (f *forwarder) reverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	p := &httputil.ReverseProxy{
-		Rewrite: h.rewrite, Transport: roundTripper{}, BufferPool: h.buffers, ErrorHandler: h.fail, ModifyResponse: h.modify,
-		ErrorLog: slog.NewLogLogger(h.log.Handler(), slog.LevelDebug),
+		Rewrite: f.rewriter.rewrite, Transport: roundTripper{}, BufferPool: buffers, ErrorHandler: f.fail, ModifyResponse: f.modify,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	if h.route.Streams || h.route.ToHandler {
+	if f.route.Streams || f.route.ToHandler {
 		p.FlushInterval = -1 // what a handler flushes goes on
 	}
 	return p
 }
 
-// ServeHTTP serves a request that the route takes.
+// ServeHTTP serves a request that matches the route.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := h.route
-	if h.circles(r) {
-		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+c.Name+" has passed this request on before: its service sends it back here")
+	if h.rewriter.circles(r) {
+		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
 		return
 	}
 	if err := h.hygiene.clean(r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	if c.Auth != routes.AuthNone && web.Preflight(r) {
-		h.preflight(w, r)
-		return
+	// Browsers send a CORS preflight request without a token. If the gateway has not responded to it already, it goes to the service
+	// anonymously, and the client receives only the CORS headers of the response.
+	preflight := h.route.Auth != routes.AuthNone && web.Preflight(r)
+	if preflight {
+		r.Header.Del("Authorization")
+		r.Header.Del("Cookie")
+		w = terse{w}
 	}
-	if c.Auth != routes.AuthNone && web.TokenOfPage(r) {
-		w.Header().Set("Cache-Control", "private") // caches know by the header alone that an answer is for one
+	who, err := h.admit(w, r, preflight)
+	switch {
+	case err != nil:
+		web.WriteProblem(w, r, err)
+	case h.route.GRPC && !preflight:
+		h.grpc.serve(w, r, who)
+	default:
+		h.receive(w, r, who)
 	}
-	who, err := h.admit(r.Context(), r.Header["Authorization"])
-	if err == nil {
+}
+
+// admit is the sequence of admission: it authenticates and authorizes the caller, and then applies the rate limits. The concurrency
+// limit follows later, in receive or grpcForwarder.serve.
+func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (who contract.Principal, err error) {
+	if preflight {
+		return who, h.admission.AdmitOut(w.Header(), r, h.route, who)
+	}
+	if h.route.Auth != routes.AuthNone && web.TokenOfPage(r) {
+		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
+	}
+	if who, err = h.authorizer.authorize(r.Context(), r.Header["Authorization"]); err == nil {
 		err = h.hygiene.detour(r, who)
 	}
 	if who.Subject != "" {
 		web.Note(w, who.Subject)
 	}
-	if err != nil {
-		if over := h.guard.AdmitOut(w.Header(), r, c, contract.Principal{}); over != nil {
-			err = over // whoever guesses is counted too, by the address
-		}
-		web.WriteProblem(w, r, err)
-		return
+	if err != nil { // a rejected request counts against the limit of its address, which slows down the guessing of tokens
+		return who, cmp.Or(h.admission.AdmitOut(w.Header(), r, h.route, contract.Principal{}), err)
 	}
-	if err := h.guard.AdmitOut(w.Header(), r, c, who); err != nil {
-		web.WriteProblem(w, r, err)
-		return
-	}
-	if c.GRPC {
-		h.serveGRPC(w, r, who)
-		return
-	}
-	h.receive(w, r, who)
+	return who, h.admission.AdmitOut(w.Header(), r, h.route, who)
 }
 
 // receive waits for a body that is short, and asks for room then: a client that sends slowly takes nobody's place.
@@ -115,18 +135,18 @@ func (h *handler) receive(w http.ResponseWriter, r *http.Request, who contract.P
 	c := h.route
 	if limit := int64(c.MaxBody); limit > 0 && r.ContentLength != 0 {
 		if r.ContentLength > limit {
-			web.WriteProblem(w, r, h.tooLarge())
+			web.WriteProblem(w, r, h.errors.tooLarge())
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
 	}
 	body, err := take(r, h.bodies, c.Streams)
 	if err != nil {
-		h.fail(w, r, err)
+		h.errors.write(w, r, err)
 		return
 	}
 	defer body.free()
-	done, err := h.guard.EnterOut(r.Context(), r, c, who)
+	done, err := h.admission.EnterOut(r.Context(), r, c, who)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
@@ -137,18 +157,18 @@ func (h *handler) receive(w http.ResponseWriter, r *http.Request, who contract.P
 	var once sync.Once
 	leave := func(status int) { once.Do(func() { done(status) }) }
 	defer func() { leave(seen.status) }()
-	h.send(seen, r, &errand{who: who, leave: leave}, body)
+	h.http.send(seen, r, &errand{who: who, leave: leave}, body)
 }
 
-// admit finds out who asks, and whether they may. It returns whom it knows also where they may not.
-func (h *handler) admit(ctx context.Context, authorization []string) (contract.Principal, error) {
-	c := h.route
+// authorize finds out who asks, and whether they may. It returns whom it knows also where they may not.
+func (a *authorizer) authorize(ctx context.Context, authorization []string) (contract.Principal, error) {
+	c := a.route
 	if c.Auth == routes.AuthNone {
 		return contract.Principal{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	who, err := web.Identify(ctx, h.auth, authorization)
+	who, err := web.Identify(ctx, a.auth, authorization)
 	if err != nil && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
@@ -181,35 +201,35 @@ func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
 }
 
 // send lets the request go and brings its answer back.
-func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
-	e.id, e.began = w.Header().Get(web.RequestIDHeader), func() {}
-	e.trip = &trip{service: h.service, repeatable: h.repeatable(r), body: body, client: r.Context(), streams: h.streams(r), from: r.RemoteAddr}
-	if h.route.ToHandler {
-		e.trip.patience = min(balance.MaxWait, h.route.Timeout/2)
-		e.measured = adapter.Measure(r, h.route.Service)
+func (f *forwarder) send(w *watched, r *http.Request, e *errand, body *sending) {
+	e.id = w.Header().Get(web.RequestIDHeader)
+	e.trip = &trip{service: f.service, repeatable: isRepeatable(f.route, r), body: body, client: r.Context(), streams: isStream(f.route, r), from: r.RemoteAddr}
+	if f.route.ToHandler {
+		e.trip.patience = min(balance.MaxWait, f.route.Timeout/2)
+		e.measured = adapter.Measure(r, f.route.Service)
 	}
-	h.service.budget.Earn()
-	ctx, cancel := h.bound(r, e, body)
+	f.service.budget.Earn()
+	ctx, cancel := f.bound(r, e)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, errandKey{}, e))
-	e.in, e.body, w.clock = r, body, e.clock
+	e.in, e.writer, w.clock = r, w, e.clock
 	whole := false
 	defer func() {
 		e.called(w.status, nil)
 		if !whole {
-			h.brokeOff(w, r)
+			f.errors.brokeOff(w, r)
 		}
 	}()
 	switch {
-	case h.plain(r, body) && tellable(e.who):
+	case f.plain(r, body) && tellable(e.who):
 		e.trip.plain = true
-		h.forward(w, r, e)
-	case !h.service.here() || !h.serveHere(w, r, e, body):
+		f.forward(w, r, e)
+	case !f.service.here() || !f.serveHere(w, r, e):
 		w.own = w.Header().Clone()
-		h.proxy.ServeHTTP(w, r)
+		f.proxy.ServeHTTP(w, r)
 	}
 	whole = true
-	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !h.route.ToHandler {
+	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !f.route.ToHandler {
 		instance := "the instance at " + e.trip.at.Host
 		if _, version := e.trip.identify(tried[len(tried)-1]); version != "" {
 			instance += " (version " + version + ")"
@@ -218,10 +238,10 @@ func (h *handler) send(w *watched, r *http.Request, e *errand, body *sending) {
 	}
 }
 
-// repeatable reports whether a request may be made again when it is not known what came of it. An Idempotency-Key is a word between
+// isRepeatable reports whether a request may be made again when it is not known what came of it. An Idempotency-Key is a word between
 // the client and the service: the gateway cannot know that the second instance has heard of what the first has done.
-func (h *handler) repeatable(r *http.Request) bool {
-	switch retry := h.route.Retry; {
+func isRepeatable(c *routes.Compiled, r *http.Request) bool {
+	switch retry := c.Retry; {
 	case retry.Off, r.Header.Get("Upgrade") != "":
 		return false
 	case slices.Contains(retry.Methods, r.Method):
@@ -238,7 +258,7 @@ var errUnasked = errors.New("it changed to another protocol unasked")
 var errNoStatus = errors.New("its answer has no status")
 
 // modify looks at an answer before it is passed on.
-func (h *handler) modify(resp *http.Response) error {
+func (f *forwarder) modify(resp *http.Response) error {
 	if resp.StatusCode < 100 {
 		return errNoStatus // net/http would panic
 	}
@@ -246,28 +266,28 @@ func (h *handler) modify(resp *http.Response) error {
 	if resp.StatusCode == http.StatusSwitchingProtocols && (asked == "" || !strings.EqualFold(resp.Header.Get("Upgrade"), asked)) {
 		return errUnasked
 	}
-	h.answered(errandOf(resp.Request.Context()), resp.StatusCode, resp.Header)
+	f.answered(errandOf(resp.Request.Context()), resp.StatusCode, resp.Header)
 	return nil
 }
 
 // answered notes that an answer has begun, and takes out of its headers what is the gateway's to say.
-func (h *handler) answered(e *errand, code int, header http.Header) {
+func (f *forwarder) answered(e *errand, code int, header http.Header) {
 	e.began()
 	e.leave(code)
 	e.called(code, header)
-	h.relocate(e, header)
+	redirectRewriter{route: f.route, service: f.service, table: f.table, in: e.in, upstream: e.trip.at, forwardedPrefix: e.prefix}.relocate(header)
 	if _, said := header["X-Accel-Buffering"]; !said && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // nginx would keep the events until there are many
 	}
-	h.dropOwn(header)
+	f.rewriter.dropOwn(header)
 }
 
 // dropOwn removes the headers of a response that only the gateway may set.
-func (h *handler) dropOwn(header http.Header) {
+func (rw *rewriter) dropOwn(header http.Header) {
 	header.Del(web.RequestIDHeader)
 	for name := range header {
 		// What browsers may is said once.
-		if strings.HasPrefix(name, ours) || len(h.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
+		if strings.HasPrefix(name, ours) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
 			delete(header, name)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 // serveHere has a handler of this process answer, and reports false where it takes no requests. The handler is given what it
 // would get on another node. It has a goroutine of its own, so that its client is told when its time is over, whatever it does.
-func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sending) bool {
-	out := h.outgoing(r, r.Header.Clone())
+func (f *forwarder) serveHere(w *watched, r *http.Request, e *errand) bool {
+	out := f.rewriter.outgoing(r, r.Header.Clone())
 	out.RequestURI = out.URL.RequestURI()
 	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // as a server reads it
 		out.URL = u
@@ -21,10 +21,10 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
 		out.Header.Del("User-Agent")
 	}
-	here := &direct{handler: h, errand: e, to: w.ResponseWriter, header: make(http.Header)}
+	here := &direct{forwarder: f, errand: e, to: w.ResponseWriter, header: make(http.Header)}
 	lent := &lent{broken: make(chan error, 1), stop: func() { here.leave() }}
 	defer lent.closed.Store(true)
-	if body != nil {
+	if body := e.trip.body; body != nil {
 		body.putInto(out)
 		lent.from = out.Body
 		out.Body = lent
@@ -43,7 +43,7 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 			ended <- is
 		}()
 		is.served = true // unless it says otherwise: a panic is an answer too
-		is.served = h.service.adapted.handlers.ServeHere(here, out, h.service.adapted.module)
+		is.served = f.service.adapted.handlers.ServeHere(here, out, f.service.adapted.module)
 	}()
 	var err error
 	select {
@@ -70,16 +70,16 @@ func (h *handler) serveHere(w *watched, r *http.Request, e *errand, body *sendin
 	if w.status = here.leave(); w.status != 0 {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}
-	h.fail(w, r, err)
+	f.errors.write(w, r, err)
 	return true
 }
 
 // outgoing is the request as httputil.ReverseProxy would send it, without its body. It gets the headers, which are those of r.
-func (h *handler) outgoing(r *http.Request, header http.Header) *http.Request {
+func (rw *rewriter) outgoing(r *http.Request, header http.Header) *http.Request {
 	out := *r
 	at := *r.URL
 	out.URL, out.Header, out.Body = &at, header, nil
 	adapter.Unhop(out.Header)
-	h.rewrite(&httputil.ProxyRequest{In: r, Out: &out})
+	rw.rewrite(&httputil.ProxyRequest{In: r, Out: &out})
 	return &out
 }

@@ -6,31 +6,46 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"holon/modules/gateway/internal/routes"
 )
 
 // refreshURL finds the address in a header such as "5; url=/next".
 var refreshURL = regexp.MustCompile(`(?i)^[\d.\s]*[;,]\s*(?:url\s*=\s*)?['"]?([^'"]*)`)
 
+// redirectRewriter translates the URLs in the headers of one response from the upstream's view to the client's.
+type redirectRewriter struct {
+	route   *routes.Compiled
+	service *Service
+	table   func() *routes.Table
+	// in is the client's request.
+	in *http.Request
+	// upstream is the instance that responded. It is nil for a handler in this process.
+	upstream *url.URL
+	// forwardedPrefix is the X-Forwarded-Prefix that the upstream received.
+	forwardedPrefix string
+}
+
 // relocate translates the addresses in a response's headers from the service's view to the client's.
-func (h *handler) relocate(e *errand, header http.Header) {
-	if h.route.KeepRedirects {
+func (rr redirectRewriter) relocate(header http.Header) {
+	if rr.route.KeepRedirects {
 		return
 	}
 	for _, name := range [...]string{"Location", "Content-Location"} {
 		for i, address := range header[name] {
-			header[name][i] = h.relocated(e, address)
+			header[name][i] = rr.relocated(address)
 		}
 	}
 	for i, line := range header["Refresh"] {
 		if at := refreshURL.FindStringSubmatchIndex(line); at != nil {
-			header["Refresh"][i] = line[:at[2]] + h.relocated(e, line[at[2]:at[3]]) + line[at[3]:]
+			header["Refresh"][i] = line[:at[2]] + rr.relocated(line[at[2]:at[3]]) + line[at[3]:]
 		}
 	}
 }
 
 // relocated returns the gateway's path for an address of the service. Other hosts, relative paths and paths that are already
 // the gateway's stay as they are.
-func (h *handler) relocated(e *errand, address string) string {
+func (rr redirectRewriter) relocated(address string) string {
 	path, rest := address, ""
 	if i := strings.IndexAny(address, "?#"); i >= 0 {
 		path, rest = address[:i], address[i:]
@@ -38,20 +53,20 @@ func (h *handler) relocated(e *errand, address string) string {
 	scheme, below, absolute := strings.Cut(path, "//")
 	if absolute = absolute && !strings.Contains(scheme, "/"); absolute {
 		host, _, _ := strings.Cut(below, "/")
-		if !h.isService(e, strings.ToLower(strings.TrimSuffix(scheme, ":")), host) {
+		if !rr.isService(strings.ToLower(strings.TrimSuffix(scheme, ":")), host) {
 			return address
 		}
 		path = cmp.Or(below[len(host):], "/")
-	} else if !strings.HasPrefix(path, "/") || h.hasPrefix(e, path) || h.isRouted(e, path) {
+	} else if !strings.HasPrefix(path, "/") || rr.hasPrefix(path) || rr.isRouted(path) {
 		return address
 	}
-	outer, inner := h.prefixes(e)
+	outer, inner := rr.prefixes()
 	if !within(path, inner) {
 		if !absolute {
 			return address
 		}
 		outer, inner = "", "" // no path of this route leads there, but one of another may
-	} else if absolute && h.hasPrefix(e, path) {
+	} else if absolute && rr.hasPrefix(path) {
 		outer = ""
 	}
 	path = cmp.Or(outer+path[len(inner):], "/")
@@ -62,24 +77,24 @@ func (h *handler) relocated(e *errand, address string) string {
 }
 
 // isService reports whether a URL names an instance of the service, and not the gateway. The scheme is "" in a URL such as //host/path.
-func (h *handler) isService(e *errand, scheme, host string) bool {
-	at := e.trip.at
-	if at == nil || h.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
+func (rr redirectRewriter) isService(scheme, host string) bool {
+	at := rr.upstream
+	if at == nil || rr.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
 		return false
 	}
 	host = withoutDefaultPort(cmp.Or(scheme, at.Scheme), host)
-	if strings.EqualFold(host, withoutDefaultPort(cmp.Or(scheme, at.Scheme), e.in.Host)) {
+	if strings.EqualFold(host, withoutDefaultPort(cmp.Or(scheme, at.Scheme), rr.in.Host)) {
 		return false
 	}
 	// With keep_host, nginx and Apache join the client's host name to their own port.
-	if named := (&url.URL{Host: host}); h.route.KeepHost && named.Port() == at.Port() {
-		if strings.EqualFold(named.Hostname(), (&url.URL{Host: e.in.Host}).Hostname()) {
+	if named := (&url.URL{Host: host}); rr.route.KeepHost && named.Port() == at.Port() {
+		if strings.EqualFold(named.Hostname(), (&url.URL{Host: rr.in.Host}).Hostname()) {
 			return true
 		}
 	}
 	// A service that heeds X-Forwarded-Proto writes the client's scheme before its own host.
 	is := func(at *url.URL) bool { return strings.EqualFold(host, withoutDefaultPort(at.Scheme, at.Host)) }
-	for _, other := range h.service.members.Load().at {
+	for _, other := range rr.service.members.Load().at {
 		if is(other) {
 			return true
 		}
@@ -89,36 +104,36 @@ func (h *handler) isService(e *errand, scheme, host string) bool {
 
 // hasPrefix reports whether the service has put the route's prefix before a path itself, as those do that heed X-Forwarded-Prefix or
 // know their public address.
-func (h *handler) hasPrefix(e *errand, path string) bool {
-	outer, inner := h.prefixes(e)
-	for _, prefix := range [...]string{outer, e.prefix} {
+func (rr redirectRewriter) hasPrefix(path string) bool {
+	outer, inner := rr.prefixes()
+	for _, prefix := range [...]string{outer, rr.forwardedPrefix} {
 		if prefix == "" || !within(path, prefix) || within(path, inner) && len(inner) >= len(prefix) {
 			continue
 		}
-		return !within(h.sentPath(e), prefix) || within(path[len(prefix):], prefix) // the service's own paths may begin like it
+		return !within(rr.sentPath(), prefix) || within(path[len(prefix):], prefix) // the service's own paths may begin like it
 	}
 	return false
 }
 
 // isRouted reports whether a path without a host is meant for the gateway, as when an API sends the browser to a page of another route.
 // A path below the one that the service was asked for is the service's own, and so is one with the beginning that the route has added.
-func (h *handler) isRouted(e *errand, path string) bool {
-	if _, inner := h.prefixes(e); inner != "" || strings.HasPrefix(path, h.sentPath(e)+"/") {
+func (rr redirectRewriter) isRouted(path string) bool {
+	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.sentPath()+"/") {
 		return false
 	}
-	table := h.hygiene.table()
-	return table.HasMatch(http.MethodGet, e.in.Host, path) || table.HasMatch(e.in.Method, e.in.Host, path)
+	table := rr.table()
+	return table.HasMatch(http.MethodGet, rr.in.Host, path) || table.HasMatch(rr.in.Method, rr.in.Host, path)
 }
 
 // sentPath returns the path that the service was asked for.
-func (h *handler) sentPath(e *errand) string {
-	return basePath(e.trip.at) + h.route.UpstreamPath(e.in.URL)
+func (rr redirectRewriter) sentPath() string {
+	return basePath(rr.upstream) + rr.route.UpstreamPath(rr.in.URL)
 }
 
 // prefixes returns how the paths of the route begin for the client, and for the service.
-func (h *handler) prefixes(e *errand) (outer, inner string) {
-	outer, inner = h.route.Prefixes(e.in.URL)
-	return outer, basePath(e.trip.at) + inner
+func (rr redirectRewriter) prefixes() (outer, inner string) {
+	outer, inner = rr.route.Prefixes(rr.in.URL)
+	return outer, basePath(rr.upstream) + inner
 }
 
 // within reports whether a path begins with the segments of a prefix.

@@ -16,9 +16,18 @@ import (
 	"holon/transport/web"
 )
 
+// rewriter builds the request that a route sends upstream, and removes from the response the headers that only the gateway may set.
+type rewriter struct {
+	route   *routes.Compiled
+	trusted TrustedProxies
+	via     via
+	// traced is true if this process records spans of requests.
+	traced bool
+}
+
 // rewrite makes the request that is sent on.
-func (h *handler) rewrite(p *httputil.ProxyRequest) {
-	c, out := h.route, p.Out
+func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
+	c, out := rw.route, p.Out
 	e := errandOf(p.In.Context())
 	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
 	out.URL.RawQuery = p.In.URL.RawQuery // as it is: its upstream knows what it means
@@ -26,7 +35,7 @@ func (h *handler) rewrite(p *httputil.ProxyRequest) {
 	if c.KeepHost || c.ToHandler {
 		out.Host = p.In.Host
 	}
-	if c.ToHandler && h.streams(p.In) {
+	if c.ToHandler && isStream(c, p.In) {
 		adapter.Streams(out.Header)
 	}
 	out.Trailer = nil
@@ -34,19 +43,19 @@ func (h *handler) rewrite(p *httputil.ProxyRequest) {
 	if said := p.In.Header["Forwarded"]; said != nil {
 		out.Header["Forwarded"] = said // pass_headers has let it through, and ReverseProxy has removed it
 	}
-	h.trusted.tell(p.In, out.Header, c.Strip)
+	rw.trusted.tell(p.In, out.Header, c.Strip)
 	if told := out.Header["X-Forwarded-Prefix"]; told != nil {
 		e.prefix = told[0]
 	}
 	if !c.ToHandler {
-		out.Header.Add("Via", h.via.of(p.In))
+		out.Header.Add("Via", rw.via.of(p.In))
 	}
 	if c.Auth != routes.AuthNone && !c.ForwardToken {
 		out.Header.Del("Authorization")
 	}
 	out.Header.Set(web.RequestIDHeader, e.id)
 	adapter.Introduce(out.Header, e.who)
-	h.trace(p.In.Context(), out.Header)
+	rw.trace(p.In.Context(), out.Header)
 	if _, named := out.Header["User-Agent"]; !named {
 		out.Header.Set("User-Agent", "") // else the transport would give its own
 	}
@@ -81,13 +90,13 @@ func withoutDefaultPort(scheme, host string) string {
 
 // trace joins the upstream to the request's trace. Where nobody here keeps spans, a service outside gets what the client has sent, or
 // nothing: one that keeps them would take ids of ours for a trace that nobody wants.
-func (h *handler) trace(ctx context.Context, out http.Header) {
-	if !h.traced && !h.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
+func (rw *rewriter) trace(ctx context.Context, out http.Header) {
+	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
 	}
 	out.Del("Traceparent")
 	out.Del("Tracestate")
-	if h.traced || h.route.ToHandler {
+	if rw.traced || rw.route.ToHandler {
 		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out))
 	}
 }

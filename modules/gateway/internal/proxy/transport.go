@@ -128,12 +128,11 @@ func newTransport(dial dialer, idle time.Duration) *http.Transport {
 	}
 }
 
-// buffers are what answers are copied through.
-type buffers struct{ pool sync.Pool }
+// buffers has the buffers through which response bodies are copied.
+var buffers = &bufferPool{sync.Pool{New: func() any { return new(make([]byte, copyBuffer)) }}}
 
-func newBuffers() *buffers {
-	return &buffers{sync.Pool{New: func() any { b := make([]byte, copyBuffer); return &b }}}
-}
+// bufferPool implements httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
 
-func (b *buffers) Get() []byte  { return *b.pool.Get().(*[]byte) }
-func (b *buffers) Put(p []byte) { b.pool.Put(&p) }
+func (b *bufferPool) Get() []byte  { return *b.pool.Get().(*[]byte) }
+func (b *bufferPool) Put(p []byte) { b.pool.Put(&p) }

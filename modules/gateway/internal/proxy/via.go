@@ -31,9 +31,9 @@ func (v via) of(r *http.Request) string {
 }
 
 // circles reports whether a request has passed this route before.
-func (h *handler) circles(r *http.Request) bool {
+func (rw *rewriter) circles(r *http.Request) bool {
 	for _, line := range r.Header["Via"] {
-		if strings.Contains(line, h.via.by) {
+		if strings.Contains(line, rw.via.by) {
 			return true
 		}
 	}
