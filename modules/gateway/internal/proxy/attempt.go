@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"sync/atomic"
+
+	"holon/modules/gateway/internal/proxy/internal/http1"
 )
 
 // errTwice ends an attempt that would be made twice.
@@ -47,7 +49,7 @@ func (t *trip) try(transport http.RoundTripper, out *http.Request) (resp *http.R
 
 // send gives the request to the transport. Any connection takes a short body at once.
 func (t *trip) send(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
-	if t.body == nil || t.body.keeps && len(t.body.kept) <= wireBody {
+	if t.body == nil || t.body.keeps && len(t.body.kept) <= http1.MaxBodySize {
 		return transport.RoundTrip(out)
 	}
 	return upload(transport, out, t.body)

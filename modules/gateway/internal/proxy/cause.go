@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holon/configs"
+	"holon/modules/gateway/internal/proxy/internal/http1"
 )
 
 // causeOf says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
@@ -16,7 +17,7 @@ func (ew *errorWriter) causeOf(err error) string {
 	has := func(part string) bool { return strings.Contains(text, part) }
 	_, badHeader := errors.AsType[textproto.ProtocolError](err)
 	switch {
-	case errors.Is(err, errLongHead), has("response headers exceeded"), has("header list larger"):
+	case errors.Is(err, http1.ErrHeaderTooLarge), has("response headers exceeded"), has("header list larger"):
 		limit := configs.Bytes(maxAnswerHeader)
 		if ew.route.ToHandler {
 			limit = maxNodeHeader

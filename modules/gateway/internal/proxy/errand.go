@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"holon/transport/contract"
 )
@@ -42,3 +43,9 @@ func (e *errand) began() {
 		e.clock.stop()
 	}
 }
+
+// IdleTimeout implements http1.Options.
+func (e *errand) IdleTimeout() time.Duration { return e.trip.service.carrier.rest() }
+
+// Repeatable implements http1.Options.
+func (e *errand) Repeatable() bool { return e.trip.repeatable }

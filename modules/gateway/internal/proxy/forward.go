@@ -9,18 +9,15 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 )
 
-// wireBody is the largest body, in bytes, that goes by a wire. Any connection takes so much at once, whether or not its service reads:
-// nobody listens for an answer while a wire is written to.
-const wireBody = 16 << 10
-
 // plain reports whether a request can go by a wire, as most can: all of it is there, and what comes back is one answer.
 func (f *forwarder) plain(r *http.Request, body *sending) bool {
-	return watches && f.service.members.Load().plain && !f.route.Streams && r.Header["Upgrade"] == nil &&
-		(body == nil || body.keeps && r.ContentLength > 0 && r.ContentLength <= wireBody)
+	return http1.Supported && f.service.members.Load().plain && !f.route.Streams && r.Header["Upgrade"] == nil &&
+		(body == nil || body.keeps && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
 
 // tellable reports whether headers can say who asks. Other issuers put into tokens what they like; net/http's transport sends no request
@@ -80,8 +77,8 @@ func add(to, from http.Header) {
 	}
 }
 
-// hint passes on a provisional answer. What the gateway says stays for the one that follows.
-func (e *errand) hint(early *http.Response) {
+// Interim passes on a provisional answer. What the gateway says stays for the one that follows.
+func (e *errand) Interim(early *http.Response) {
 	w := e.writer
 	h := w.Header()
 	own := maps.Clone(h)

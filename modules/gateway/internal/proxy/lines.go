@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holon/modules/gateway/internal/proxy/internal/http1"
 )
 
 const (
@@ -52,8 +54,8 @@ type line struct {
 	// took is how long the last connection took to make.
 	took atomic.Int64
 
-	// resting are connections that wait for their next request.
-	resting resting
+	// fastTransport sends the requests of the fast path, and keeps their idle connections.
+	fastTransport *http1.Transport
 
 	// uses counts who may send requests there. It is guarded by the lock of lines, as are the others.
 	uses int
@@ -96,6 +98,13 @@ func (l *lines) take(address string) *line {
 	n := l.known[address]
 	if n == nil {
 		n = &line{address: address}
+		n.fastTransport = &http1.Transport{
+			MaxIdleConns: idlePerHost, MaxResponseHeaderBytes: maxAnswerHeader,
+			Options: func(ctx context.Context) http1.Options { return errandOf(ctx) },
+			Dial: func(ctx context.Context) (net.Conn, error) {
+				return l.connect(ctx, "tcp", address, n, errandOf(ctx).trip.more.Load)
+			},
+		}
 		l.known[address] = n
 		l.meet(n)
 	}
@@ -110,7 +119,7 @@ func (l *lines) leave(n *line) {
 		return
 	}
 	delete(l.known, n.address)
-	n.resting.close()
+	n.fastTransport.Close()
 	if n.next != nil {
 		n.next.Stop()
 	}
@@ -284,7 +293,7 @@ func (l *lines) close() {
 		if n.next != nil {
 			n.next.Stop()
 		}
-		n.resting.close()
+		n.fastTransport.Close()
 	}
 	l.mu.Unlock()
 	l.group.Wait()

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/transport/adapter"
 	"holon/transport/balance"
 )
@@ -147,7 +148,10 @@ func (t *trip) carry(transport http.RoundTripper, out *http.Request) (resp *http
 	}
 	if t.plain && out.URL.Scheme == "http" { // an instance that wants TLS may have come meanwhile
 		if n := t.service.members.Load().lines[out.URL.Host]; n != nil { // else it has just gone
-			return t.speak(n, out)
+			out.Close = t.service.carrier.rest() <= 0
+			resp, err = n.fastTransport.RoundTrip(out)
+			_, sent = errors.AsType[http1.SentError](err)
+			return resp, sent, err
 		}
 	}
 	return t.try(transport, out)
