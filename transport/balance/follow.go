@@ -15,15 +15,29 @@ func (s *Set) Follow(i sd.Instancer, tell func(error)) (stop func()) {
 	events := make(chan sd.Event, 1)
 	over := make(chan struct{})
 	var running sync.WaitGroup
+	report := func(err error) {
+		if err != nil && tell != nil && !errors.Is(err, io.EOF) {
+			tell(err)
+		}
+	}
+	update := func(instances []string) {
+		gone, bad := s.Update(instances)
+		for _, err := range bad {
+			report(err)
+		}
+		for _, c := range gone {
+			running.Go(func() { report(c.Close()) })
+		}
+	}
 	running.Go(func() {
-		var closing sync.WaitGroup
-		defer closing.Wait()
 		for {
 			select {
 			case e := <-events:
-				s.take(e, &closing, tell)
+				if report(e.Err); e.Err == nil {
+					update(e.Instances)
+				}
 			case <-over:
-				s.close(&closing, s.drop(), tell)
+				update(nil)
 				return
 			}
 		}
@@ -33,35 +47,5 @@ func (s *Set) Follow(i sd.Instancer, tell func(error)) (stop func()) {
 		i.Deregister(events)
 		close(over)
 		running.Wait()
-	}
-}
-
-func (s *Set) take(e sd.Event, closing *sync.WaitGroup, tell func(error)) {
-	if e.Err != nil {
-		report(tell, e.Err)
-		return
-	}
-	gone, bad := s.Update(e.Instances)
-	for _, err := range bad {
-		report(tell, err)
-	}
-	s.close(closing, gone, tell)
-}
-
-// drop empties the set.
-func (s *Set) drop() []io.Closer {
-	gone, _ := s.Update(nil)
-	return gone
-}
-
-func (s *Set) close(closing *sync.WaitGroup, gone []io.Closer, tell func(error)) {
-	for _, c := range gone {
-		closing.Go(func() { report(tell, c.Close()) })
-	}
-}
-
-func report(tell func(error), err error) {
-	if err != nil && tell != nil && !errors.Is(err, io.EOF) {
-		tell(err)
 	}
 }

@@ -45,7 +45,7 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 var preferences = [...]struct {
 	pulled bool
 	ranks  int
-}{{false, 1}, {false, 2}, {true, 2}, {false, 4}, {true, 4}}
+}{{false, rankReady}, {false, rankDraining}, {true, rankDraining}, {false, rankUnreachable}, {true, rankUnreachable}}
 
 // Pick draws a version by its weight, chooses one of its instances as Set.Pick does, and begins a call on it.
 func (g *Guard) Pick(shares []Share, repeatable bool, leaveOut []*Entry) Attempt {

@@ -20,11 +20,19 @@ import (
 const (
 	// failuresInARow eject an instance.
 	failuresInARow = 5
-	// firstEjection is how long the first lasts, longestEjection how long any.
-	firstEjection   = time.Second
-	longestEjection = 30 * time.Second
 	// longestProbe is how long a probe keeps others from beginning. It may be a stream that stays quiet for hours.
 	longestProbe = 30 * time.Second
+)
+
+// ejectionBackoff gives the length of an ejection, which doubles each time that the instance fails again.
+var ejectionBackoff = wake.Backoff{Min: time.Second, Max: 30 * time.Second}
+
+// The ranks of instances, from the most preferred to the least.
+const (
+	rankReady = iota
+	rankDraining
+	rankEjected
+	rankUnreachable
 )
 
 // Params are what a set needs.
@@ -134,18 +142,18 @@ func (s *Set) Instances() []Instance {
 // repeatable call may be a probe of an ejected instance whose time has come. Where nobody makes such calls any call
 // is one after twice the time.
 func (s *Set) Pick(repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick("", repeatable, leaveOut, 4)
+	return s.pick("", repeatable, leaveOut, rankUnreachable)
 }
 
 // PickFor is Pick that gives the same instance for a key on every node, however busy it is, as long as no other is wanted more. An
 // instance's ID is a key for that instance. With an empty key it is Pick.
 func (s *Set) PickFor(key string, repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick(key, repeatable, leaveOut, 4)
+	return s.pick(key, repeatable, leaveOut, rankUnreachable)
 }
 
 // PickWell is Pick that takes no ejected instance, but for a probe, and none that cannot be reached.
 func (s *Set) PickWell(repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick("", repeatable, leaveOut, 2)
+	return s.pick("", repeatable, leaveOut, rankDraining)
 }
 
 // pick chooses among those that are wanted so much.
@@ -169,7 +177,7 @@ func (s *Set) begin(key string, repeatable bool, leaveOut []*Entry, ranks int) *
 	}
 	// By how much they are wanted: ready ones, draining ones, and when there is nothing else ejected ones and those that cannot
 	// be reached.
-	for wanted := range ranks {
+	for wanted := range ranks + 1 {
 		if e := s.choose(key, wanted, leaveOut); e != nil {
 			e.inFlight++
 			return e
@@ -253,13 +261,13 @@ func (s *Set) two(wanted int, leaveOut []*Entry) (one, other *Entry) {
 func rank(e *Entry) int {
 	switch {
 	case e.Away():
-		return 3
+		return rankUnreachable
 	case !e.until.IsZero():
-		return 2
+		return rankEjected
 	case e.instance.Draining:
-		return 1
+		return rankDraining
 	default:
-		return 0
+		return rankReady
 	}
 }
 
@@ -270,7 +278,7 @@ func (s *Set) mayEject() bool {
 
 // eject keeps calls away from an instance for a while and returns how long. The caller holds mu.
 func (s *Set) eject(e *Entry) time.Duration {
-	lasts := min(firstEjection<<min(e.ejections, 10), longestEjection)
+	lasts := ejectionBackoff.Delay(e.ejections)
 	if e.until.IsZero() && !e.gone {
 		s.params.Group.ejected.Add(1)
 	}

@@ -24,7 +24,7 @@ func (s *Set) Shares() (shares []Share) {
 		if at < 0 {
 			at, shares = len(shares), append(shares, Share{Version: e.version, Set: s})
 		}
-		if rank(e) == 0 {
+		if rank(e) == rankReady {
 			shares[at].Weight++
 		}
 	}
@@ -39,7 +39,7 @@ func (sh Share) has(repeatable bool, leaveOut []*Entry, ranks int) bool {
 	sh.Set.mu.Lock()
 	defer sh.Set.mu.Unlock()
 	return slices.ContainsFunc(sh.Set.entries, func(e *Entry) bool {
-		return e.version == sh.Version && !slices.Contains(leaveOut, e) && (rank(e) < ranks || e.mayProbe(time.Now(), repeatable))
+		return e.version == sh.Version && !slices.Contains(leaveOut, e) && (rank(e) <= ranks || e.mayProbe(time.Now(), repeatable))
 	})
 }
 
@@ -83,5 +83,5 @@ func draw(random *rand.Rand, shares []Share) Share {
 
 // lastOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
 func (e *Entry) lastOfVersion() bool {
-	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && rank(o) == 0 })
+	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && rank(o) == rankReady })
 }

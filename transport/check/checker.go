@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"holon/transport/wake"
 )
 
 // atOnce is how many instances are asked at the same time.
@@ -65,7 +67,7 @@ func (c *Checker[K, V]) Watch(k K, of V, target Target, h Health) {
 	t.due = time.Now().Add(rand.N(min(t.Every, 2*time.Second))) // soon: until then nobody knows
 	c.targets[k] = t
 	heap.Push(&c.queue, t)
-	c.wake()
+	wake.Notify(c.woken)
 }
 
 // Forget ends that an instance is asked.
@@ -83,13 +85,6 @@ func (c *Checker[K, V]) forget(k K) {
 	delete(c.targets, k)
 	if t.at >= 0 {
 		heap.Remove(&c.queue, t.at)
-	}
-}
-
-func (c *Checker[K, V]) wake() {
-	select {
-	case c.woken <- struct{}{}:
-	default:
 	}
 }
 
@@ -167,7 +162,7 @@ func (c *Checker[K, V]) ask(ctx context.Context, t *watched[K, V]) {
 	t.due = time.Now().Add(t.Every*9/10 + rand.N(t.Every/5))
 	heap.Push(&c.queue, t)
 	c.mu.Unlock()
-	c.wake()
+	wake.Notify(c.woken)
 	if changed {
 		c.params.Found(t.key, t.of, health)
 	}

@@ -2,6 +2,7 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -39,10 +40,7 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, read)); err != nil {
 		return reason(err)
 	}
-	said := resp.Trailer.Get("Grpc-Status")
-	if said == "" {
-		said = resp.Header.Get("Grpc-Status")
-	}
+	said := cmp.Or(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
 	code, err := strconv.ParseUint(said, 10, 8)
 	var answer health.HealthCheckResponse
 	switch {

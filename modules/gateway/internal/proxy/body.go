@@ -16,10 +16,9 @@ const (
 )
 
 // clientError is what went wrong with what the client sends.
-type clientError struct{ err error }
+type clientError struct{ error }
 
-func (e *clientError) Error() string { return e.err.Error() }
-func (e *clientError) Unwrap() error { return e.err }
+func (e *clientError) Unwrap() error { return e.error }
 
 // sending is a request's body on its way. One that is kept can be sent twice; of another it is known whether any was taken.
 type sending struct {

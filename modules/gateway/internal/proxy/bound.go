@@ -51,14 +51,12 @@ func (a *authorizer) confirm(r *http.Request, end func(why error)) (stop func())
 var errLeaving = errors.New("the gateway is stopping")
 
 // errDismissed says that the caller might ask when the request began, and may not any more.
-type errDismissed struct{ why error }
-
-func (e *errDismissed) Error() string { return e.why.Error() }
+type errDismissed struct{ error }
 
 // dismissed returns why a request was ended whose caller may not ask any more, nil for others.
 func dismissed(ctx context.Context) error {
 	if d, ok := errors.AsType[*errDismissed](context.Cause(ctx)); ok {
-		return d.why
+		return d.error
 	}
 	return nil
 }

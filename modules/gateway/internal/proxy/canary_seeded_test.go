@@ -37,7 +37,7 @@ func newSimulated(t *testing.T, percent int, fails failing) (_ *balance.Guard, s
 	t.Helper()
 	transport := new(http.Transport)
 	transport.RegisterProtocol("http", fails)
-	s := newService("shop", newPool(nil, func(time.Duration) *http.Transport { return transport }), func(string, balance.Instance, Ejection) {})
+	s := newService("shop", newPool(nil, func(time.Duration) *http.Transport { return transport }), slog.New(slog.DiscardHandler))
 	s.carrier.keep(0)
 	guard := balance.NewGuards(slog.New(slog.DiscardHandler)).Routes([]string{"shop"})["shop"]
 	s.guardBy(guard)

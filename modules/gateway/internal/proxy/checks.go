@@ -1,8 +1,8 @@
 package proxy
 
 import (
-	"context"
 	"crypto/x509"
+	"slices"
 
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/check"
@@ -24,12 +24,10 @@ type checks struct {
 	routes map[question][]*routes.Compiled
 }
 
-func newChecks(d *Router, control Control, roots *x509.CertPool) checks {
+func newChecks(control Control, roots *x509.CertPool, onChange func(question, struct{}, check.Health)) checks {
 	return checks{
-		checker: check.New(check.Params[question, struct{}]{
-			Control: control.refuse, Roots: roots, Found: func(q question, _ struct{}, h check.Health) { d.checked(q, h) },
-		}),
-		health: make(map[question]check.Health),
+		checker: check.New(check.Params[question, struct{}]{Control: control.refuse, Roots: roots, Found: onChange}),
+		health:  make(map[question]check.Health),
 	}
 }
 
@@ -69,7 +67,7 @@ func (c *checks) fixed(r *routes.Compiled) []routes.Target {
 }
 
 // checked takes what a check has found.
-func (rt *Router) checked(q question, h check.Health) {
+func (rt *Router) checked(q question, _ struct{}, h check.Health) {
 	rt.loading.Lock()
 	defer rt.loading.Unlock()
 	was, asked := rt.checks.health[q]
@@ -85,12 +83,5 @@ func (rt *Router) checked(q question, h check.Health) {
 	default:
 		rt.params.Log.Info("upstream passes its health check again", "addr", q.host)
 	}
-	now := rt.now.Load()
-	for _, r := range rt.checks.routes[q] {
-		now.services[r.Index].update(r, rt.checks.fixed(r))
-	}
+	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.checks.routes[q], c) })
 }
-
-func (c *checks) start() { c.checker.Start(context.Background()) }
-
-func (c *checks) stop() { c.checker.Stop() }

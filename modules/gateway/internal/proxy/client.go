@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"net"
+	"cmp"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -68,15 +68,8 @@ func forwarded(r *http.Request) (hops []string) {
 }
 
 func addrOf(hostPort string) netip.Addr {
-	host, _, err := net.SplitHostPort(hostPort)
-	if err != nil {
-		return netip.Addr{}
-	}
-	a, err := netip.ParseAddr(host)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return a.Unmap()
+	a, _ := netip.ParseAddrPort(hostPort) // the zero value for a Unix socket
+	return a.Addr().Unmap()
 }
 
 // tell puts into a request what its upstream may know of the way it came. Strip is what has been cut from its path.
@@ -97,9 +90,7 @@ func (t TrustedProxies) tell(in *http.Request, out http.Header, strip string) {
 			chain = strings.Join(hops, ", ")
 		}
 		proto = schemeOf(in.Header.Get("X-Forwarded-Proto"), proto)
-		if h := in.Header.Get("X-Forwarded-Host"); h != "" {
-			host = h
-		}
+		host = cmp.Or(in.Header.Get("X-Forwarded-Host"), host)
 		prefix = strings.TrimRight(in.Header.Get("X-Forwarded-Prefix"), "/") + strip
 	}
 	out.Set("X-Forwarded-Proto", proto)

@@ -32,9 +32,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.body.Read(p)
 	c.clock.pause()
 	c.paused = true
-	if err != nil && err != io.EOF {
-		c.broke = true
-	}
+	c.broke = c.broke || err != nil && err != io.EOF
 	return n, err
 }
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"crypto/x509"
 	"log/slog"
 	"net/http"
@@ -73,11 +74,13 @@ func New(p Params) *Router {
 	if p.Guards == nil {
 		p.Guards = balance.NewGuards(p.Log)
 	}
-	d := &Router{params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log), nodes: make(map[string]*pool)}
-	d.checks = newChecks(d, p.Control, p.Roots)
-	d.leases.of = make(map[string]map[string]routes.Target)
-	d.now.Store(&state{table: &routes.Table{}})
-	return d
+	rt := &Router{
+		params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log),
+		leases: make(leases), nodes: make(map[string]*pool), places: make(map[string][]routes.Target),
+	}
+	rt.checks = newChecks(p.Control, p.Roots, rt.checked)
+	rt.now.Store(&state{table: &routes.Table{}})
+	return rt
 }
 
 // Table is the table by which requests go at this moment.
@@ -102,33 +105,17 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 		case c.ToModule:
 		case known && sameTarget(before.table.Routes()[old], c):
 			service = before.services[old]
-		case c.Leased():
-			service = newService(c.Name, rt.outward, rt.ejected)
-		case c.ToHandler:
-			if rt.nodes[c.Service] == nil {
-				rt.nodes[c.Service] = nodes(rt.params.PeerAuth, c.Service)
-			}
-			service = newService(c.Name, rt.nodes[c.Service], rt.ejected)
-			service.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.PeerAuth,
-				leaving: rt.nodes[c.Service].transport(0)}
 		default:
-			service = newService(c.Name, rt.fixed, rt.ejected)
+			service = rt.newService(c)
 		}
 		if service != nil {
-			service.carrier.keep(idleOf(c))
-			guard := guards[c.Name]
+			idle, guard := c.IdleTimeout, guards[c.Name]
 			if c.ToHandler {
-				guard = rt.params.Guards.Module(c.Service)
+				idle, guard = nodeIdle, rt.params.Guards.Module(c.Service)
 			}
+			service.carrier.keep(idle)
 			service.guardBy(guard)
-		}
-		switch {
-		case c.Leased():
-			service.update(c, rt.leases.targets(c.Service))
-		case c.ToHandler:
-			service.update(c, rt.places[c.Service])
-		case service != nil:
-			service.update(c, rt.checks.fixed(c))
+			service.update(c, rt.targets(c))
 		}
 		next.add(rt.passage(c, service), service)
 	}
@@ -155,8 +142,42 @@ func sameTarget(a, b *routes.Compiled) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
-func (rt *Router) ejected(service string, in balance.Instance, lasts Ejection) {
-	rt.params.Log.Warn("upstream ejected, because requests to it failed", "route", service, "addr", in.Addr, "for", lasts)
+// newService returns a service without instances, on the pool for the route's kind of upstream. The caller holds mu.
+func (rt *Router) newService(c *routes.Compiled) *Service {
+	switch {
+	case c.Leased():
+		return newService(c.Name, rt.outward, rt.params.Log)
+	case !c.ToHandler:
+		return newService(c.Name, rt.fixed, rt.params.Log)
+	}
+	if rt.nodes[c.Service] == nil {
+		rt.nodes[c.Service] = nodes(rt.params.PeerAuth, c.Service)
+	}
+	s := newService(c.Name, rt.nodes[c.Service], rt.params.Log)
+	s.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.PeerAuth,
+		leaving: rt.nodes[c.Service].transport(0)}
+	return s
+}
+
+// targets returns the instances that may serve a route. The caller holds mu.
+func (rt *Router) targets(c *routes.Compiled) []routes.Target {
+	switch {
+	case c.Leased():
+		return rt.leases.targets(c.Service)
+	case c.ToHandler:
+		return rt.places[c.Service]
+	}
+	return rt.checks.fixed(c)
+}
+
+// refresh gives the services of the affected routes their current instances. The caller holds mu.
+func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
+	now := rt.now.Load()
+	for i, c := range now.table.Routes() {
+		if affected(c) {
+			now.services[i].update(c, rt.targets(c))
+		}
+	}
 }
 
 // passage makes what serves a route.
@@ -189,14 +210,14 @@ func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
 
 // Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
 func (rt *Router) Start() {
-	rt.checks.start()
+	rt.checks.checker.Start(context.Background())
 	rt.fixed.lines.start()
 	rt.outward.lines.start()
 }
 
 // Close ends the connections to upstreams that are not in use.
 func (rt *Router) Close() {
-	rt.checks.stop()
+	rt.checks.checker.Stop()
 	rt.fixed.close()
 	rt.outward.close()
 	rt.loading.Lock()

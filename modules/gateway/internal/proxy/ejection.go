@@ -7,17 +7,14 @@ import (
 	"holon/transport/balance"
 )
 
-// Ejection is for how long an instance gets no requests.
-type Ejection = time.Duration
-
 // Instances returns what is known of each instance.
 func (s *Service) Instances() []gateway.Instance {
 	now, m := time.Now(), s.members.Load()
 	out := s.ownInstance()
 	for _, v := range m.versions {
-		for _, st := range v.set.States() {
-			out = append(out, gateway.Instance{Address: m.address(st.Instance), Version: v.name, Weight: v.weight, Last: st.Instance.Draining, Away: st.Away,
-				Pulled: m.guard.Pulled(v.name), InFlight: st.InFlight, Failures: st.Failures, Breaker: breakerOf(st, now), Until: st.Until})
+		for _, st := range v.Set.States() {
+			out = append(out, gateway.Instance{Address: m.address(st.Instance), Version: v.Version, Weight: v.Weight, Last: st.Instance.Draining, Away: st.Away,
+				Pulled: m.guard.Pulled(v.Version), InFlight: st.InFlight, Failures: st.Failures, Breaker: breakerOf(st, now), Until: st.Until})
 		}
 	}
 	return out

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,10 +123,7 @@ func (ew *errorWriter) setting() string {
 
 // none says why there is no instance.
 func (s *Service) none() string {
-	if why := s.members.Load().why; why != "" {
-		return why
-	}
-	return noInstance
+	return cmp.Or(s.members.Load().why, noInstance)
 }
 
 const noInstance = "it has no instance"

@@ -96,14 +96,14 @@ func pass(w *watched, resp *http.Response) error {
 	}
 	pieces := resp.ContentLength < 0 || strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
 	control := http.NewResponseController(w)
-	if pieces {
-		if err := control.Flush(); err != nil {
-			return err
-		}
-	}
 	buffer := buffers.Get()
 	defer buffers.Put(buffer)
 	for {
+		if pieces {
+			if err := control.Flush(); err != nil {
+				return err
+			}
+		}
 		n, err := resp.Body.Read(buffer)
 		if n > 0 {
 			if _, err := w.Write(buffer[:n]); err != nil {
@@ -115,11 +115,6 @@ func pass(w *watched, resp *http.Response) error {
 		}
 		if err != nil {
 			return err
-		}
-		if pieces {
-			if err := control.Flush(); err != nil {
-				return err
-			}
 		}
 	}
 }

@@ -316,7 +316,7 @@ func (c *call) load(httpStatus int, err error) int {
 
 // resetBy returns the code with which a stream was reset, NO_ERROR for other errors.
 func resetBy(err error) http2.ErrCode {
-	if err == nil {
+	if err == nil { // this saves the allocation of reset
 		return http2.ErrCodeNo
 	}
 	var reset http2.StreamError

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"holon/modules/gateway/internal/routes"
 )
 
 // pool has a transport for each time that idle connections are kept: net/http knows one for all its connections.
@@ -83,14 +81,6 @@ func (c *carrier) keep(idle time.Duration) {
 
 // rest is for how long a connection may rest, 0 for none.
 func (c *carrier) rest() time.Duration { return time.Duration(c.keeps.Load()) }
-
-// idleOf is for how long a route wants idle connections kept.
-func idleOf(c *routes.Compiled) time.Duration {
-	if c.ToHandler {
-		return nodeIdle
-	}
-	return c.IdleTimeout
-}
 
 // heed takes what a service says of its idle connections, such as "timeout=5, max=100".
 func (c *carrier) heed(keepAlive []string) {

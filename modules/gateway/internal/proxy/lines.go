@@ -12,19 +12,20 @@ import (
 	"time"
 
 	"holon/modules/gateway/internal/proxy/internal/http1"
+	"holon/transport/wake"
 )
 
 const (
 	// patience is how long a connection may take before it is looked for elsewhere, or asked for once more.
 	patience = 250 * time.Millisecond
-	// firstTry is the time until an address is tried again that could not be reached, longestTry the longest.
-	firstTry   = time.Second
-	longestTry = 10 * time.Second
 	// triesAtOnce bounds how many addresses are tried at the same time; the others wait.
 	triesAtOnce = 256
 	// greetEvery is the least time between two greetings of a service that answers them.
 	greetEvery = 5 * time.Second
 )
+
+// probeBackoff spaces the probes of an address that stays unreachable.
+var probeBackoff = wake.Backoff{Min: time.Second, Max: 10 * time.Second}
 
 // lines know of addresses whether connections to them can be made. Who cannot be reached is asked last, and tried beside the
 // requests until it can: no client waits for a machine that is gone.
@@ -60,8 +61,8 @@ type line struct {
 	// uses counts who may send requests there. It is guarded by the lock of lines, as are the others.
 	uses int
 	// next is when it is tried again, nil where it is not; rest how long the last wait was.
-	next *time.Timer
-	rest time.Duration
+	next         *time.Timer
+	failedProbes int
 	// greeting says that checkFrozen is at work; greeted is when it last ended.
 	greeting bool
 	greeted  time.Time
@@ -165,10 +166,11 @@ func (l *lines) try(n *line) {
 	defer l.mu.Unlock()
 	n.next = nil
 	if err == nil {
-		n.rest = 0
+		n.failedProbes = 0
 	} else if l.runs() && n.uses > 0 {
-		n.rest = min(max(2*n.rest, firstTry), longestTry)
-		l.plan(n, n.rest+rand.N(n.rest/4))
+		delay := probeBackoff.Delay(n.failedProbes)
+		n.failedProbes++
+		l.plan(n, delay+rand.N(delay/4))
 	}
 }
 

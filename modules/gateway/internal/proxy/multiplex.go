@@ -245,7 +245,6 @@ func (c *greetedConn) tell(err error) {
 // unprocessed reports whether a service has said that it did nothing of a call: by REFUSED_STREAM, or by a GOAWAY that leaves it out.
 // net/http does not export the error for the second.
 func unprocessed(err error) bool {
-	var reset http2.StreamError
-	return errors.As(err, &reset) && reset.Code == http2.ErrCodeRefusedStream ||
+	return resetBy(err) == http2.ErrCodeRefusedStream ||
 		err.Error() == "http2: Transport received Server's graceful shutdown GOAWAY"
 }

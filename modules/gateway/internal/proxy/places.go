@@ -7,6 +7,7 @@ import (
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
 	"holon/transport/adapter"
+	"holon/transport/balance"
 	"holon/transport/trust"
 )
 
@@ -52,32 +53,15 @@ func (s *Service) ownInstance() []gateway.Instance {
 
 // othersAreWell reports whether another node would be chosen gladly.
 func (s *Service) othersAreWell() bool {
-	m := s.members.Load()
-	for _, v := range m.versions {
-		for _, st := range v.set.States() {
-			if m.serves(v) && !st.Instance.Draining && st.Until.IsZero() {
-				return true
-			}
-		}
-	}
-	return false
+	return s.members.Load().anyServing(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
 
 // SetModuleInstances says where a handler that has become a module runs on other nodes.
 func (rt *Router) SetModuleInstances(module string, at []routes.Target) {
 	rt.loading.Lock()
 	defer rt.loading.Unlock()
-	if reflect.DeepEqual(rt.places[module], at) {
-		return
-	}
-	if rt.places == nil {
-		rt.places = make(map[string][]routes.Target)
-	}
-	rt.places[module] = at
-	now := rt.now.Load()
-	for i, c := range now.table.Routes() {
-		if c.ToHandler && c.Service == module {
-			now.services[i].update(c, at)
-		}
+	if !reflect.DeepEqual(rt.places[module], at) {
+		rt.places[module] = at
+		rt.refresh(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
 	}
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net/url"
 	"slices"
@@ -21,7 +22,7 @@ import (
 type Service struct {
 	name    string
 	carrier *carrier
-	told    func(service string, in balance.Instance, e Ejection)
+	log     *slog.Logger
 	budget  balance.Budget
 
 	// adapted is there for a module that is a handler.
@@ -37,16 +38,15 @@ type Service struct {
 	// guard is that of the members that are made next, nil for none.
 	guard   *balance.Guard
 	members atomic.Pointer[members]
-	// changed is closed, and made anew, with each change of them.
-	changed atomic.Pointer[chan struct{}]
 }
 
 // members are the instances of one moment.
 type members struct {
-	versions []*version
+	versions []balance.Share
+	// replaced is closed when the service has a newer snapshot.
+	replaced chan struct{}
 	// guard chooses among the shares, which are those of the versions. Both are nil on a route without a guard.
-	guard  *balance.Guard
-	shares []balance.Share
+	guard *balance.Guard
 	// at is where instances are, by their ID.
 	at map[string]*url.URL
 	// total counts those that requests may go to.
@@ -61,37 +61,29 @@ type members struct {
 	why string
 }
 
-// version is the instances of one version and its share of the requests.
-type version struct {
-	name   string
-	weight int
-	set    *balance.Set
+// anyServing reports whether match holds for an instance of a version that is meant to receive requests.
+func (m *members) anyServing(match func(balance.State) bool) bool {
+	return slices.ContainsFunc(m.versions, func(v balance.Share) bool {
+		return v.Weight > 0 && !m.guard.Pulled(v.Version) && slices.ContainsFunc(v.Set.States(), match)
+	})
 }
-
-// serves reports whether a version is meant to get requests.
-func (m *members) serves(v *version) bool { return v.weight > 0 && !m.guard.Pulled(v.name) }
 
 // hereID is the handler of this process among the targets.
 const hereID = "here"
 
 // newService returns the service of a route without instances.
-func newService(name string, p *pool, told func(service string, in balance.Instance, e Ejection)) *Service {
-	s := &Service{name: name, carrier: newCarrier(p), told: told}
-	s.members.Store(&members{})
-	changed := make(chan struct{})
-	s.changed.Store(&changed)
+func newService(name string, p *pool, log *slog.Logger) *Service {
+	s := &Service{name: name, carrier: newCarrier(p), log: log}
+	s.members.Store(&members{replaced: make(chan struct{})})
 	return s
 }
-
-// changing is closed when there may be more to choose from. Ask before pick, to miss nothing.
-func (s *Service) changing() <-chan struct{} { return *s.changed.Load() }
 
 // update exchanges the instances for those of the targets that the route chooses. What is known of one stays as long as it is
 // among them.
 func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	s.updating.Lock()
 	defer s.updating.Unlock()
-	before, next := s.members.Load(), &members{at: make(map[string]*url.URL), guard: s.guard}
+	before, next := s.members.Load(), &members{at: make(map[string]*url.URL), guard: s.guard, replaced: make(chan struct{})}
 	if s.adapted != nil {
 		own := routes.Target{ID: hereID, Version: s.adapted.version}
 		with, _ := r.ChooseTargets(append(slices.Clone(all), own))
@@ -122,10 +114,7 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 			set = s.newSet(share.Version)
 		}
 		set.Update(texts[share.Version]) // they were made just now, and can be read
-		next.versions = append(next.versions, &version{share.Version, share.Weight, set})
-		if next.guard != nil {
-			next.shares = append(next.shares, balance.Share{Version: share.Version, Weight: share.Weight, Set: set})
-		}
+		next.versions = append(next.versions, balance.Share{Version: share.Version, Weight: share.Weight, Set: set})
 		if share.Weight > 0 {
 			next.total += len(texts[share.Version])
 		}
@@ -134,14 +123,13 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 		next.why = "none of its instances is of a version that has a weight"
 	}
 	for _, v := range before.versions {
-		if next.set(v.name) == nil {
-			v.set.Update(nil)
+		if next.set(v.Version) == nil {
+			v.Set.Update(nil)
 		}
 	}
 	s.members.Store(next)
 	s.release(before)
-	changed := make(chan struct{})
-	close(*s.changed.Swap(&changed))
+	close(before.replaced)
 }
 
 // guardBy gives the service another guard, or none for nil. The next update puts it to work.
@@ -152,7 +140,7 @@ func (s *Service) guardBy(g *balance.Guard) {
 		s.guard.Follow(s, nil)
 	}
 	if s.guard = g; g != nil {
-		g.Follow(s, func() []balance.Share { return s.members.Load().shares })
+		g.Follow(s, func() []balance.Share { return s.members.Load().versions })
 	}
 }
 
@@ -210,8 +198,8 @@ func (s *Service) leave() {
 
 func (m *members) set(name string) *balance.Set {
 	for _, v := range m.versions {
-		if v.name == name {
-			return v.set
+		if v.Version == name {
+			return v.Set
 		}
 	}
 	return nil
@@ -219,9 +207,9 @@ func (m *members) set(name string) *balance.Set {
 
 func (s *Service) newSet(version string) *balance.Set {
 	of := func(balance.Instance) string { return version }
-	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.away, Version: of, Ejected: func(in balance.Instance, e Ejection) {
+	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.away, Version: of, Ejected: func(in balance.Instance, e time.Duration) {
 		s.ejected.Add(1)
-		s.told(s.name, in, e)
+		s.log.Warn("upstream ejected, because requests to it failed", "route", s.name, "addr", in.Addr, "for", e)
 		s.doubt(in.Addr, e/2) // no client is to find out that it has gone meanwhile
 	}})
 }
@@ -246,7 +234,7 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 		return balance.Attempt{Entry: e}, at
 	}
 	for {
-		a := m.guard.Pick(m.shares, repeatable, tried)
+		a := m.guard.Pick(m.versions, repeatable, tried)
 		if a.Entry == nil {
 			return a, nil
 		}
@@ -262,26 +250,22 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 func (m *members) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
 	var sum int
 	for _, v := range m.versions {
-		sum += v.weight
+		sum += v.Weight
 	}
 	if sum == 0 {
 		return nil, nil
 	}
-	at := rand.IntN(sum)
 	first := 0
-	for i, v := range m.versions {
-		if at -= v.weight; at < 0 {
-			first = i
-			break
-		}
+	for at := rand.IntN(sum); at >= m.versions[first].Weight; first++ {
+		at -= m.versions[first].Weight
 	}
 	for _, pick := range []func(*balance.Set, bool, []*balance.Entry) *balance.Entry{(*balance.Set).PickWell, (*balance.Set).Pick} {
 		for i := range m.versions {
 			v := m.versions[(first+i)%len(m.versions)]
-			if v.weight == 0 {
+			if v.Weight == 0 {
 				continue
 			}
-			if e := pick(v.set, repeatable, tried); e != nil && m.at[e.Instance().ID] != nil { // else it has gone this moment
+			if e := pick(v.Set, repeatable, tried); e != nil && m.at[e.Instance().ID] != nil { // else it has gone this moment
 				return e, m.at[e.Instance().ID]
 			} else if e != nil {
 				e.Done(balance.Unknown)

@@ -19,11 +19,10 @@ type ServiceState struct {
 
 // Services are those of the routes that have one outside.
 func (rt *Router) Services() []ServiceState {
-	now := rt.now.Load()
 	out := []ServiceState{}
-	for i, s := range now.services {
+	for _, s := range rt.now.Load().services {
 		if s != nil {
-			state := ServiceState{Route: now.table.Routes()[i].Name, Retried: s.retried.Load(), Ejected: s.ejected.Load(), Instances: s.Instances()}
+			state := ServiceState{Route: s.name, Retried: s.retried.Load(), Ejected: s.ejected.Load(), Instances: s.Instances()}
 			if len(state.Instances) == 0 {
 				state.Why = s.none()
 			}
@@ -36,20 +35,16 @@ func (rt *Router) Services() []ServiceState {
 // Loads returns how many requests went to each node by the routes of modules that are handlers, by route. Those that stayed in this process
 // are not among them.
 func (rt *Router) Loads() map[string][]balance.Load {
-	now := rt.now.Load()
-	var out map[string][]balance.Load
-	for i, s := range now.services {
+	out := make(map[string][]balance.Load)
+	for _, s := range rt.now.Load().services {
 		if s == nil || s.adapted == nil {
 			continue
 		}
 		var loads []balance.Load
 		for _, v := range s.members.Load().versions {
-			loads = v.set.AppendLoads(loads)
+			loads = v.Set.AppendLoads(loads)
 		}
-		if out == nil {
-			out = make(map[string][]balance.Load)
-		}
-		out[now.table.Routes()[i].Name] = loads
+		out[s.name] = loads
 	}
 	return out
 }

@@ -69,20 +69,19 @@ func (t *trip) RoundTrip(req *http.Request) (*http.Response, error) {
 	var last error
 	until := time.Now().Add(t.patience)
 	for {
-		changed := s.changing()
+		changed := s.members.Load().replaced // before the pick, so that no change is missed
 		e, at := s.pick(t.repeatable, t.tried)
-		if at == nil && t.ran != nil {
-			return nil, t.ran // it cannot be said that nothing was done
-		}
-		if at == nil && s.live() {
-			return nil, errHere
-		}
-		if at == nil && t.await(req.Context(), changed, until) {
+		if at == nil {
+			switch {
+			case t.ran != nil:
+				return nil, t.ran // it cannot be said that nothing was done
+			case s.live():
+				return nil, errHere
+			case !t.await(req.Context(), changed, until):
+				return nil, &errNobody{last}
+			}
 			t.tried = t.tried[:0]
 			continue
-		}
-		if at == nil {
-			return nil, &errNobody{last}
 		}
 		if e.Away() && last != nil && time.Since(until) > enough { // patience is for handlers, which are never away
 			e.Done(balance.Unknown)
@@ -223,16 +222,9 @@ var errFailed = errors.New("it answered that it has failed")
 
 // another reports whether there is an instance that was not tried, of a version that is meant to get requests.
 func (t *trip) another() bool {
-	m := t.service.members.Load()
-	for _, v := range m.versions {
-		for _, s := range v.set.States() {
-			tried := slices.ContainsFunc(t.tried, func(e *balance.Entry) bool { return e.Instance().ID == s.Instance.ID })
-			if !tried && m.serves(v) {
-				return true
-			}
-		}
-	}
-	return false
+	return t.service.members.Load().anyServing(func(s balance.State) bool {
+		return !slices.ContainsFunc(t.tried, func(e *balance.Entry) bool { return e.Instance().ID == s.Instance.ID })
+	})
 }
 
 // drained is how much of an answer that nobody wants is read.
@@ -263,19 +255,13 @@ func (t *trip) outcome(ctx context.Context, err error, took time.Duration) balan
 	if t.call != nil {
 		return t.call.outcome(codes.Unknown, err)
 	}
-	if took < balance.HangThreshold && !unreached(err) && errors.Is(context.Cause(ctx), errLate) {
-		return balance.Late
-	}
-	if t.client.Err() != nil || ctx.Err() != nil && (took < balance.HangThreshold || dismissed(ctx) != nil) {
-		return balance.Unknown
-	}
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return balance.Unknown
-	}
-	if _, client := errors.AsType[*clientError](err); client {
-		return balance.Unknown
-	}
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	_, client := errors.AsType[*clientError](err)
 	switch {
+	case took < balance.HangThreshold && !unreached(err) && errors.Is(context.Cause(ctx), errLate):
+		return balance.Late
+	case t.client.Err() != nil, ctx.Err() != nil && (took < balance.HangThreshold || dismissed(ctx) != nil), tooLarge, client:
+		return balance.Unknown
 	case unreached(err):
 		return balance.Unreached
 	case ctx.Err() != nil:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 
 	"holon/transport/adapter"
@@ -32,10 +33,5 @@ func (v via) of(r *http.Request) string {
 
 // circles reports whether a request has passed this route before.
 func (rw *rewriter) circles(r *http.Request) bool {
-	for _, line := range r.Header["Via"] {
-		if strings.Contains(line, rw.via.by) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.by) })
 }

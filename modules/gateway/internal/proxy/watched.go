@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bufio"
-	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -38,7 +37,7 @@ func (w *watched) WriteHeader(code int) {
 			}
 		}
 	}
-	if w.status == 0 || w.status < 200 {
+	if w.status < 200 {
 		w.status = code
 	}
 	if _, said := w.Header()["Content-Type"]; !said {
@@ -65,5 +64,3 @@ func (w *watched) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 // Unwrap lets http.ResponseController find the connection.
 func (w *watched) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-var _ io.Writer = (*watched)(nil)
