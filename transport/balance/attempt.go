@@ -1,6 +1,12 @@
 package balance
 
-import "time"
+import (
+	crypto "crypto/rand"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
 
 // Attempt is one call to an instance. Its Entry is nil if there was no instance to choose. An Attempt that a Guard has begun reports
 // to the guard as well as to the entry; one made of an Entry alone reports to the entry.
@@ -71,30 +77,56 @@ func (a Attempt) Done(o Outcome) {
 	}
 }
 
-// breaksOfOneDeath is how many rounds of broken connections an instance that dies may cause before it refuses new ones.
-const breaksOfOneDeath = 3
+// Share is a version's part of the calls, and the set that has its instances.
+type Share struct {
+	Version string
+	Weight  int
+	Set     *Set
+}
 
-// blames reports whether an outcome counts against the instance's version. A handler that panics breaks its connection. So does an
-// instance that dies, for all its calls at once: calls that break together count as one, until that has happened more than
-// breaksOfOneDeath times in a row. Before is the entry's breaks when the call began.
-func (e *Entry) blames(o Outcome, before int) bool {
-	e.set.mu.Lock()
-	defer e.set.mu.Unlock()
-	switch o {
-	case Worked, Failed, Erred:
-		e.breaks = 0
-		return o != Worked
-	case Broken:
-		if before >= e.breaks {
-			e.breaks++
-			return true
+// has reports whether pick would find an instance.
+func (sh Share) has(repeatable bool, leaveOut []*Entry, ranks int) bool {
+	sh.Set.mu.Lock()
+	defer sh.Set.mu.Unlock()
+	return slices.ContainsFunc(sh.Set.entries, func(e *Entry) bool {
+		return e.version == sh.Version && !slices.Contains(leaveOut, e) && (rank(e) <= ranks || e.mayProbe(time.Now(), repeatable))
+	})
+}
+
+// pick is Set.pick among the instances of the version. It also returns the breaks of the instance.
+func (sh Share) pick(repeatable bool, leaveOut []*Entry, ranks int) (_ *Entry, breaks int) {
+	s := sh.Set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	leaveOut = slices.Clip(leaveOut)
+	for _, e := range s.entries {
+		if e.version != sh.Version {
+			leaveOut = append(leaveOut, e)
 		}
-		return e.breaks > breaksOfOneDeath
-	case Unreached:
-		e.breaks = 1
-	case Late:
-		return true
-	case Unknown:
 	}
-	return false
+	e := s.begin("", repeatable, leaveOut, ranks)
+	if e == nil {
+		return nil, 0
+	}
+	return e, e.breaks
+}
+
+// newRandom returns a generator for use under a lock. Its seed is from crypto/rand, which a test can fix with testing/cryptotest.
+func newRandom() *rand.Rand {
+	var seed [16]byte
+	_, _ = crypto.Read(seed[:]) // it never fails
+	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])))
+}
+
+// draw returns one of the shares at random, by their weights.
+func draw(random *rand.Rand, shares []Share) Share {
+	sum := 0
+	for _, s := range shares {
+		sum += s.Weight
+	}
+	at, i := random.IntN(sum), 0
+	for ; at >= shares[i].Weight; i++ {
+		at -= shares[i].Weight
+	}
+	return shares[i]
 }

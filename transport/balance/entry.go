@@ -2,6 +2,7 @@ package balance
 
 import (
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -123,4 +124,58 @@ func (e *Entry) end(o Outcome, spare bool) {
 	if ejected > 0 && !gone && s.params.Ejected != nil {
 		s.params.Ejected(in, ejected)
 	}
+}
+
+// mayProbe reports whether a call may try the ejected instance. The caller holds mu.
+func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
+	if e.until.IsZero() || e.probing && now.Sub(e.probed) < longestProbe || e.Away() {
+		return false
+	}
+	return repeatable && !now.Before(e.until) || !now.Before(e.anyway)
+}
+
+func rank(e *Entry) int {
+	switch {
+	case e.Away():
+		return rankUnreachable
+	case !e.until.IsZero():
+		return rankEjected
+	case e.instance.Draining:
+		return rankDraining
+	default:
+		return rankReady
+	}
+}
+
+// lastOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
+func (e *Entry) lastOfVersion() bool {
+	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && rank(o) == rankReady })
+}
+
+// breaksOfOneDeath is how many rounds of broken connections an instance that dies may cause before it refuses new ones.
+const breaksOfOneDeath = 3
+
+// blames reports whether an outcome counts against the instance's version. A handler that panics breaks its connection. So does an
+// instance that dies, for all its calls at once: calls that break together count as one, until that has happened more than
+// breaksOfOneDeath times in a row. Before is the entry's breaks when the call began.
+func (e *Entry) blames(o Outcome, before int) bool {
+	e.set.mu.Lock()
+	defer e.set.mu.Unlock()
+	switch o {
+	case Worked, Failed, Erred:
+		e.breaks = 0
+		return o != Worked
+	case Broken:
+		if before >= e.breaks {
+			e.breaks++
+			return true
+		}
+		return e.breaks > breaksOfOneDeath
+	case Unreached:
+		e.breaks = 1
+	case Late:
+		return true
+	case Unknown:
+	}
+	return false
 }

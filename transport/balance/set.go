@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"errors"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -9,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/transport/rendezvous"
-	"holon/transport/wake"
-
 	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/sd"
 	"github.com/go-kit/kit/sd/lb"
+
+	"holon/transport/rendezvous"
+	"holon/transport/wake"
 )
 
 const (
@@ -207,14 +208,6 @@ func (s *Set) choose(key string, wanted int, leaveOut []*Entry) *Entry {
 	return byID[rendezvous.Owner("affinity", key, slices.Collect(maps.Keys(byID)))]
 }
 
-// mayProbe reports whether a call may try the ejected instance. The caller holds mu.
-func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
-	if e.until.IsZero() || e.probing && now.Sub(e.probed) < longestProbe || e.Away() {
-		return false
-	}
-	return repeatable && !now.Before(e.until) || !now.Before(e.anyway)
-}
-
 // PickAt is Pick for a call to the instance on one node, whatever is known of it: ejected ones too.
 func (s *Set) PickAt(node string) *Entry {
 	s.mu.Lock()
@@ -258,19 +251,6 @@ func (s *Set) two(wanted int, leaveOut []*Entry) (one, other *Entry) {
 	return one, other
 }
 
-func rank(e *Entry) int {
-	switch {
-	case e.Away():
-		return rankUnreachable
-	case !e.until.IsZero():
-		return rankEjected
-	case e.instance.Draining:
-		return rankDraining
-	default:
-		return rankReady
-	}
-}
-
 // mayEject reports whether one more may be ejected. The caller holds mu.
 func (s *Set) mayEject() bool {
 	return s.params.Group.ejected.Load()+1 <= s.params.Group.total.Load()/2
@@ -301,3 +281,106 @@ func (s *Set) Endpoint() (endpoint.Endpoint, error) {
 }
 
 var _ lb.Balancer = (*Set)(nil)
+
+// Shares returns the versions in a set, each weighted by its ready instances, and by 1 if it has none.
+func (s *Set) Shares() (shares []Share) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.entries {
+		at := slices.IndexFunc(shares, func(sh Share) bool { return sh.Version == e.version })
+		if at < 0 {
+			at, shares = len(shares), append(shares, Share{Version: e.version, Set: s})
+		}
+		if rank(e) == rankReady {
+			shares[at].Weight++
+		}
+	}
+	for i := range shares {
+		shares[i].Weight = max(shares[i].Weight, 1)
+	}
+	return shares
+}
+
+// Follow keeps the set as the instancer tells it, until stop is called, which returns when nothing runs any more. While
+// the instancer has nothing but an error to tell, the set stays: what was known last may still be there. tell is given
+// what could not be used; it may be nil. Connections to instances that went are closed in the background.
+func (s *Set) Follow(i sd.Instancer, tell func(error)) (stop func()) {
+	events := make(chan sd.Event, 1)
+	over := make(chan struct{})
+	var running sync.WaitGroup
+	report := func(err error) {
+		if err != nil && tell != nil && !errors.Is(err, io.EOF) {
+			tell(err)
+		}
+	}
+	update := func(instances []string) {
+		gone, bad := s.Update(instances)
+		for _, err := range bad {
+			report(err)
+		}
+		for _, c := range gone {
+			running.Go(func() { report(c.Close()) })
+		}
+	}
+	running.Go(func() {
+		for {
+			select {
+			case e := <-events:
+				if report(e.Err); e.Err == nil {
+					update(e.Instances)
+				}
+			case <-over:
+				update(nil)
+				return
+			}
+		}
+	})
+	i.Register(events)
+	return func() {
+		i.Deregister(events)
+		close(over)
+		running.Wait()
+	}
+}
+
+// State is what is known of an instance at one moment.
+type State struct {
+	Instance Instance
+	// InFlight are the calls under way, Failures those that failed in a row.
+	InFlight, Failures int
+	// Calls are those that have told how it does since it was known, Failed those of them that failed.
+	Calls, Failed uint64
+	// Until is when an ejected instance may be tried again, zero for one that is not ejected.
+	Until time.Time
+	// Away says that it cannot be reached, as far as somebody tries it.
+	Away bool
+}
+
+// States returns what is known of every instance. It changes nothing.
+func (s *Set) States() []State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]State, len(s.entries))
+	for i, e := range s.entries {
+		out[i] = State{Instance: e.instance, InFlight: e.inFlight, Failures: e.failures, Calls: e.calls, Failed: e.failed, Until: e.until, Away: e.Away()}
+	}
+	return out
+}
+
+// Load is how many calls an instance has had, as State has them.
+type Load struct {
+	Node          string
+	Calls, Failed uint64
+}
+
+// AppendLoads adds those of the instances that were called.
+func (s *Set) AppendLoads(to []Load) []Load {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.entries {
+		if e.calls > 0 {
+			to = append(to, Load{Node: e.instance.Node(), Calls: e.calls, Failed: e.failed})
+		}
+	}
+	return to
+}

@@ -167,3 +167,63 @@ func (c *Checker[K, V]) ask(ctx context.Context, t *watched[K, V]) {
 		c.params.Found(t.key, t.of, health)
 	}
 }
+
+// watched is a target that is asked now and then.
+type watched[K, V comparable] struct {
+	Target
+	key    K
+	of     V
+	health Health
+	// good and bad count answers in a row.
+	good, bad int
+	// due is when it is asked next; at is its place in the queue, -1 while it is being asked.
+	due time.Time
+	at  int
+}
+
+// found takes what a check found, and reports whether its health is another one now. The first good answer is enough for one
+// that nobody had asked: it would get no requests until then, or get them in vain.
+func (t *watched[K, V]) found(err error, now time.Time) bool {
+	was := t.health
+	if err == nil {
+		t.good, t.bad = t.good+1, 0
+		if t.health.Status == Unknown || t.good >= t.Rise {
+			t.health = Health{Status: Passing, Since: t.health.Since}
+		}
+	} else {
+		t.good, t.bad = 0, t.bad+1
+		if t.health.Status == Failing || t.bad >= t.Fall {
+			t.health = Health{Status: Failing, Reason: err.Error(), Since: t.health.Since}
+		}
+	}
+	if t.health.Status != was.Status {
+		t.health.Since = now.UTC().Round(0)
+	}
+	return t.health != was
+}
+
+// queue has targets in the order in which they are due, for container/heap.
+type queue[K, V comparable] []*watched[K, V]
+
+func (q queue[K, V]) Len() int { return len(q) }
+
+func (q queue[K, V]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
+
+func (q queue[K, V]) Swap(i, j int) { q[i], q[j] = q[j], q[i]; q[i].at, q[j].at = i, j }
+
+// Push is of heap.Interface.
+func (q *queue[K, V]) Push(x any) {
+	t := x.(*watched[K, V])
+	t.at = len(*q)
+	*q = append(*q, t)
+}
+
+// Pop is of heap.Interface.
+func (q *queue[K, V]) Pop() any {
+	old := *q
+	t := old[len(old)-1]
+	old[len(old)-1] = nil
+	*q = old[:len(old)-1]
+	t.at = -1
+	return t
+}

@@ -33,60 +33,20 @@ func ValidPath(p string) bool {
 	return err == nil
 }
 
-// watched is a target that is asked now and then.
-type watched[K, V comparable] struct {
-	Target
-	key    K
-	of     V
-	health Health
-	// good and bad count answers in a row.
-	good, bad int
-	// due is when it is asked next; at is its place in the queue, -1 while it is being asked.
-	due time.Time
-	at  int
+// Health is what checks have found of an instance.
+type Health struct {
+	// Status is Passing, Failing or Unknown.
+	Status string
+	// Reason says why it is failing.
+	Reason string
+	// Since is when the status became so.
+	Since time.Time
 }
 
-// found takes what a check found, and reports whether its health is another one now. The first good answer is enough for one
-// that nobody had asked: it would get no requests until then, or get them in vain.
-func (t *watched[K, V]) found(err error, now time.Time) bool {
-	was := t.health
-	if err == nil {
-		t.good, t.bad = t.good+1, 0
-		if t.health.Status == Unknown || t.good >= t.Rise {
-			t.health = Health{Status: Passing, Since: t.health.Since}
-		}
-	} else {
-		t.good, t.bad = 0, t.bad+1
-		if t.health.Status == Failing || t.bad >= t.Fall {
-			t.health = Health{Status: Failing, Reason: err.Error(), Since: t.health.Since}
-		}
-	}
-	if t.health.Status != was.Status {
-		t.health.Since = now.UTC().Round(0)
-	}
-	return t.health != was
-}
-
-// queue has targets in the order in which they are due, for container/heap.
-type queue[K, V comparable] []*watched[K, V]
-
-func (q queue[K, V]) Len() int           { return len(q) }
-func (q queue[K, V]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
-func (q queue[K, V]) Swap(i, j int)      { q[i], q[j] = q[j], q[i]; q[i].at, q[j].at = i, j }
-
-// Push is of heap.Interface.
-func (q *queue[K, V]) Push(x any) {
-	t := x.(*watched[K, V])
-	t.at = len(*q)
-	*q = append(*q, t)
-}
-
-// Pop is of heap.Interface.
-func (q *queue[K, V]) Pop() any {
-	old := *q
-	t := old[len(old)-1]
-	old[len(old)-1] = nil
-	*q = old[:len(old)-1]
-	t.at = -1
-	return t
-}
+// How an instance is.
+const (
+	Passing = "passing"
+	Failing = "failing"
+	// Unknown is what nobody has checked yet.
+	Unknown = "unknown"
+)

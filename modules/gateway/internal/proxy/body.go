@@ -2,10 +2,15 @@ package proxy
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
+	"time"
+
+	"holon/transport/balance"
 )
 
 const (
@@ -14,11 +19,6 @@ const (
 	// keptBodies bounds all that are kept at one time, in bytes.
 	keptBodies = 64 << 20
 )
-
-// clientError is what went wrong with what the client sends.
-type clientError struct{ error }
-
-func (e *clientError) Unwrap() error { return e.error }
 
 // sending is a request's body on its way. One that is kept can be sent twice; of another it is known whether any was taken.
 type sending struct {
@@ -139,3 +139,125 @@ func (p *passing) Read(b []byte) (int, error) {
 }
 
 func (p *passing) Close() error { return nil }
+
+// counted tells the balancer when an answer has been read, and whether all of it came.
+type counted struct {
+	body  io.ReadCloser
+	entry balance.Attempt
+	// client ends when the client has gone, or the instance was silent for too long by the clock.
+	client context.Context
+	clock  *clock
+	// sent is the request body, whose failure breaks the response too and is not the instance's.
+	sent *sending
+	// paused says that the clock stands still, as it does between two reads.
+	paused bool
+	broke  bool
+	over   bool
+}
+
+func (c *counted) Read(p []byte) (int, error) {
+	if c.paused {
+		c.clock.resume()
+	} else {
+		c.clock.restart()
+	}
+	n, err := c.body.Read(p)
+	c.clock.pause()
+	c.paused = true
+	c.broke = c.broke || err != nil && err != io.EOF
+	return n, err
+}
+
+// Write is for connections that became another protocol.
+func (c *counted) Write(p []byte) (int, error) {
+	w, ok := c.body.(io.Writer)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	return w.Write(p)
+}
+
+func (c *counted) Close() error {
+	if !c.over {
+		c.over = true
+		switch {
+		case c.clock.lasts >= balance.HangThreshold && errors.Is(context.Cause(c.client), errLate):
+			c.entry.Done(balance.Failed)
+		case errors.Is(context.Cause(c.client), errLate):
+			c.entry.Done(balance.Late)
+		case c.client.Err() != nil, c.sent.failure() != nil:
+			c.entry.Done(balance.Unknown)
+		case c.broke:
+			c.entry.Done(balance.Broken)
+		default:
+			c.entry.Done(balance.Worked)
+		}
+	}
+	return c.body.Close()
+}
+
+// errLate says that an upstream was silent for longer than the route lets it be.
+var errLate = errors.New("the service was silent for too long")
+
+// clock measures the silence of an upstream alone, until its answer begins and within it: it stands still while the client is
+// waited for, which has a time of its own, and begins anew with each piece that came or went.
+type clock struct {
+	lasts time.Duration
+	late  context.CancelCauseFunc
+	began time.Time
+	// since is when the upstream got its turn, counted from began. The timer looks at it when it fires, so that a piece costs next
+	// to nothing.
+	since atomic.Int64
+	// paused is in how many directions the client is waited for: the request body and the response may flow at once.
+	paused atomic.Int32
+
+	mu    sync.Mutex
+	timer *time.Timer
+	ended bool
+}
+
+func newClock(lasts time.Duration, late context.CancelCauseFunc) *clock {
+	c := &clock{lasts: lasts, late: late, began: time.Now()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timer = time.AfterFunc(lasts, c.look)
+	return c
+}
+
+// look ends the request, or comes back when its time may be over.
+func (c *clock) look() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		return
+	}
+	left := c.lasts
+	if c.paused.Load() == 0 {
+		left -= time.Since(c.began) - time.Duration(c.since.Load())
+	}
+	if left > 0 {
+		c.timer.Reset(left)
+		return
+	}
+	c.late(errLate)
+}
+
+// pause stops it while the client is waited for, until resume.
+func (c *clock) pause() { c.paused.Add(1) }
+
+// resume ends one pause.
+func (c *clock) resume() {
+	c.restart()
+	c.paused.Add(-1)
+}
+
+// restart gives the upstream its whole time again.
+func (c *clock) restart() { c.since.Store(int64(time.Since(c.began))) }
+
+// stop ends it.
+func (c *clock) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ended = true
+	c.timer.Stop()
+}

@@ -34,26 +34,6 @@ type grpcForwarder struct {
 	unaryMethods unaryMethods
 }
 
-// call is one gRPC call on its way through a route.
-type call struct {
-	forwarder *grpcForwarder
-	errand    errand
-	trip      trip
-	life      lifetime
-	ctx       context.Context
-	// deadline is the client's, zero for none.
-	deadline time.Time
-	// slack is how long before the deadline a cancellation counts as the deadline: the client's timer starts first.
-	slack time.Duration
-	// unary says that the method is known to be so.
-	unary bool
-	body  *replay
-	// sent says that the headers of the current attempt were written.
-	sent atomic.Bool
-	// entry is the instance that has responded.
-	entry balance.Attempt
-}
-
 // serve serves a call that has passed authentication and the rate limits.
 func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, who contract.Principal) {
 	c := &call{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
@@ -87,6 +67,56 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, who contra
 	c.errand = errand{who: who, id: w.Header().Get(web.RequestIDHeader), trip: &c.trip}
 	g.service.budget.Earn()
 	c.forward(w, r.WithContext(ctx))
+}
+
+// mostMethods bounds how many unary methods a route remembers.
+const mostMethods = 1024
+
+// unaryMethods are the gRPC methods of a route whose last successful call had one message in each direction. A request does not show its kind,
+// and only such calls may count towards the service's concurrency limit: a few dozen quiet streams would use it up.
+type unaryMethods struct {
+	mu    sync.RWMutex
+	paths map[string]struct{}
+}
+
+func (u *unaryMethods) has(path string) bool {
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	_, ok := u.paths[path]
+	return ok
+}
+
+func (u *unaryMethods) set(path string, unary bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch {
+	case !unary:
+		delete(u.paths, path)
+	case u.paths == nil:
+		u.paths = map[string]struct{}{strings.Clone(path): {}}
+	case len(u.paths) < mostMethods:
+		u.paths[strings.Clone(path)] = struct{}{}
+	}
+}
+
+// call is one gRPC call on its way through a route.
+type call struct {
+	forwarder *grpcForwarder
+	errand    errand
+	trip      trip
+	life      lifetime
+	ctx       context.Context
+	// deadline is the client's, zero for none.
+	deadline time.Time
+	// slack is how long before the deadline a cancellation counts as the deadline: the client's timer starts first.
+	slack time.Duration
+	// unary says that the method is known to be so.
+	unary bool
+	body  *replay
+	// sent says that the headers of the current attempt were written.
+	sent atomic.Bool
+	// entry is the instance that has responded.
+	entry balance.Attempt
 }
 
 // forward sends the call, passes its response on, and reports the outcome.

@@ -3,18 +3,13 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"errors"
-	"log/slog"
 	"net/http"
-	"net/http/httputil"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"holon/modules/gateway/internal/routes"
-	"holon/transport/adapter"
-	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -42,42 +37,6 @@ type handler struct {
 	bodies *atomic.Int64
 	http   *forwarder
 	grpc   *grpcForwarder
-}
-
-// authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
-type authorizer struct {
-	route *routes.Compiled
-	auth  web.Authenticator
-}
-
-// forwarder sends the admitted HTTP requests of a route to its service, and copies the responses to the clients.
-type forwarder struct {
-	route      *routes.Compiled
-	service    *Service
-	table      func() *routes.Table
-	authorizer *authorizer
-	rewriter   *rewriter
-	errors     *errorWriter
-	// proxy serves the requests that cannot take the fast path.
-	proxy *httputil.ReverseProxy
-}
-
-// roundTripper finds the trip of a request.
-type roundTripper struct{}
-
-func (roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
-	return errandOf(r.Context()).trip.RoundTrip(r)
-}
-
-func (f *forwarder) reverseProxy(log *slog.Logger) *httputil.ReverseProxy {
-	p := &httputil.ReverseProxy{
-		Rewrite: f.rewriter.rewrite, Transport: roundTripper{}, BufferPool: buffers, ErrorHandler: f.fail, ModifyResponse: f.modify,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-	}
-	if f.route.Streams || f.route.ToHandler {
-		p.FlushInterval = -1 // what a handler flushes goes on
-	}
-	return p
 }
 
 // ServeHTTP serves a request that matches the route.
@@ -160,6 +119,12 @@ func (h *handler) receive(w http.ResponseWriter, r *http.Request, who contract.P
 	h.http.send(seen, r, &errand{who: who, leave: leave}, body)
 }
 
+// authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
+type authorizer struct {
+	route *routes.Compiled
+	auth  web.Authenticator
+}
+
 // authorize finds out who asks, and whether they may. It returns whom it knows also where they may not.
 func (a *authorizer) authorize(ctx context.Context, authorization []string) (contract.Principal, error) {
 	c := a.route
@@ -200,95 +165,56 @@ func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
 	return nil
 }
 
-// send lets the request go and brings its answer back.
-func (f *forwarder) send(w *watched, r *http.Request, e *errand, body *sending) {
-	e.id = w.Header().Get(web.RequestIDHeader)
-	e.trip = &trip{service: f.service, repeatable: isRepeatable(f.route, r), body: body, client: r.Context(), streams: isStream(f.route, r), from: r.RemoteAddr}
-	if f.route.ToHandler {
-		e.trip.patience = min(balance.MaxWait, f.route.Timeout/2)
-		e.measured = adapter.Measure(r, f.route.Service)
+// confirm has a request ended when its caller may not ask any more, until stop is called.
+func (a *authorizer) confirm(r *http.Request, end func(why error)) (stop func()) {
+	if a.route.Auth == routes.AuthNone || web.Preflight(r) {
+		return func() {}
 	}
-	f.service.budget.Earn()
-	ctx, cancel := f.bound(r, e)
-	defer cancel()
-	r = r.WithContext(context.WithValue(ctx, errandKey{}, e))
-	e.in, e.writer, w.clock = r, w, e.clock
-	whole := false
-	defer func() {
-		e.called(w.status, nil)
-		if !whole {
-			f.errors.brokeOff(w, r)
-		}
-	}()
-	switch {
-	case f.plain(r, body) && tellable(e.who):
-		e.trip.plain = true
-		f.forward(w, r, e)
-	case !f.service.here() || !f.serveHere(w, r, e):
-		w.own = w.Header().Clone()
-		f.proxy.ServeHTTP(w, r)
-	}
-	whole = true
-	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !f.route.ToHandler {
-		instance := "the instance at " + e.trip.at.Host
-		if _, version := e.trip.identify(tried[len(tried)-1]); version != "" {
-			instance += " (version " + version + ")"
-		}
-		web.Explain(w, instance+" answered with this status: see the service's log")
-	}
+	authorization := r.Header["Authorization"]
+	return web.Confirm(r.Context(), func(ctx context.Context) error {
+		_, err := a.authorize(ctx, authorization)
+		return err
+	}, func(err error) { end(&errDismissed{err}) })
 }
 
-// isRepeatable reports whether a request may be made again when it is not known what came of it. An Idempotency-Key is a word between
-// the client and the service: the gateway cannot know that the second instance has heard of what the first has done.
-func isRepeatable(c *routes.Compiled, r *http.Request) bool {
-	switch retry := c.Retry; {
-	case retry.Off, r.Header.Get("Upgrade") != "":
-		return false
-	case slices.Contains(retry.Methods, r.Method):
-		return true
-	default:
-		return retry.Keys && r.Header.Get("Idempotency-Key") != ""
-	}
-}
+// terse passes on of an answer whether a page may send something. A service that takes no notice of methods would tell everybody more.
+type terse struct{ http.ResponseWriter }
 
-// errUnasked says that an upstream changed to a protocol that nobody had asked for.
-var errUnasked = errors.New("it changed to another protocol unasked")
-
-// errNoStatus says that an upstream answered with a status that none can have.
-var errNoStatus = errors.New("its answer has no status")
-
-// modify looks at an answer before it is passed on.
-func (f *forwarder) modify(resp *http.Response) error {
-	if resp.StatusCode < 100 {
-		return errNoStatus // net/http would panic
-	}
-	asked := resp.Request.Header.Get("Upgrade")
-	if resp.StatusCode == http.StatusSwitchingProtocols && (asked == "" || !strings.EqualFold(resp.Header.Get("Upgrade"), asked)) {
-		return errUnasked
-	}
-	f.answered(errandOf(resp.Request.Context()), resp.StatusCode, resp.Header)
-	return nil
-}
-
-// answered notes that an answer has begun, and takes out of its headers what is the gateway's to say.
-func (f *forwarder) answered(e *errand, code int, header http.Header) {
-	e.began()
-	e.leave(code)
-	e.called(code, header)
-	redirectRewriter{route: f.route, service: f.service, table: f.table, in: e.in, upstream: e.trip.at, forwardedPrefix: e.prefix}.relocate(header)
-	if _, said := header["X-Accel-Buffering"]; !said && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
-		header.Set("X-Accel-Buffering", "no") // nginx would keep the events until there are many
-	}
-	f.rewriter.dropOwn(header)
-}
-
-// dropOwn removes the headers of a response that only the gateway may set.
-func (rw *rewriter) dropOwn(header http.Header) {
-	header.Del(web.RequestIDHeader)
-	for name := range header {
-		// What browsers may is said once.
-		if strings.HasPrefix(name, ours) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
-			delete(header, name)
+// WriteHeader keeps what is for browsers, and what the gateway says of its limits.
+func (t terse) WriteHeader(code int) {
+	for name := range t.Header() {
+		switch name {
+		case "Vary", "Retry-After", "Ratelimit", "Ratelimit-Policy", web.RequestIDHeader:
+		default:
+			if !strings.HasPrefix(name, "Access-Control-") {
+				t.Header().Del(name)
+			}
 		}
 	}
+	t.ResponseWriter.WriteHeader(code)
+}
+
+// Write takes the body, which no browser reads.
+func (t terse) Write(p []byte) (int, error) { return len(p), nil }
+
+// Unwrap lets http.ResponseController find the connection.
+func (t terse) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+
+// inward is a route whose service is a module: its public routes serve it, under another name. They find out by themselves
+// who asks.
+type inward struct {
+	route   *routes.Compiled
+	hygiene *hygiene
+	serve   func(w http.ResponseWriter, r *http.Request, module string)
+}
+
+func (i *inward) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := i.hygiene.clean(r); err != nil {
+		web.WriteProblem(w, r, err)
+		return
+	}
+	to := r.Clone(routes.WithVia(r.Context(), i.route.Name))
+	routes.SetPath(to.URL, i.route.UpstreamPath(r.URL))
+	to.URL.Opaque = "" // it is not sent anywhere
+	i.serve(w, to, i.route.Service)
 }

@@ -2,12 +2,81 @@ package proxy
 
 import (
 	"bufio"
+	"cmp"
+	"context"
+	"io"
 	"maps"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
+
+// serveHere has a handler of this process answer, and reports false where it takes no requests. The handler is given what it
+// would get on another node. It has a goroutine of its own, so that its client is told when its time is over, whatever it does.
+func (f *forwarder) serveHere(w *watched, r *http.Request, e *errand) bool {
+	out := f.rewriter.outgoing(r, r.Header.Clone())
+	out.RequestURI = out.URL.RequestURI()
+	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // as a server reads it
+		out.URL = u
+	}
+	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
+		out.Header.Del("User-Agent")
+	}
+	here := &direct{forwarder: f, errand: e, to: w.ResponseWriter, header: make(http.Header)}
+	lent := &lent{broken: make(chan error, 1), stop: func() { here.leave() }}
+	defer lent.closed.Store(true)
+	if body := e.trip.body; body != nil {
+		body.putInto(out)
+		lent.from = out.Body
+		out.Body = lent
+	}
+	type end struct {
+		served   bool
+		panicked any
+		// late is why the request had ended before the handler did, nil if it had not.
+		late error
+	}
+	ended := make(chan end, 1)
+	go func() { // Adapter.Wait waits for it
+		var is end
+		defer func() {
+			is.panicked, is.late = recover(), context.Cause(r.Context())
+			ended <- is
+		}()
+		is.served = true // unless it says otherwise: a panic is an answer too
+		is.served = f.service.adapted.handlers.ServeHere(here, out, f.service.adapted.module)
+	}()
+	var err error
+	select {
+	case is := <-ended:
+		if !is.served {
+			return false
+		}
+		select {
+		case err = <-lent.broken: // what it has made of half a body is no answer
+		default:
+			if is.panicked == nil && is.late == nil {
+				here.finish()
+				return true
+			}
+			err = cmp.Or(is.late, errFailed)
+		}
+	case err = <-lent.broken:
+	case <-r.Context().Done():
+		err = context.Cause(r.Context())
+	}
+	if dismissed(r.Context()) != nil {
+		here.cut()
+	}
+	if w.status = here.leave(); w.status != 0 {
+		panic(http.ErrAbortHandler) // half an answer must not look whole
+	}
+	f.errors.write(w, r, err)
+	return true
+}
 
 // direct is what a handler of this process writes its answer to: the client's connection, for as long as somebody waits for the answer.
 type direct struct {
@@ -207,4 +276,36 @@ func (d *direct) leave() (sent int) {
 		return 0
 	}
 	return d.status
+}
+
+// lent is a request's body in the hands of a handler of this process, which may still read when nobody waits for it any more.
+type lent struct {
+	from io.Reader
+	// broken is told, once, when the body cannot be read to its end: the gateway answers then. Before its reader knows of it,
+	// stop has been called, so that the reader's answer is not the one.
+	broken chan error
+	stop   func()
+	closed atomic.Bool
+}
+
+func (l *lent) Read(p []byte) (int, error) {
+	if l.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	n, err := l.from.Read(p)
+	if err != nil && err != io.EOF {
+		l.stop()
+		select {
+		case l.broken <- err:
+		default:
+		}
+		err = io.ErrUnexpectedEOF // as a handler on another node sees it
+	}
+	return n, err
+}
+
+// Close leaves the client's body open: the server sees to the rest of it, and ends a Read that waits.
+func (l *lent) Close() error {
+	l.closed.Store(true)
+	return nil
 }

@@ -2,11 +2,59 @@ package proxy
 
 import (
 	"crypto/x509"
+	"maps"
+	"net/url"
 	"slices"
+	"strings"
 
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/registry"
 	"holon/transport/check"
 )
+
+// leases are the instances of services that lease, as a registry told last.
+type leases map[string]map[string]routes.Target
+
+// take notes changes and returns the services that they are of.
+func (l leases) take(changes []registry.Change) (services []string) {
+	for _, c := range changes {
+		t, ok := targetOf(c)
+		switch {
+		case ok && l[c.Service] == nil:
+			l[c.Service] = map[string]routes.Target{c.ID: t}
+		case ok:
+			l[c.Service][c.ID] = t
+		case l[c.Service] == nil:
+			continue // a module, or nothing that was there
+		default:
+			delete(l[c.Service], c.ID)
+		}
+		if !slices.Contains(services, c.Service) {
+			services = append(services, c.Service)
+		}
+	}
+	return services
+}
+
+// targets are the instances of a service, in the order of their IDs.
+func (l leases) targets(service string) []routes.Target {
+	return slices.SortedFunc(maps.Values(l[service]), func(a, b routes.Target) int { return strings.Compare(a.ID, b.ID) })
+}
+
+// targetOf is where a lease's instance takes requests. One that fails its checks is asked last: it may do more than nobody.
+func targetOf(c registry.Change) (routes.Target, bool) {
+	i := c.Instance
+	if i == nil || i.Kind != registry.KindLease || i.Address == "" {
+		return routes.Target{}, false
+	}
+	scheme := "http"
+	if registry.Secure(i.Metadata) {
+		scheme = "https"
+	}
+	return routes.Target{
+		ID: url.QueryEscape(c.ID) + "~" + i.Version, URL: &url.URL{Scheme: scheme, Host: i.Address}, Version: i.Version, LastResort: !i.Healthy(),
+	}, true
+}
 
 // question is a check of an upstream. Routes that ask the same have the same answer.
 type question struct {
@@ -64,24 +112,4 @@ func (c *checks) fixed(r *routes.Compiled) []routes.Target {
 		all[i].LastResort = c.health[questionOf(t)].Status == check.Failing
 	}
 	return all
-}
-
-// checked takes what a check has found.
-func (rt *Router) checked(q question, _ struct{}, h check.Health) {
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	was, asked := rt.checks.health[q]
-	if !asked {
-		return // no route has it any more
-	}
-	rt.checks.health[q] = h
-	switch {
-	case (h.Status == check.Failing) == (was.Status == check.Failing):
-		return
-	case h.Status == check.Failing:
-		rt.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", q.host, "err", h.Reason)
-	default:
-		rt.params.Log.Info("upstream passes its health check again", "addr", q.host)
-	}
-	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.checks.routes[q], c) })
 }

@@ -1,15 +1,18 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/textproto"
+	"strings"
 	"syscall"
 
+	"holon/configs"
+	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/modules/gateway/internal/routes"
 	"holon/modules/registry"
 	"holon/transport/check"
@@ -17,34 +20,53 @@ import (
 	"holon/transport/web"
 )
 
+// errLeaving says that the gateway is about to stop: what has no end in sight ends then, and clients come back to another.
+var errLeaving = errors.New("the gateway is stopping")
+
+// errDismissed says that the caller might ask when the request began, and may not any more.
+type errDismissed struct{ error }
+
+// dismissed returns why a request was ended whose caller may not ask any more, nil for others.
+func dismissed(ctx context.Context) error {
+	if d, ok := errors.AsType[*errDismissed](context.Cause(ctx)); ok {
+		return d.error
+	}
+	return nil
+}
+
+// clientError is what went wrong with what the client sends.
+type clientError struct{ error }
+
+func (e *clientError) Unwrap() error { return e.error }
+
+// errNobody says that no instance could be asked; last is why the last one was not.
+type errNobody struct{ last error }
+
+func (e *errNobody) Error() string {
+	if e.last == nil {
+		return "there is no instance"
+	}
+	return e.last.Error()
+}
+
+func (e *errNobody) Unwrap() error { return e.last }
+
+// errHere says that nobody else can be asked, and that this process can.
+var errHere = errors.New("only this process is left")
+
+// errRefused says that a node did not ask its handler.
+type errRefused struct{ why string }
+
+func (e errRefused) Error() string { return e.why }
+
+// errFailed says that an instance answered that it has failed.
+var errFailed = errors.New("it answered that it has failed")
+
 // errorWriter turns the failures of a route's requests into error responses. They never contain an upstream's address or bytes.
 type errorWriter struct {
 	route   *routes.Compiled
 	service *Service
 	log     *slog.Logger
-}
-
-// mostRefusedHere is how often a handler of this process may refuse a request although it serves. One that has restarted in
-// that moment takes it the next time; one that has no room refuses each time.
-const mostRefusedHere = 5
-
-// fail answers in the place of the upstream. What that said is not passed on.
-func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
-	if errors.Is(err, errHere) {
-		e := errandOf(r.Context())
-		if f.serveHere(w.(*watched), e.in, e) {
-			return
-		}
-		if f.service.live() {
-			e.trip.refusedHere++
-		}
-		if e.trip.refusedHere < mostRefusedHere { // a handler that has just stopped is waited for again
-			f.proxy.ServeHTTP(w, e.in)
-			return
-		}
-		err = &errNobody{}
-	}
-	f.errors.write(w, r, err)
 }
 
 // write responds with the problem that stands for err. It passes on nothing that the upstream has sent.
@@ -121,12 +143,42 @@ func (ew *errorWriter) setting() string {
 	return "timeout of route " + ew.route.Name
 }
 
-// none says why there is no instance.
-func (s *Service) none() string {
-	return cmp.Or(s.members.Load().why, noInstance)
+// causeOf says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
+// address in it, or its bytes. net/http has no types for most of these errors, so their texts decide.
+func (ew *errorWriter) causeOf(err error) string {
+	text := err.Error()
+	has := func(part string) bool { return strings.Contains(text, part) }
+	_, badHeader := errors.AsType[textproto.ProtocolError](err)
+	switch {
+	case errors.Is(err, http1.ErrHeaderTooLarge), has("response headers exceeded"), has("header list larger"):
+		limit := configs.Bytes(maxAnswerHeader)
+		if ew.route.ToHandler {
+			limit = maxNodeHeader
+		}
+		return fmt.Sprintf("sent response headers of over %s", limit)
+	case has("too many transfer encodings"):
+		return "sent Transfer-Encoding twice"
+	case has("unsupported transfer encoding"):
+		return "sent a Transfer-Encoding other than chunked"
+	case has("bad Content-Length"), has("multiple Content-Length"), has("empty Content-Length"):
+		return "sent an invalid Content-Length, or two that differ"
+	case has(`malformed HTTP response "\x00\x00`), has(`malformed HTTP version "\x00\x00`):
+		return "speaks only HTTP/2, as gRPC services do (set grpc: true for the route)"
+	case has("readLoopPeekFailLocked: %!w(<nil>)"):
+		return "sent bytes before it got the request, so it speaks no HTTP or only HTTP/2 (for gRPC, set grpc: true for the route)"
+	case has(`malformed HTTP response "\x15\x03`):
+		return "expects TLS (write its address with https)"
+	case has("malformed HTTP"), errors.Is(err, errNoStatus):
+		return "sent a response that is not HTTP"
+	case badHeader, has("bad trailer key"):
+		return "sent a malformed response header"
+	case has("remote error: tls: "):
+		return "refused the TLS connection, as services do that require a client certificate"
+	case has("invalid header field value"):
+		return "cannot be told who the client is, because the token has a line break or another control character in a claim"
+	}
+	return "closed the connection before it answered"
 }
-
-const noInstance = "it has no instance"
 
 // unreached reports whether an error came before anything was sent.
 func unreached(err error) bool {

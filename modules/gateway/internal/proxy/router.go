@@ -6,12 +6,16 @@ import (
 	"log/slog"
 	"net/http"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
+	"holon/modules/gateway"
 	"holon/modules/gateway/internal/routes"
+	"holon/modules/registry"
 	"holon/transport/adapter"
 	"holon/transport/balance"
+	"holon/transport/check"
 	"holon/transport/trust"
 	"holon/transport/web"
 )
@@ -69,6 +73,11 @@ type state struct {
 	index map[string]int
 }
 
+func (s *state) add(p *web.ProxyRoute, service *Service) {
+	s.index[p.Name] = len(s.passages)
+	s.passages, s.services = append(s.passages, p), append(s.services, service)
+}
+
 // New returns a door without routes.
 func New(p Params) *Router {
 	if p.Guards == nil {
@@ -85,6 +94,34 @@ func New(p Params) *Router {
 
 // Table is the table by which requests go at this moment.
 func (rt *Router) Table() *routes.Table { return rt.now.Load().table }
+
+// Find returns what serves a request, nil where no route of the table takes it.
+func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
+	s := rt.now.Load()
+	if c := s.table.Find(r); c != nil {
+		return s.passages[c.Index]
+	}
+	return nil
+}
+
+// Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
+func (rt *Router) Start() {
+	rt.checks.checker.Start(context.Background())
+	rt.fixed.lines.start()
+	rt.outward.lines.start()
+}
+
+// Close ends the connections to upstreams that are not in use.
+func (rt *Router) Close() {
+	rt.checks.checker.Stop()
+	rt.fixed.close()
+	rt.outward.close()
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	for _, p := range rt.nodes {
+		p.close()
+	}
+}
 
 // Load exchanges the table. What is known of instances stays where a route's upstreams are the same.
 func (rt *Router) Load(table *routes.Table) routes.Diff {
@@ -132,11 +169,6 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 	return routes.Compare(before.table, table)
 }
 
-func (s *state) add(p *web.ProxyRoute, service *Service) {
-	s.index[p.Name] = len(s.passages)
-	s.passages, s.services = append(s.passages, p), append(s.services, service)
-}
-
 // sameTarget reports whether two routes ask the same instances.
 func sameTarget(a, b *routes.Compiled) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
@@ -157,6 +189,34 @@ func (rt *Router) newService(c *routes.Compiled) *Service {
 	s.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.PeerAuth,
 		leaving: rt.nodes[c.Service].transport(0)}
 	return s
+}
+
+// passage makes what serves a route.
+func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
+	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
+		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
+	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
+	if s == nil {
+		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}
+		return p
+	}
+	auth := &authorizer{route: c, auth: rt.params.Auth}
+	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: viaOf(c.Name, rt.pseudonym), traced: rt.params.Traced}
+	errs := &errorWriter{route: c, service: s, log: rt.params.Log}
+	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
+	f.proxy = f.reverseProxy(rt.params.Log)
+	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, hygiene: clean, rewriter: rw, errors: errs, bodies: &rt.bodies, http: f,
+		grpc: &grpcForwarder{route: c, service: s, admission: rt.params.Admission, authorizer: auth, rewriter: rw, errors: errs}}
+	return p
+}
+
+// cors is what pages of other origins may on a route, nil where its service says so itself.
+func cors(c *routes.Compiled) *web.CORS {
+	said := c.CORS.Web()
+	if said != nil && len(said.Methods) == 0 {
+		said.Methods = c.Methods
+	}
+	return said
 }
 
 // targets returns the instances that may serve a route. The caller holds mu.
@@ -180,51 +240,90 @@ func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
 	}
 }
 
-// passage makes what serves a route.
-func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
-	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
-		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
-	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
-	if s == nil {
-		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}
-		return p
-	}
-	auth := &authorizer{route: c, auth: rt.params.Auth}
-	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: viaOf(c.Name, rt.pseudonym), traced: rt.params.Traced}
-	errs := &errorWriter{route: c, service: s, log: rt.params.Log}
-	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
-	f.proxy = f.reverseProxy(rt.params.Log)
-	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, hygiene: clean, rewriter: rw, errors: errs, bodies: &rt.bodies, http: f,
-		grpc: &grpcForwarder{route: c, service: s, admission: rt.params.Admission, authorizer: auth, rewriter: rw, errors: errs}}
-	return p
-}
-
-// Find returns what serves a request, nil where no route of the table takes it.
-func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
-	s := rt.now.Load()
-	if c := s.table.Find(r); c != nil {
-		return s.passages[c.Index]
-	}
-	return nil
-}
-
-// Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
-func (rt *Router) Start() {
-	rt.checks.checker.Start(context.Background())
-	rt.fixed.lines.start()
-	rt.outward.lines.start()
-}
-
-// Close ends the connections to upstreams that are not in use.
-func (rt *Router) Close() {
-	rt.checks.checker.Stop()
-	rt.fixed.close()
-	rt.outward.close()
+// ApplyLeaseChanges takes what a registry tells of instances.
+func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
 	rt.loading.Lock()
 	defer rt.loading.Unlock()
-	for _, p := range rt.nodes {
-		p.close()
+	services := rt.leases.take(changes)
+	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && slices.Contains(services, c.Service) })
+}
+
+// HasLeasedRoutes reports whether a route goes to a service that leases.
+func (rt *Router) HasLeasedRoutes() bool {
+	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).Leased)
+}
+
+// SetModuleInstances says where a handler that has become a module runs on other nodes.
+func (rt *Router) SetModuleInstances(module string, at []routes.Target) {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	if !reflect.DeepEqual(rt.places[module], at) {
+		rt.places[module] = at
+		rt.refresh(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
 	}
+}
+
+// checked takes what a check has found.
+func (rt *Router) checked(q question, _ struct{}, h check.Health) {
+	rt.loading.Lock()
+	defer rt.loading.Unlock()
+	was, asked := rt.checks.health[q]
+	if !asked {
+		return // no route has it any more
+	}
+	rt.checks.health[q] = h
+	switch {
+	case (h.Status == check.Failing) == (was.Status == check.Failing):
+		return
+	case h.Status == check.Failing:
+		rt.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", q.host, "err", h.Reason)
+	default:
+		rt.params.Log.Info("upstream passes its health check again", "addr", q.host)
+	}
+	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.checks.routes[q], c) })
+}
+
+// ServiceState is a route's service as people see it.
+type ServiceState struct {
+	Route string `json:"route"`
+	// Retried counts requests that were made again, Ejected how often an instance was left alone.
+	Retried   uint64             `json:"retried"`
+	Ejected   uint64             `json:"ejected"`
+	Instances []gateway.Instance `json:"instances"`
+	// Why says why there is no instance.
+	Why string `json:"why,omitempty"`
+}
+
+// Services are those of the routes that have one outside.
+func (rt *Router) Services() []ServiceState {
+	out := []ServiceState{}
+	for _, s := range rt.now.Load().services {
+		if s != nil {
+			state := ServiceState{Route: s.name, Retried: s.retried.Load(), Ejected: s.ejected.Load(), Instances: s.Instances()}
+			if len(state.Instances) == 0 {
+				state.Why = s.none()
+			}
+			out = append(out, state)
+		}
+	}
+	return out
+}
+
+// Loads returns how many requests went to each node by the routes of modules that are handlers, by route. Those that stayed in this process
+// are not among them.
+func (rt *Router) Loads() map[string][]balance.Load {
+	out := make(map[string][]balance.Load)
+	for _, s := range rt.now.Load().services {
+		if s == nil || s.adapted == nil {
+			continue
+		}
+		var loads []balance.Load
+		for _, v := range s.members.Load().versions {
+			loads = v.Set.AppendLoads(loads)
+		}
+		out[s.name] = loads
+	}
+	return out
 }
 
 var _ web.Outside = (*Router)(nil)
