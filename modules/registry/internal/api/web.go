@@ -2,6 +2,9 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"net/http"
 	"strings"
 
@@ -44,16 +47,6 @@ func (r *routes) read(a *web.API) {
 
 // aboutReasons is for the document.
 const aboutReasons = "Why an instance is failing is told to API keys that may register instances of the service, and to admins."
-
-// hideReasons leaves of a service's health whether it is good, for those who may not register it.
-func hideReasons(ctx context.Context, l *registry.Listing) {
-	if lessee(contract.PrincipalOf(ctx), l.Name) {
-		return
-	}
-	for i := range l.Instances {
-		l.Instances[i].Health.Reason = ""
-	}
-}
 
 func (r *routes) stream(a *web.API) {
 	web.AddStream(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/watch", ID: "watch-services",
@@ -170,4 +163,47 @@ func (r *routes) watch(ctx context.Context, in *watchIn) (func(*web.Stream), err
 		defer w.Leave()
 		_ = w.Serve(s) // it ends when somebody has gone
 	}, nil
+}
+
+// tagged is an answer with an ETag. One of status 304 has no body.
+type tagged[T any] struct {
+	Status int
+	ETag   string `header:"ETag"`
+	Body   T
+}
+
+// tag names an answer by its content, and leaves out what the client has.
+func tag[T any](body T, known string) (*tagged[T], error) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.Sum256(text)
+	out := &tagged[T]{Status: http.StatusOK, ETag: `"` + hex.EncodeToString(sum[:12]) + `"`, Body: body}
+	for one := range strings.SplitSeq(known, ",") {
+		if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == out.ETag || one == "*" {
+			out.Status = http.StatusNotModified
+		}
+	}
+	return out, nil
+}
+
+// servicesList names the list of services in its cursors.
+const servicesList = "services"
+
+func position(cursor string, asked int) (after string, limit int, err error) {
+	if limit, err = contract.PageLimit(asked); err != nil {
+		return "", 0, status.New(status.Invalid, "", "%v", err)
+	}
+	if after, err = contract.DecodeCursor(servicesList, cursor); err != nil {
+		return "", 0, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err)
+	}
+	return after, limit, nil
+}
+
+func next(r registry.ListReply) string {
+	if !r.More || len(r.Services) == 0 {
+		return ""
+	}
+	return contract.EncodeCursor(servicesList, r.Services[len(r.Services)-1].Name)
 }

@@ -10,9 +10,6 @@ import (
 	"holon/transport/web"
 )
 
-// leaseScope lets API keys in whose names the module itself looks at.
-const leaseScope = "registry"
-
 func (r *routes) write(a *web.API) {
 	const at = "/registry/services/{name}/instances/{id}"
 	web.Add(a, web.Route{Method: http.MethodPut, Path: at, ID: "lease-instance", Scope: leaseScope,

@@ -1,11 +1,15 @@
 package catalog
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/Masterminds/semver/v3"
+
 	"holon/modules/registry"
 	"holon/transport/status"
+	"holon/transport/versions"
 )
 
 // maxNamed is how many versions an answer names that there are.
@@ -109,4 +113,93 @@ func filter(all []registry.Instance, healthy bool, tag string) []registry.Instan
 	return slices.DeleteFunc(all, func(i registry.Instance) bool {
 		return healthy && !i.Healthy() || tag != "" && !slices.Contains(i.Tags, tag)
 	})
+}
+
+// Graph returns who depends on whom.
+func (c *Catalog) Graph() registry.GraphReply {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	all := make(map[string]*registry.Vertex)
+	vertex := func(name string) *registry.Vertex {
+		if all[name] == nil {
+			all[name] = &registry.Vertex{Name: name, DependsOn: []string{}, NeededBy: []string{}}
+		}
+		return all[name]
+	}
+	for name, entries := range c.services {
+		v := vertex(name)
+		for _, e := range entries {
+			v.Kind = e.instance.Kind
+			v.Instances++
+			if e.instance.Healthy() {
+				v.Healthy++
+			}
+			for _, on := range e.instance.Dependencies {
+				v.DependsOn = append(v.DependsOn, on)
+				needed := vertex(on)
+				needed.NeededBy = append(needed.NeededBy, name)
+			}
+		}
+	}
+	reply := registry.GraphReply{Services: []registry.Vertex{}}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		v := all[name]
+		for _, names := range []*[]string{&v.DependsOn, &v.NeededBy} {
+			slices.Sort(*names)
+			*names = slices.Compact(*names)
+		}
+		reply.Services = append(reply.Services, *v)
+	}
+	return reply
+}
+
+// maxVersion bounds the text of a choice.
+const maxVersion = 128
+
+func parseChoice(text string) (versions.Choice, error) {
+	choice, err := versions.Parse(text)
+	switch {
+	case err == nil && len(text) > maxVersion:
+		return choice, status.New(status.Invalid, "bad_version", "version may have %d bytes", maxVersion)
+	case err != nil:
+		return choice, status.New(status.Invalid, "bad_version", "version %s", err.Error())
+	}
+	return choice, nil
+}
+
+// of returns the instances whose version is chosen.
+func of(choice versions.Choice, all []registry.Instance) (chosen []registry.Instance) {
+	texts := make([]string, len(all))
+	for i := range all {
+		texts[i] = all[i].Version
+	}
+	for _, i := range choice.Of(texts) {
+		chosen = append(chosen, all[i])
+	}
+	return chosen
+}
+
+// versionOf reads an instance's version. Modules are of binaries, whose versions need not be semver's.
+func versionOf(i registry.Instance) (*semver.Version, error) {
+	text, _ := versions.Canonical(i.Version)
+	return semver.StrictNewVersion(text)
+}
+
+// versionsOf are those there are, the greatest first; what is no version comes last.
+func versionsOf(all []registry.Instance) (texts []string) {
+	var good []*semver.Version
+	var other []string
+	for _, i := range all {
+		if v, err := versionOf(i); err == nil {
+			good = append(good, v)
+		} else if i.Version != "" {
+			other = append(other, i.Version)
+		}
+	}
+	slices.SortFunc(good, func(a, b *semver.Version) int { return b.Compare(a) })
+	for _, v := range good {
+		texts = append(texts, v.Original())
+	}
+	slices.Sort(other)
+	return slices.Compact(append(texts, other...))
 }

@@ -56,18 +56,18 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 // recall takes the leases that this node cannot have heard of yet, so that all readers see the instances that a gateway still routes to.
 // A gateway that comes after the node has learnt was cut off for a while, so it may know leases that were deleted in that time.
 func (c *Core) recall(records []registry.Record) {
-	if !c.isLearning() {
+	if !c.hearing.isLearning() {
 		return
 	}
 	records = slices.DeleteFunc(slices.Clone(records), func(r registry.Record) bool {
 		return c.catalog.Gone(r.Service, r.ID) || c.params.View.Module(r.Service)
 	})
-	c.table.Recall(records, time.Duration(c.hears())*time.Second)
+	c.table.Recall(records, time.Duration(c.hearing.hears())*time.Second)
 }
 
 func (c *Core) reply(seq uint64, snapshot, more bool, list []registry.Change) registry.ChangesReply {
 	return registry.ChangesReply{
 		Node: c.params.Node, Boot: c.params.Boot, Seq: seq, Snapshot: snapshot, More: more, Changes: list, Recalled: c.table.Recalled(list),
-		Learning: c.isLearning(), Hears: c.hears(),
+		Learning: c.hearing.isLearning(), Hears: c.hearing.hears(),
 	}
 }

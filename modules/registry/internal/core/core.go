@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"holon/modules/registry"
@@ -16,6 +15,16 @@ import (
 	"holon/modules/registry/internal/spread"
 	"holon/modules/user"
 	"holon/transport/check"
+	"holon/transport/wake"
+)
+
+const (
+	// patience is how long a start may take in which others are looked for and asked for all they know.
+	patience = 2 * time.Second
+	// learnAgain is the time between two attempts at that.
+	learnAgain = 20 * time.Millisecond
+	// sweepEvery is the time between two looks for leases whose time is over.
+	sweepEvery = time.Second
 )
 
 // View is what this node knows of modules and nodes.
@@ -61,13 +70,8 @@ type Core struct {
 	table    *lease.Table
 	checker  *check.Checker[lease.Key, registry.Stamp]
 	spreader *spread.Spreader
-	// refreshing is held while modules change, which are those of the view that the catalogue has.
-	refreshing sync.Mutex
-	modules    map[string][]registry.Instance
-	// registries are the names of all registry nodes, this one among them.
-	registries atomic.Pointer[[]string]
-	// hearing is since when this node has been told of leases, in nanoseconds of the wall clock; 0 once it knows all.
-	hearing atomic.Int64
+	mirror   *viewMirror
+	hearing  coverage
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
@@ -78,31 +82,75 @@ type Core struct {
 // New returns the module's rules over a view.
 func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
+	c.mirror = &viewMirror{node: p.Node, view: p.View, catalog: c.catalog}
 	c.table = lease.New(lease.Params{
 		Node: p.Node + "~" + p.Boot, Now: p.Now, Max: p.MaxLeases, GuardMin: p.GuardMin, Changed: c.changed, Told: c.told, Ended: c.ended,
 	})
 	c.checker = check.New(check.Params[lease.Key, registry.Stamp]{
-		Mine: c.mine, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, of registry.Stamp, h check.Health) {
+		Mine: c.mirror.mine, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, of registry.Stamp, h check.Health) {
 			c.table.SetHealth(k, of, registry.Health(h))
 		},
 	})
 	c.spreader = spread.New(spread.Params{Table: c.table, Peers: p.View.Peers, Sync: p.Sync, Fetch: p.Fetch, Log: p.Log})
-	c.registries.Store(&[]string{p.Node})
-	c.refresh()
+	c.mirror.refresh()
 	return c
+}
+
+// Start learns what the others know, as far as there are any, and begins to follow gossip, to check and to tell.
+func (c *Core) Start(ctx context.Context) error {
+	c.hearing.hearFor(0)
+	c.learn(ctx)
+	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	c.checker.Start(ctx)
+	c.spreader.Start(ctx)
+	c.group.Go(func() { c.mirror.follow(ctx) })
+	c.group.Go(func() { wake.Every(ctx, sweepEvery, func(context.Context) { c.table.Sweep() }) })
+	if c.params.Gone != nil {
+		c.group.Go(func() { wake.Every(ctx, askEvery, c.dismissGone) })
+	}
+	return nil
+}
+
+// Stop tells the others what they do not know yet, and ends.
+func (c *Core) Stop() {
+	close(c.stopping)
+	c.cancel()
+	c.group.Wait()
+	c.checker.Stop()
+	c.spreader.Stop()
+}
+
+// learn asks the others for all they know. A node that is alone, or meets nobody in time, knows nothing but what it is told
+// from then on, and says so (see isLearning).
+func (c *Core) learn(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for ctx.Err() == nil && (c.params.View.Seeking() || len(c.params.View.Peers()) > 0) {
+		hears, learnt, again := c.spreader.Learn(ctx)
+		if learnt {
+			c.hearing.adopt(hears)
+		}
+		if !again {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(learnAgain):
+		}
+	}
 }
 
 // List returns services.
 func (c *Core) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
-	c.refresh()
+	c.mirror.refresh()
 	reply := c.catalog.List(r)
-	reply.Learning = c.isLearning()
+	reply.Learning = c.hearing.isLearning()
 	return reply, nil
 }
 
 // Get returns one service.
 func (c *Core) Get(_ context.Context, r registry.GetRequest) (registry.Listing, error) {
-	c.refresh()
+	c.mirror.refresh()
 	return c.catalog.Get(r)
 }
 
@@ -113,6 +161,18 @@ func (c *Core) Nodes(context.Context, registry.NodesRequest) (registry.NodesRepl
 
 // Graph returns who depends on whom.
 func (c *Core) Graph(context.Context, registry.GraphRequest) (registry.GraphReply, error) {
-	c.refresh()
+	c.mirror.refresh()
 	return c.catalog.Graph(), nil
+}
+
+// State looks at how it is.
+func (c *Core) State() registry.State {
+	g := c.table.Guard()
+	s := registry.State{
+		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.hearing.isLearning(), Peers: c.spreader.States(),
+	}
+	if g.Holding {
+		s.Since = g.Since.Format(time.RFC3339)
+	}
+	return s
 }

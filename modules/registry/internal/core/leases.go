@@ -8,9 +8,9 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
 	"holon/modules/registry/internal/spread"
+	"holon/modules/user"
 	"holon/transport/check"
 	"holon/transport/contract"
-	"holon/transport/rendezvous"
 	"holon/transport/status"
 )
 
@@ -107,7 +107,7 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 // those who follow forget the rest. What it does know, it tells the other unasked.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := spread.Fetch(c.table, r)
-	reply.Learning, reply.Hears = c.isLearning(), c.hears()
+	reply.Learning, reply.Hears = c.hearing.isLearning(), c.hearing.hears()
 	return reply, nil
 }
 
@@ -172,7 +172,57 @@ func named(keys []lease.Key) (names []string) {
 // maxNamed is how many instances or owners a line of the log names.
 const maxNamed = 10
 
-// mine reports whether this node checks an instance.
-func (c *Core) mine(k lease.Key) bool {
-	return rendezvous.Owner(k.Service, k.ID, *c.registries.Load()) == c.params.Node
+// Release ends the leases that the guards keep, on all registry nodes.
+func (c *Core) Release(ctx context.Context) registry.Released {
+	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
+	for _, a := range c.spreader.Ask(ctx, registry.SyncRequest{Release: true}) {
+		if a.Err != nil {
+			out.Unasked[a.Node] = a.Err.Error()
+			continue
+		}
+		out.Ended[a.Node] = a.Reply.Released
+	}
+	return out
+}
+
+const (
+	// askEvery is the time between two questions whether those who have leases may still have them.
+	askEvery = 2 * time.Second
+	// askPatience bounds such a question.
+	askPatience = 3 * time.Second
+)
+
+// dismissGone ends the leases of API keys and accounts that are there no more. Each registry node asks for itself, so none depends
+// on being told by another.
+func (c *Core) dismissGone(ctx context.Context) {
+	for some := range slices.Chunk(c.table.Lessees(), user.MaxGone) {
+		var ask user.GoneRequest
+		for _, l := range some {
+			switch {
+			case l.Key != "":
+				ask.APIKeys = append(ask.APIKeys, l.Key)
+			case l.Owner != "" && !(contract.Principal{Subject: l.Owner}).External():
+				ask.Users = append(ask.Users, l.Owner)
+			}
+		}
+		if len(ask.APIKeys)+len(ask.Users) == 0 {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, askPatience)
+		reply, err := c.params.Gone(call, ask)
+		cancel()
+		if err != nil { // while nobody can tell, what was so is so
+			c.params.Log.Debug("API keys of leases not checked", "err", err)
+			return
+		}
+		gone := make(map[lease.Lessee]bool)
+		for _, l := range some {
+			if l.Key != "" && slices.Contains(reply.APIKeys, l.Key) || l.Key == "" && slices.Contains(reply.Users, l.Owner) {
+				gone[l] = true
+			}
+		}
+		if ended := c.table.Dismiss(gone); len(ended) > 0 {
+			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", named(ended), "all", len(ended))
+		}
+	}
 }

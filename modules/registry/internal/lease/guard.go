@@ -41,67 +41,6 @@ type guard struct {
 	resumed time.Duration
 }
 
-// tally counts leases: all, those that are silent and those of them that are due, and beside all these what ended within the window.
-type tally struct{ total, silent, due, ended int }
-
-func (a tally) lost() int { return a.silent + a.ended }
-
-// most reports whether more than half are lost.
-func (a tally) most() bool { return 2*a.lost() > a.total+a.ended }
-
-func (a tally) add(b tally) tally {
-	return tally{a.total + b.total, a.silent + b.silent, a.due + b.due, a.ended + b.ended}
-}
-
-func (a tally) without(b tally) tally {
-	return tally{a.total - b.total, a.silent - b.silent, a.due - b.due, a.ended - b.ended}
-}
-
-// judge has every guard look at its owner's leases, and reports whether one has begun to hold, or the last one has ended to. The
-// caller holds mu.
-func (t *Table) judge(now time.Duration) (changed bool) {
-	before, cut := t.holding, t.cut()
-	t.holding = 0
-	for _, o := range t.owners {
-		held := o.guard.holding
-		o.guard.judge(o.now.most() && (o.now.lost() >= t.params.GuardMin || cut), o.now.due > 0, now, t.params.Window)
-		if o.guard.holding {
-			t.holding++
-			changed = changed || !held
-		}
-	}
-	switch {
-	case t.holding == 0:
-		t.since = time.Time{}
-		return before > 0
-	case before == 0:
-		t.since = t.params.Now().UTC().Round(0)
-	}
-	return changed
-}
-
-// cut reports whether heartbeats fail to come from most, and not only from one owner: whoever is left out, more than half of the
-// others are silent as well, and those are at least the minimum or all there are.
-func (t *Table) cut() bool {
-	var all tally
-	for _, o := range t.owners {
-		all = all.add(o.now)
-	}
-	if !all.most() || all.lost() < t.params.GuardMin {
-		return false
-	}
-	for _, o := range t.owners {
-		others := all.without(o.now)
-		if !others.most() || others.lost() < t.params.GuardMin && others.silent < others.total {
-			return false
-		}
-	}
-	return true
-}
-
-// silent reports whether a lease has missed a heartbeat.
-func (l *lease) silent(now time.Duration) bool { return l.deadline-now < l.ttl()/2 }
-
 // judge begins or ends to hold, by whether things are alarming and something is due.
 func (g *guard) judge(alarming, due bool, now, window time.Duration) {
 	switch {
@@ -119,4 +58,81 @@ func (g *guard) judge(alarming, due bool, now, window time.Duration) {
 // ends reports whether a lease that is due ends.
 func (g *guard) ends(l *lease, now time.Duration) bool {
 	return !g.holding && now >= g.resumed+l.ttl()/2
+}
+
+// guardSet runs the guards of all owners.
+type guardSet struct {
+	owners    *ownerIndex
+	minSilent int
+	wallClock func() time.Time
+	holding   int
+	since     time.Time
+}
+
+// judge has every guard look at its owner's leases, and reports whether one has begun to hold, or the last one has ended to. The
+// caller holds mu.
+func (gs *guardSet) judge(now time.Duration) (changed bool) {
+	before, cut := gs.holding, gs.cut()
+	gs.holding = 0
+	for _, o := range gs.owners.byName {
+		held := o.guard.holding
+		o.guard.judge(o.now.most() && (o.now.lost() >= gs.minSilent || cut), o.now.due > 0, now, guardWindow)
+		if o.guard.holding {
+			gs.holding++
+			changed = changed || !held
+		}
+	}
+	switch {
+	case gs.holding == 0:
+		gs.since = time.Time{}
+		return before > 0
+	case before == 0:
+		gs.since = gs.wallClock().UTC().Round(0)
+	}
+	return changed
+}
+
+// cut reports whether heartbeats fail to come from most, and not only from one owner: whoever is left out, more than half of the
+// others are silent as well, and those are at least the minimum or all there are.
+func (gs *guardSet) cut() bool {
+	var all tally
+	for _, o := range gs.owners.byName {
+		all = all.add(o.now)
+	}
+	if !all.most() || all.lost() < gs.minSilent {
+		return false
+	}
+	for _, o := range gs.owners.byName {
+		others := all.without(o.now)
+		if !others.most() || others.lost() < gs.minSilent && others.silent < others.total {
+			return false
+		}
+	}
+	return true
+}
+
+// releaseAll ends all guards.
+func (gs *guardSet) releaseAll() (wasHolding bool) {
+	wasHolding = gs.holding > 0
+	for _, o := range gs.owners.byName {
+		o.guard.holding = false
+	}
+	gs.holding, gs.since = 0, time.Time{}
+	return wasHolding
+}
+
+// tally counts leases: all, those that are silent and those of them that are due, and beside all these what ended within the window.
+type tally struct{ total, silent, due, ended int }
+
+func (a tally) lost() int { return a.silent + a.ended }
+
+// most reports whether more than half are lost.
+func (a tally) most() bool { return 2*a.lost() > a.total+a.ended }
+
+func (a tally) add(b tally) tally {
+	return tally{a.total + b.total, a.silent + b.silent, a.due + b.due, a.ended + b.ended}
+}
+
+func (a tally) without(b tally) tally {
+	return tally{a.total - b.total, a.silent - b.silent, a.due - b.due, a.ended - b.ended}
 }

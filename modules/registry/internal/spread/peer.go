@@ -3,7 +3,6 @@ package spread
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,7 +12,8 @@ import (
 // peer is what another node has not been told yet.
 type peer struct {
 	Peer
-	s *Spreader
+	params *Params
+	group  *sync.WaitGroup
 
 	mu sync.Mutex
 	// all says that it has to be told everything: it is new, or something it was told got lost.
@@ -82,7 +82,7 @@ func (p *peer) tell(ctx context.Context, last bool) {
 	p.whole = all
 	p.all, p.records, p.pulses = false, nil, nil
 	p.ended.Add(1)
-	p.s.group.Go(func() {
+	p.group.Go(func() {
 		defer p.ended.Done()
 		err := p.send(ctx, all, records, pulses)
 		p.mu.Lock()
@@ -91,7 +91,7 @@ func (p *peer) tell(ctx context.Context, last bool) {
 		if err != nil {
 			p.all, p.records, p.pulses = true, nil, nil
 			p.quiet = time.Now().Add(rest)
-			p.s.params.Log.Debug("could not send leases to another registry node", "to", p.Node, "err", err)
+			p.params.Log.Debug("could not send leases to another registry node", "to", p.Node, "err", err)
 		}
 	})
 }
@@ -135,7 +135,7 @@ func (p *peer) sendAll(ctx context.Context) error {
 	var service, id string
 	for more := true; more; {
 		var chunk []registry.Record
-		if chunk, more = p.s.params.Table.Fetch(service, id, maxRecords); len(chunk) == 0 {
+		if chunk, more = p.params.Table.Fetch(service, id, maxRecords); len(chunk) == 0 {
 			return nil
 		}
 		if err := p.sync(ctx, registry.SyncRequest{Records: chunk}); err != nil {
@@ -153,7 +153,7 @@ func (p *peer) sync(ctx context.Context, r registry.SyncRequest) error {
 		return err
 	}
 	for chunk := range slices.Chunk(reply.Wanted, maxRecords) {
-		if wanted := p.s.params.Table.Records(chunk); len(wanted) > 0 {
+		if wanted := p.params.Table.Records(chunk); len(wanted) > 0 {
 			if _, err := p.call(ctx, registry.SyncRequest{Records: wanted}); err != nil {
 				return err
 			}
@@ -165,19 +165,5 @@ func (p *peer) sync(ctx context.Context, r registry.SyncRequest) error {
 func (p *peer) call(ctx context.Context, r registry.SyncRequest) (registry.SyncReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, answer)
 	defer cancel()
-	return p.s.params.Sync(ctx, p.Node, r)
-}
-
-// States are those of all other registry nodes, by name.
-func (s *Spreader) States() []registry.PeerState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := []registry.PeerState{}
-	for _, p := range s.peers {
-		p.mu.Lock()
-		out = append(out, registry.PeerState{Node: p.Node, Behind: p.all || p.whole})
-		p.mu.Unlock()
-	}
-	slices.SortFunc(out, func(a, b registry.PeerState) int { return strings.Compare(a.Node, b.Node) })
-	return out
+	return p.params.Sync(ctx, p.Node, r)
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -109,7 +110,7 @@ func (s *Spreader) round(ctx context.Context, last bool) {
 	for _, k := range s.params.Peers() {
 		there[k] = true
 		if s.peers[k] == nil {
-			s.peers[k] = &peer{Peer: k, s: s, all: true}
+			s.peers[k] = &peer{Peer: k, params: &s.params, group: &s.group, all: true}
 		}
 	}
 	for k, p := range s.peers {
@@ -192,4 +193,18 @@ func (s *Spreader) learn(ctx context.Context, node string) (hears int, err error
 func Fetch(t Table, r registry.FetchRequest) registry.FetchReply {
 	records, more := t.Fetch(r.AfterService, r.AfterID, maxRecords)
 	return registry.FetchReply{Records: records, More: more}
+}
+
+// States are those of all other registry nodes, by name.
+func (s *Spreader) States() []registry.PeerState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := []registry.PeerState{}
+	for _, p := range s.peers {
+		p.mu.Lock()
+		out = append(out, registry.PeerState{Node: p.Node, Behind: p.all || p.whole})
+		p.mu.Unlock()
+	}
+	slices.SortFunc(out, func(a, b registry.PeerState) int { return strings.Compare(a.Node, b.Node) })
+	return out
 }
