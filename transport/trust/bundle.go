@@ -3,6 +3,9 @@ package trust
 import (
 	"bytes"
 	"crypto"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -198,3 +201,17 @@ var errStranger = errors.New("not of this cluster")
 
 // errSecret is there too where a cluster secret is the reason, and a token would not help.
 var errSecret = errors.New("cluster_secret")
+
+func (b *Bundle) sign(text []byte) ([]byte, error) {
+	signer := b.text.key
+	digest, hash := text, crypto.Hash(0)
+	if _, whole := signer.Public().(ed25519.PublicKey); !whole {
+		sum := sha256.Sum256(text)
+		digest, hash = sum[:], crypto.SHA256
+	}
+	signature, err := signer.Sign(rand.Reader, digest, hash)
+	if err != nil {
+		return nil, fmt.Errorf("sign as node %s: %w", b.Node, err)
+	}
+	return signature, nil
+}

@@ -66,3 +66,23 @@ func (p *Peeked) CloseWrite() error {
 	}
 	return errors.ErrUnsupported
 }
+
+var errDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
+
+// check ends a connection that a cut has reached.
+func (p *proved) check() error {
+	creds := p.who.creds
+	if creds == nil {
+		return nil
+	}
+	cuts := creds.cuts.Load()
+	if cuts == p.cuts.Load() {
+		return nil
+	}
+	if !creds.isDoubting() && !creds.trusts(p.who) { // while in doubt, the next cut decides
+		_ = p.NetConn().Close() // without the alert, which could wait for the peer
+		return errDropped
+	}
+	p.cuts.Store(cuts)
+	return nil
+}

@@ -40,7 +40,7 @@ func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 
 // At has a door go by another clock.
 func (d *PeerAuth) At(clock func() time.Time) *PeerAuth {
-	d.now = clock
+	d.principals.now = clock
 	return d
 }
 
@@ -70,7 +70,7 @@ func (b *Bundle) RenewAsBefore(ctx context.Context, dial DialFunc, addr string) 
 // Known is a node that has shown a good certificate, without a connection.
 func (d *PeerAuth) Known(s Subject) *Peer {
 	shown := &x509.Certificate{DNSNames: append(s.names(), signsName)}
-	return &Peer{Subject: s, door: d, shown: []*x509.Certificate{shown}, near: func() bool { return false }}
+	return &Peer{Subject: s, creds: d.creds, principals: d.principals, shown: []*x509.Certificate{shown}, near: func() bool { return false }}
 }
 
 // Checked is by what a word is remembered that was found to be true.
@@ -83,17 +83,17 @@ func Checked(who contract.Principal, w contract.Signature) string {
 const MaxWords = maxWords
 
 // Given returns how many words of its own a door remembers.
-func (d *PeerAuth) Given() int { return len(d.given.known) }
+func (d *PeerAuth) Given() int { return len(d.principals.signed.known) }
 
 // Forget has a door give and check all words anew.
-func (d *PeerAuth) Forget() { d.given.known, d.checked.known = nil, nil }
+func (d *PeerAuth) Forget() { d.principals.signed.known, d.principals.verified.known = nil, nil }
 
 // NameOf returns the name in the certificate of an authority.
 func NameOf(a *Authority) string { return a.cert.Subject.CommonName }
 
 // Verify checks the certificate of a bundle as a handshake does, whether or not its node would take that of the door.
 func (d *PeerAuth) Verify(of *Bundle) (Subject, error) {
-	b, err := d.bundle()
+	b, err := d.creds.bundle()
 	if err != nil {
 		return Subject{}, err
 	}

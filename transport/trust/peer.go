@@ -18,10 +18,11 @@ type Peer struct {
 	believed bool
 	stranger error
 	// shown are its certificates, and chain those that are passed on, one after the other; own is what this node has shown.
-	shown []*x509.Certificate
-	chain string
-	own   *Bundle
-	door  *PeerAuth
+	shown      []*x509.Certificate
+	chain      string
+	own        *Bundle
+	creds      *credentials
+	principals *principalSigner
 	// near reports whether the process that has dialled could do without certificates.
 	near func() bool
 }

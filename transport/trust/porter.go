@@ -2,12 +2,9 @@ package trust
 
 import (
 	"crypto/sha256"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"time"
@@ -61,38 +58,6 @@ func NewCertIssuer(present func() (*Authority, error), i Invitations, log *slog.
 // OnAdmit sets a function that is called before a node gets a certificate, by token or as a renewal. Set it before the porter is used.
 // It may be called by several goroutines at once.
 func (p *CertIssuer) OnAdmit(f func(Subject)) { p.admitted = f }
-
-// joining is the config of a door for those who ask for a certificate: they may have none, and get to see the authority's, which
-// their token names.
-func (d *PeerAuth) joining() (*tls.Config, error) {
-	b, err := d.bundle()
-	if err != nil {
-		return nil, err
-	}
-	pair := b.pair
-	for _, c := range b.authorities() {
-		pair.Certificate = append(pair.Certificate[:len(pair.Certificate):len(pair.Certificate)], c.Raw)
-	}
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, NextProtos: []string{protocolJoin},
-		Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequestClientCert,
-	}, nil
-}
-
-// attend answers one question. Its error says why there is no certificate; whoever let the connection in logs it, and not too often.
-func (d *PeerAuth) attend(c *tls.Conn) error {
-	var q joinRequest
-	if err := json.NewDecoder(io.LimitReader(c, maxJoin)).Decode(&q); err != nil {
-		return fmt.Errorf("a node that wants to join: %w", err)
-	}
-	reply := joinReply{Refused: "this node does not have the key of the cluster's authority: " +
-		"join by a node of the data dir where the token was made"}
-	var refused error
-	if d.porter != nil {
-		reply, refused = d.porter.answer(&q, c.ConnectionState().PeerCertificates, c.RemoteAddr())
-	}
-	return errors.Join(refused, json.NewEncoder(c).Encode(reply), c.Close())
-}
 
 func (p *CertIssuer) answer(q *joinRequest, shown []*x509.Certificate, from net.Addr) (joinReply, error) {
 	given, who, err := p.admit(q, shown, p.clock())

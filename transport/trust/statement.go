@@ -1,11 +1,8 @@
 package trust
 
 import (
-	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/binary"
@@ -32,7 +29,7 @@ func (p *Proof) UnmarshalText(text []byte) error {
 
 // Sign proves that this node says a text.
 func (d *PeerAuth) Sign(text []byte) (Proof, error) {
-	b, err := d.bundle()
+	b, err := d.creds.bundle()
 	if err != nil {
 		return "", err
 	}
@@ -42,20 +39,6 @@ func (d *PeerAuth) Sign(text []byte) (Proof, error) {
 	}
 	own := b.pair.Leaf.Raw
 	return Proof(binary.BigEndian.AppendUint16(nil, uint16(len(own)))) + Proof(own) + Proof(signature), nil
-}
-
-func (b *Bundle) sign(text []byte) ([]byte, error) {
-	signer := b.text.key
-	digest, hash := text, crypto.Hash(0)
-	if _, whole := signer.Public().(ed25519.PublicKey); !whole {
-		sum := sha256.Sum256(text)
-		digest, hash = sum[:], crypto.SHA256
-	}
-	signature, err := signer.Sign(rand.Reader, digest, hash)
-	if err != nil {
-		return nil, fmt.Errorf("sign as node %s: %w", b.Node, err)
-	}
-	return signature, nil
 }
 
 // checkSignature returns nil when the key of a certificate has signed a text.
@@ -76,7 +59,7 @@ const maxChain = 3
 // Chain returns the certificates of the intermediate authorities above this node's, one after the other. A node that knows only the
 // root needs them to verify a proof. They are no part of the proof, as earlier releases could not read it then.
 func (d *PeerAuth) Chain() Proof {
-	b, err := d.bundle()
+	b, err := d.creds.bundle()
 	if err != nil || b.derived {
 		return ""
 	}
@@ -105,7 +88,7 @@ func (d *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 	if err != nil || len(above) > maxChain {
 		return Subject{}, errShort
 	}
-	b, err := d.bundle()
+	b, err := d.creds.bundle()
 	if err != nil {
 		return Subject{}, err
 	}

@@ -2,7 +2,6 @@ package trust
 
 import (
 	"bytes"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base32"
@@ -25,13 +24,6 @@ const (
 )
 
 var tokenText = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-
-// NewToken makes a token for the cluster of an authority.
-func (a *Authority) NewToken() Token {
-	secret := make([]byte, secretBytes)
-	_, _ = rand.Read(secret) // it never fails
-	return Token{secret: secret, pin: pinOf(a.cert)}
-}
 
 // ParseToken reads what String has written, also where a line break or spaces of a mail have come into it.
 func ParseToken(text string) (Token, error) {

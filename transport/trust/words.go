@@ -48,26 +48,31 @@ func (p *Peer) Vouch(who contract.Principal, deadline time.Time) contract.Signat
 	if p == nil || p.own == nil || who.Anonymous() || !slices.Contains(p.own.Modules, gateway) {
 		return who.Signature()
 	}
-	w := p.door.Vouch(who, deadline)
+	w := p.principals.sign(who, deadline)
 	if w.By == p.own.shown {
 		w.By = "" // the other end has seen it
 	}
 	return w
 }
 
-// Vouch returns the word of this node, which is a gateway, for somebody. It is empty where the node has lost its certificate: who wants
-// one says so.
-func (d *PeerAuth) Vouch(who contract.Principal, deadline time.Time) contract.Signature {
-	now, lasts := d.now(), shortestWord
+// principalSigner signs and verifies principals.
+type principalSigner struct {
+	creds            *credentials
+	signed, verified *words
+	now              func() time.Time
+}
+
+func (s *principalSigner) sign(who contract.Principal, deadline time.Time) contract.Signature {
+	now, lasts := s.now(), shortestWord
 	for lasts < longestWord && (deadline.IsZero() || lasts < deadline.Sub(now)+wordKept) {
 		lasts *= 2
 	}
 	var room [512]byte
 	key := sha256.Sum256(appendStatement(room[:0], who, int64(lasts)))
-	if given, known := d.given.get(key, now); known {
+	if given, known := s.signed.get(key, now); known {
 		return given
 	}
-	b, err := d.bundle()
+	b, err := s.creds.bundle()
 	if err != nil {
 		return contract.Signature{}
 	}
@@ -77,14 +82,8 @@ func (d *PeerAuth) Vouch(who contract.Principal, deadline time.Time) contract.Si
 		return contract.Signature{}
 	}
 	given := contract.Signature{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.brief, b.shown)}
-	d.given.put(key, given, now)
+	s.signed.put(key, given, now)
 	return given
-}
-
-// brief returns the subject of a second certificate for the node's key, and whether one is needed. A gateway's certificate goes with each
-// call that is passed on, and one that the node signs itself names all modules of the program.
-func (s Subject) brief() (Subject, bool) {
-	return Subject{Node: s.Node, Modules: []string{gateway}}, len(s.Modules) > maxNamed && slices.Contains(s.Modules, gateway)
 }
 
 // Admit decides whether the process may ask for somebody, and returns who that is with the word to pass on. Where the process is no gateway,
@@ -97,8 +96,8 @@ func (p *Peer) Admit(who contract.Principal, w contract.Signature) (_ contract.P
 			w.By = p.chain
 		}
 	case w.Text != "":
-		proved, err = Signed, p.door.heard(who, w)
-	case !signs(p.shown[0]) || p.door.beforeWords(w.By) || p.near():
+		proved, err = Signed, p.principals.heard(who, w)
+	case !signs(p.shown[0]) || p.principals.beforeWords(w.By) || p.near():
 		proved = Unsigned
 	default:
 		err = errors.New("it shows no word of a gateway (one that has gone back to an earlier release needs a new token)")
@@ -107,20 +106,20 @@ func (p *Peer) Admit(who contract.Principal, w contract.Signature) (_ contract.P
 }
 
 // heard holds the word that has come with a principal against what it is said to be for.
-func (d *PeerAuth) heard(who contract.Principal, w contract.Signature) error {
+func (s *principalSigner) heard(who contract.Principal, w contract.Signature) error {
 	word := []byte(w.Text)
 	if len(word) < 8 {
 		return errors.New("the gateway's word cannot be read")
 	}
 	until := int64(binary.BigEndian.Uint64(word))
-	now := d.now()
+	now := s.now()
 	if end := time.Unix(until, 0); now.After(end.Add(clocksApart)) {
 		return fmt.Errorf("the gateway's word ended at %s, and here it is %s: is a clock wrong?",
 			end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	statement := appendStatement(make([]byte, 0, 1<<10), who, until)
-	return d.once(appendText(appendText(statement, w.Text), w.By), now, func() error {
-		signer, by, err := d.gatewayOf(w.By)
+	return s.verified.once(appendText(appendText(statement, w.Text), w.By), now, func() error {
+		signer, by, err := s.gatewayOf(w.By)
 		if err != nil {
 			return err
 		}
@@ -132,9 +131,9 @@ func (d *PeerAuth) heard(who contract.Principal, w contract.Signature) error {
 }
 
 // beforeWords reports whether the certificate that a principal without a word has come with is that of a gateway which gives none.
-func (d *PeerAuth) beforeWords(shown string) bool {
-	return shown != "" && d.once([]byte("holon gateway\n"+shown), d.now(), func() error {
-		signer, _, err := d.gatewayOf(shown)
+func (s *principalSigner) beforeWords(shown string) bool {
+	return shown != "" && s.verified.once([]byte("holon gateway\n"+shown), s.now(), func() error {
+		signer, _, err := s.gatewayOf(shown)
 		if err == nil && signs(signer) {
 			err = errors.New("it gives its word")
 		}
@@ -143,16 +142,16 @@ func (d *PeerAuth) beforeWords(shown string) bool {
 }
 
 // gatewayOf returns the certificate of the gateway that has given a word.
-func (d *PeerAuth) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
+func (s *principalSigner) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
 	certs, err := x509.ParseCertificates([]byte(shown))
 	if err != nil || len(certs) == 0 {
 		return nil, Subject{}, errors.New("the certificate of the gateway that gave its word cannot be read")
 	}
-	b, err := d.bundle()
+	b, err := s.creds.bundle()
 	if err != nil {
 		return nil, Subject{}, err
 	}
-	by, err := b.verify(certs, d.now())
+	by, err := b.verify(certs, s.now())
 	if err == nil && !slices.Contains(by.Modules, gateway) {
 		err = fmt.Errorf("the word is that of node %s, whose certificate does not name the module %s", by.Node, gateway)
 	}
@@ -160,14 +159,14 @@ func (d *PeerAuth) gatewayOf(shown string) (*x509.Certificate, Subject, error) {
 }
 
 // once asks a question whose answer was yes a moment ago no second time. What it is about begins with the kind of question.
-func (d *PeerAuth) once(about []byte, now time.Time, ask func() error) error {
+func (w *words) once(about []byte, now time.Time, ask func() error) error {
 	key := sha256.Sum256(about)
-	if _, known := d.checked.get(key, now); known {
+	if _, known := w.get(key, now); known {
 		return nil
 	}
 	err := ask()
 	if err == nil {
-		d.checked.put(key, contract.Signature{}, now)
+		w.put(key, contract.Signature{}, now)
 	}
 	return err
 }

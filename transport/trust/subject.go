@@ -22,11 +22,49 @@ const (
 	maxName = 128
 )
 
-func nodeURI(cluster, node string) *url.URL {
-	if group, ok := strings.CutSuffix(node, anyMember); ok {
-		return &url.URL{Scheme: scheme, Host: cluster, Path: groupPath + group}
+// A certificate for a group is held by any number of replicas. Each has a name of the form GROUP+OWN. No other node gets a name with
+// that sign in it, and no group has it in its own, so a holder cannot take the name of a node outside its group.
+const (
+	groupSign = "+"
+	// anyMember stands for the replica's own part of the name, in the Subject of a group.
+	anyMember = groupSign + "*"
+	maxGroup  = 32
+)
+
+// Subject is what a certificate says of a node.
+type Subject struct {
+	// Node is its name, or AnyOf its group.
+	Node    string
+	Modules []string
+	// Operator lets the node ask others what only operators may: to drain, to make somebody an admin.
+	Operator bool
+}
+
+// AnyOf returns what stands for all nodes of a group, such as "order+*". It is the Node in the Subject of the group's certificate.
+func AnyOf(group string) string { return group + anyMember }
+
+// Group returns the group that the certificate is for, and is empty for that of one node.
+func (s Subject) Group() string {
+	if group, ok := strings.CutSuffix(s.Node, anyMember); ok {
+		return group
 	}
-	return &url.URL{Scheme: scheme, Host: cluster, Path: nodePath + node}
+	return ""
+}
+
+// NamePrefix returns what the names of a group's nodes begin with, and is empty for the certificate of one node.
+func (s Subject) NamePrefix() string {
+	if s.Group() == "" {
+		return ""
+	}
+	return s.Group() + groupSign
+}
+
+// Covers reports whether the certificate is for a node of that name, or for its group.
+func (s Subject) Covers(node string) bool {
+	if prefix := s.NamePrefix(); prefix != "" {
+		return len(node) > len(prefix) && strings.HasPrefix(node, prefix)
+	}
+	return s.Node == node
 }
 
 // names are those that the certificate has beside the node's own.
@@ -40,8 +78,6 @@ func (s Subject) names() []string {
 	}
 	return out
 }
-
-func signs(c *x509.Certificate) bool { return slices.Contains(c.DNSNames, signsName) }
 
 // check is for the subject of one node. It refuses a group, so a token cannot be used for one.
 func (s Subject) check() error {
@@ -67,6 +103,21 @@ func (s Subject) checkModules() error {
 	}
 	return nil
 }
+
+// brief returns the subject of a second certificate for the node's key, and whether one is needed. A gateway's certificate goes with each
+// call that is passed on, and one that the node signs itself names all modules of the program.
+func (s Subject) brief() (Subject, bool) {
+	return Subject{Node: s.Node, Modules: []string{gateway}}, len(s.Modules) > maxNamed && slices.Contains(s.Modules, gateway)
+}
+
+func nodeURI(cluster, node string) *url.URL {
+	if group, ok := strings.CutSuffix(node, anyMember); ok {
+		return &url.URL{Scheme: scheme, Host: cluster, Path: groupPath + group}
+	}
+	return &url.URL{Scheme: scheme, Host: cluster, Path: nodePath + node}
+}
+
+func signs(c *x509.Certificate) bool { return slices.Contains(c.DNSNames, signsName) }
 
 // CheckCluster holds the id of a cluster to what a certificate can name, which is what SPIFFE allows for a domain of trust.
 func CheckCluster(id string) error {
@@ -110,4 +161,12 @@ func subjectOf(c *x509.Certificate) (cluster string, s Subject, err error) {
 	}
 	s.Operator = slices.Contains(c.DNSNames, operatorName)
 	return cluster, s, nil
+}
+
+func checkGroup(group string) error {
+	if CheckCluster(group) != nil || len(group) > maxGroup || strings.ContainsAny(group[:1], "-_.") {
+		return fmt.Errorf("a certificate cannot name the group %.64q: use up to %d small letters, digits, '-', '_' and '.', the first a letter or a digit",
+			group, maxGroup)
+	}
+	return nil
 }

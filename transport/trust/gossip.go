@@ -22,6 +22,78 @@ const (
 	SealedRoom = sealedHead + 12 + 16
 )
 
+// handOver is how long before the end of a former authority's key nodes ask for packets with the next.
+const handOver = 15 * time.Second
+
+// Key returns the number of the key with which packets to this node are to be sealed, 0 for a node that has none. While a former
+// authority still counts it is the key from that time, which all have.
+func (d *PeerAuth) Key() uint32 {
+	if keys := d.Keys(); len(keys) > 0 {
+		return keys[0]
+	}
+	return 0
+}
+
+// Keys returns Key, and after it the other keys that this node will go on reading, four at most. A sender uses the first one that it has.
+func (d *PeerAuth) Keys() (ids []uint32) {
+	soon := time.Now().Add(handOver)
+	for _, s := range slices.Backward(d.creds.allSeals()) {
+		if counts(s.until, soon) && len(ids) < maxSecrets {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
+}
+
+// Has reports whether this node has the key with that number.
+func (d *PeerAuth) Has(key uint32) bool { return d.creds.seal(key) != nil }
+
+// Seal returns a packet for a node that has that key, and false where this node has not got it.
+func (d *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
+	s := d.creds.seal(key)
+	if s == nil {
+		return nil, false
+	}
+	return s.close(packet), true
+}
+
+// Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
+func (d *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
+	if d.links != nil && d.links.Drops(from) {
+		return nil, net.ErrClosed
+	}
+	if len(packet) > SealedRoom && packet[0] == sealedMark {
+		id := binary.BigEndian.Uint32(packet[1:])
+		if s := d.creds.seal(id); s != nil {
+			return s.open(packet)
+		}
+		if d.derived {
+			return nil, fmt.Errorf("a packet that is sealed with key %08x, of a cluster_secret that this node does not have", id)
+		}
+		return nil, fmt.Errorf("a packet that is sealed with key %08x, which this node does not have", id)
+	}
+	if d.insecure {
+		return packet, nil
+	}
+	if d.derived {
+		return nil, errors.New("a packet that is not sealed: its sender lacks the cluster_secret of this node")
+	}
+	if err := d.sender(from); err != nil {
+		return nil, fmt.Errorf("a packet that is not sealed: %w", err)
+	}
+	return packet, nil
+}
+
+// Retired reports whether a packet is sealed with a key that this node has dropped a moment ago. Open still takes it, for the sake of
+// members that have not heard of that yet.
+func (d *PeerAuth) Retired(packet []byte) bool {
+	if len(packet) < sealedHead || packet[0] != sealedMark {
+		return false
+	}
+	s := d.creds.seal(binary.BigEndian.Uint32(packet[1:]))
+	return s != nil && s.retired
+}
+
 // seal is for what nodes of a cluster tell each other without a connection: whoever has the key is one of them.
 type seal struct {
 	id    uint32
@@ -61,92 +133,4 @@ func (s *seal) open(packet []byte) ([]byte, error) {
 		return nil, errors.New("a packet that was changed on its way, or was not sealed by a node of this cluster")
 	}
 	return opened, nil
-}
-
-// handOver is how long before the end of a former authority's key nodes ask for packets with the next.
-const handOver = 15 * time.Second
-
-// Key returns the number of the key with which packets to this node are to be sealed, 0 for a node that has none. While a former
-// authority still counts it is the key from that time, which all have.
-func (d *PeerAuth) Key() uint32 {
-	if keys := d.Keys(); len(keys) > 0 {
-		return keys[0]
-	}
-	return 0
-}
-
-// Keys returns Key, and after it the other keys that this node will go on reading, four at most. A sender uses the first one that it has.
-func (d *PeerAuth) Keys() (ids []uint32) {
-	soon := time.Now().Add(handOver)
-	for _, s := range slices.Backward(d.seals()) {
-		if counts(s.until, soon) && len(ids) < maxSecrets {
-			ids = append(ids, s.id)
-		}
-	}
-	return ids
-}
-
-func (d *PeerAuth) seals() []*seal {
-	if _, err := d.bundle(); err != nil {
-		return nil
-	}
-	d.rotation.mu.Lock()
-	defer d.rotation.mu.Unlock()
-	return d.rotation.seals
-}
-
-// seal returns the one with a number, nil for none that counts.
-func (d *PeerAuth) seal(id uint32) *seal {
-	for _, s := range d.seals() {
-		if s.id == id && counts(s.until, time.Now()) {
-			return s
-		}
-	}
-	return nil
-}
-
-// Has reports whether this node has the key with that number.
-func (d *PeerAuth) Has(key uint32) bool { return d.seal(key) != nil }
-
-// Seal returns a packet for a node that has that key, and false where this node has not got it.
-func (d *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
-	s := d.seal(key)
-	if s == nil {
-		return nil, false
-	}
-	return s.close(packet), true
-}
-
-// Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
-func (d *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
-	if links, ok := d.source.(faultyLinks); ok && links.Drops(from) {
-		return nil, net.ErrClosed
-	}
-	if len(packet) > SealedRoom && packet[0] == sealedMark {
-		id := binary.BigEndian.Uint32(packet[1:])
-		if s := d.seal(id); s != nil {
-			return s.open(packet)
-		}
-		if d.derived {
-			return nil, fmt.Errorf("a packet that is sealed with key %08x, of a cluster_secret that this node does not have", id)
-		}
-		return nil, fmt.Errorf("a packet that is sealed with key %08x, which this node does not have", id)
-	}
-	if d.insecure {
-		return packet, nil
-	}
-	if d.derived {
-		return nil, errors.New("a packet that is not sealed: its sender lacks the cluster_secret of this node")
-	}
-	if err := d.sender(from); err != nil {
-		return nil, fmt.Errorf("a packet that is not sealed: %w", err)
-	}
-	return packet, nil
-}
-
-// Plain reports whether an address may be spoken to without certificates: on this machine, or where everybody is trusted. A node with a
-// cluster secret makes no exception for its machine.
-func (d *PeerAuth) Plain(to string) bool {
-	host, _, err := net.SplitHostPort(to)
-	return d.insecure || !d.derived && err == nil && net.ParseIP(host).IsLoopback()
 }
