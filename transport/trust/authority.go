@@ -211,11 +211,7 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 		return nil, err
 	}
 	next := &Authority{key: key.(*ecdsa.PrivateKey)}
-	for _, r := range a.removed {
-		if now.Sub(r.at) < formerKept+Lifetime {
-			next.removed = append(next.removed, r)
-		}
-	}
+	next.removed = slices.DeleteFunc(slices.Clone(a.removed), func(r removal) bool { return now.Sub(r.at) >= formerKept+Lifetime })
 	for _, node := range removed {
 		next.removed = append(next.removed, removal{node: node, at: now, last: fingerprint(a.cert)})
 	}

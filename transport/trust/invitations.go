@@ -74,8 +74,7 @@ func (s Invitations) forget(now time.Time) error {
 	}
 	for _, e := range entries {
 		if i, err := s.read(e.Name()); err == nil && now.Sub(i.Until) > invitationsKept {
-			err = os.RemoveAll(filepath.Join(s.dir, e.Name()))
-			if err != nil {
+			if err := os.RemoveAll(filepath.Join(s.dir, e.Name())); err != nil {
 				return err
 			}
 		}
@@ -123,10 +122,7 @@ func (s Invitations) end(id string, r invitationRecord, state string, now time.T
 
 func (s Invitations) read(id string) (r invitationRecord, err error) {
 	path := filepath.Join(s.dir, id, invitationFile)
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
+	r, err = readJSON[invitationRecord](path)
 	if err == nil && r.Created.IsZero() {
 		var file fs.FileInfo
 		if file, err = os.Stat(path); err == nil {
@@ -147,7 +143,7 @@ type use struct {
 func (s Invitations) Nodes() (names []string) {
 	paths, _ := fs.Glob(os.DirFS(s.dir), "*/"+usePattern) // the pattern is good
 	for _, path := range paths {
-		if u, err := readUse(filepath.Join(s.dir, path)); err == nil {
+		if u, err := readJSON[use](filepath.Join(s.dir, path)); err == nil {
 			names = append(names, u.Node)
 		}
 	}
@@ -177,12 +173,12 @@ func (s Invitations) take(a *Authority, secret []byte, who Subject, key []byte, 
 	var users []string
 	for n := range i.Uses {
 		path := filepath.Join(s.dir, id, strconv.Itoa(n+1)+".json")
-		before, err := readUse(path)
+		before, err := readJSON[use](path)
 		if errors.Is(err, os.ErrNotExist) {
 			if err := writeNew(path, text); !errors.Is(err, os.ErrExist) {
 				return i, err
 			}
-			before, err = readUse(path)
+			before, err = readJSON[use](path)
 		}
 		if err == nil && slices.Equal(before.Key, key) {
 			return i, nil
@@ -192,12 +188,12 @@ func (s Invitations) take(a *Authority, secret []byte, who Subject, key []byte, 
 	return i, usedUp(users)
 }
 
-func readUse(path string) (u use, err error) {
+func readJSON[T any](path string) (value T, err error) {
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = json.Unmarshal(text, &u)
+		err = json.Unmarshal(text, &value)
 	}
-	return u, err
+	return value, err
 }
 
 // writeNew writes a file that must not be there yet: of several who try, one succeeds, and the others find it complete. A node may be

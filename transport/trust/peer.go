@@ -6,10 +6,8 @@ import (
 	"slices"
 )
 
-// The callers that are no modules.
-const (
-	operator = "node"
-)
+// operator is the caller that is no module.
+const operator = "node"
 
 // Peer is what is proved of the process at the other end of a connection. That of a connection on which nobody asks for proof is nil.
 type Peer struct {

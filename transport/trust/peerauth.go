@@ -156,7 +156,7 @@ func (d *PeerAuth) joining() (*tls.Config, error) {
 	}
 	pair := b.pair
 	for _, c := range b.authorities() {
-		pair.Certificate = append(pair.Certificate[:len(pair.Certificate):len(pair.Certificate)], c.Raw)
+		pair.Certificate = append(slices.Clip(pair.Certificate), c.Raw)
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, NextProtos: []string{protocolJoin},

@@ -135,13 +135,7 @@ func headersOf(until time.Time) map[string]string {
 }
 
 // EncodeKey returns a private key as PEM text.
-func EncodeKey(key crypto.Signer) ([]byte, error) {
-	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, err
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: blockKey, Bytes: raw}), nil
-}
+func EncodeKey(key crypto.Signer) ([]byte, error) { return blocks{key: key}.encode() }
 
 // ParseKey reads what EncodeKey has written.
 func ParseKey(text []byte) (crypto.Signer, error) {

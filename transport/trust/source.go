@@ -82,7 +82,11 @@ type file struct {
 // up by themselves; one that cannot be used leaves the old one in place, and log is told.
 func File(path string, log *slog.Logger) (Source, error) {
 	f := &file{path: path, log: log}
-	text, stamp, err := f.read()
+	paths, stamp, err := f.look()
+	var text []byte
+	if err == nil {
+		text, err = readBundleFiles(paths)
+	}
 	if err == nil {
 		f.kept, err = ParseBundle(text)
 	}
@@ -96,11 +100,11 @@ func File(path string, log *slog.Logger) (Source, error) {
 func (f *file) Bundle() (*Bundle, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	stamp, err := f.look()
+	paths, stamp, err := f.look()
 	if err != nil || stamp == f.stamp {
 		return f.kept, nil // whoever writes it may be at work: it is looked at again
 	}
-	text, stamp, err := f.read()
+	text, err := readBundleFiles(paths)
 	if err != nil {
 		return f.kept, nil
 	}
@@ -118,60 +122,40 @@ func (f *file) Bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// files are those that make the bundle.
-func (f *file) files() ([]string, error) {
-	info, err := os.Stat(f.path)
-	if err != nil {
-		return nil, err
+// look returns the files of the bundle, and what changes when one is written anew.
+func (f *file) look() (paths []string, stamp string, err error) {
+	paths = []string{f.path}
+	if info, err := os.Stat(f.path); err == nil && info.IsDir() {
+		paths = nil
+		for _, name := range folderFiles {
+			paths = append(paths, filepath.Join(f.path, name))
+		}
+		if _, err := os.Stat(filepath.Join(f.path, secretFile)); err == nil {
+			paths = append(paths, filepath.Join(f.path, secretFile))
+		}
 	}
-	if !info.IsDir() {
-		return []string{f.path}, nil
-	}
-	var out []string
-	for _, name := range folderFiles {
-		out = append(out, filepath.Join(f.path, name))
-	}
-	if _, err := os.Stat(filepath.Join(f.path, secretFile)); err == nil {
-		out = append(out, filepath.Join(f.path, secretFile))
-	}
-	return out, nil
-}
-
-// look returns what changes when a file is written anew, or a link to it.
-func (f *file) look() (stamp string, err error) {
-	files, err := f.files()
-	if err != nil {
-		return "", err
-	}
-	for _, path := range files {
+	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
-			return "", err
+			return nil, "", err
 		}
 		stamp += fmt.Sprintf("%d %d\n", info.ModTime().UnixNano(), info.Size())
 	}
-	return stamp, nil
+	return paths, stamp, nil
 }
 
-func (f *file) read() (text []byte, stamp string, err error) {
-	if stamp, err = f.look(); err != nil {
-		return nil, "", err
-	}
-	files, err := f.files()
-	if err != nil {
-		return nil, "", err
-	}
-	for _, path := range files {
+func readBundleFiles(paths []string) (text []byte, err error) {
+	for _, path := range paths {
 		one, err := os.ReadFile(path)
 		if err != nil {
-			return nil, "", err
+			return nil, err
 		}
 		if filepath.Base(path) == secretFile {
 			one = pem.EncodeToMemory(&pem.Block{Type: blockSecret, Bytes: bytes.TrimSpace(one)})
 		}
 		text = append(append(text, one...), '\n')
 	}
-	return text, stamp, nil
+	return text, nil
 }
 
 // WithGossipKeys returns a source whose bundles have further gossip keys. Any two nodes that have one in common read each other's packets.

@@ -68,8 +68,7 @@ func (s Subject) Covers(node string) bool {
 }
 
 // names are those that the certificate has beside the node's own.
-func (s Subject) names() []string {
-	out := make([]string, 0, len(s.Modules)+1)
+func (s Subject) names() (out []string) {
 	for _, m := range s.Modules {
 		out = append(out, m+moduleSuffix)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base32"
 	"encoding/hex"
 	"errors"
 	"slices"
@@ -23,8 +22,6 @@ const (
 	secretBytes = 16
 )
 
-var tokenText = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-
 // ParseToken reads what String has written, also where a line break or spaces of a mail have come into it.
 func ParseToken(text string) (Token, error) {
 	parts := strings.Split(strings.ToLower(strings.Join(strings.Fields(text), "")), ".")
@@ -34,8 +31,8 @@ func ParseToken(text string) (Token, error) {
 	if len(parts) != 3 {
 		return Token{}, errors.New("the token is not complete: it has three parts with dots between them")
 	}
-	secret, err := tokenText.DecodeString(parts[1])
-	pin, pinErr := tokenText.DecodeString(parts[2])
+	secret, err := secretText.DecodeString(parts[1])
+	pin, pinErr := secretText.DecodeString(parts[2])
 	if err != nil || pinErr != nil || len(secret) != secretBytes || len(pin) != sha256.Size {
 		return Token{}, errors.New("the token is not complete, or was changed: copy the whole of it")
 	}
@@ -43,7 +40,7 @@ func ParseToken(text string) (Token, error) {
 }
 
 func (t Token) String() string {
-	return tokenForm + "." + tokenText.EncodeToString(t.secret) + "." + tokenText.EncodeToString(t.pin)
+	return tokenForm + "." + secretText.EncodeToString(t.secret) + "." + secretText.EncodeToString(t.pin)
 }
 
 // ID names the token, and cannot be used in its place.

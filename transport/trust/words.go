@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -217,11 +218,7 @@ func (w *words) put(key [sha256.Size]byte, p contract.Signature, now time.Time) 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.known) >= maxWords {
-		for old, one := range w.known {
-			if !now.Before(one.until) {
-				delete(w.known, old)
-			}
-		}
+		maps.DeleteFunc(w.known, func(_ [sha256.Size]byte, one word) bool { return !now.Before(one.until) })
 	}
 	if w.known == nil || len(w.known) >= maxWords {
 		w.known = make(map[[sha256.Size]byte]word)

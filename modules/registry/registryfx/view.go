@@ -14,6 +14,7 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/spread"
+	"holon/transport/wake"
 )
 
 // view is what this node knows: itself, from its own board, and the others as the cluster tells of them.
@@ -202,10 +203,7 @@ func (v *view) Watch() (<-chan struct{}, func()) {
 					views = nil
 				}
 			}
-			select {
-			case out <- struct{}{}:
-			default:
-			}
+			wake.Notify(out)
 		}
 	}()
 	return out, func() { stop(); close(done); <-ended }

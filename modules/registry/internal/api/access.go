@@ -7,13 +7,11 @@ import (
 
 	"holon/modules"
 	"holon/modules/registry"
+	"holon/modules/registry/internal/core"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
 )
-
-// leaseScope lets API keys in whose names the module itself looks at.
-const leaseScope = "registry"
 
 // Readers says who may read the registry over HTTP. The node of the gateway and that of the registry each have the setting, and one
 // that is closed is enough.
@@ -31,7 +29,7 @@ func chosen(who contract.Principal) bool {
 	if who.Key == "" {
 		return who.Admin()
 	}
-	return !slices.Contains(who.Scopes, contract.ScopeAll) && (who.Holds(leaseScope) || who.Covers("module", "registry") ||
+	return !slices.Contains(who.Scopes, contract.ScopeAll) && (who.Holds(core.Scope) || who.Covers("module", "registry") ||
 		slices.ContainsFunc(readRoutes, func(id string) bool { return who.Covers("route", id) }))
 }
 
@@ -46,18 +44,20 @@ var (
 func (rs Readers) route(r web.Route) web.Route {
 	r.Access = web.Public
 	if rs.Closed {
-		r.Access, r.Knows, r.Scope = web.SignedIn, false, leaseScope
+		r.Access, r.Knows, r.Scope = web.SignedIn, false, core.Scope
 	}
 	return r
 }
 
 // admit is the gateway's check. It reports whether the client may read only a registry that is open.
-func (rs Readers) admit(ctx context.Context) (public bool, err error) {
-	public = !chosen(contract.PrincipalOf(ctx))
-	if public && rs.Closed {
-		return true, errNotChosen
+func admit[In, Out any](rs Readers, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (out Out, err error) {
+		public := !chosen(contract.PrincipalOf(ctx))
+		if public && rs.Closed {
+			return out, errNotChosen
+		}
+		return read(ctx, in, public)
 	}
-	return public, nil
 }
 
 // unlessClosed is the registry's check, for a gateway that has admitted everybody.
@@ -70,15 +70,10 @@ func unlessClosed[Q, R any](rs Readers, public func(Q) bool, read func(context.C
 	}
 }
 
-// lessee reports whether a principal is one that may lease a service's instances: an API key with a scope for it, or an admin.
-func lessee(who contract.Principal, service string) bool {
-	return who.Holds(leaseScope) && who.Covers(leaseScope, service) || who.Key == "" && who.Admin()
-}
-
 // elsewhere refuses to register a port of this node: whoever may ask the service would reach what is for operators, or the gateway
 // itself in a circle. Who may not register anything is told that by the core, and nothing of our ports.
 func elsewhere(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
-	if !lessee(contract.PrincipalOf(ctx), r.Service) {
+	if !core.MayLease(contract.PrincipalOf(ctx), r.Service) {
 		return nil
 	}
 	own, is := errors.AsType[*modules.OwnPortError](ports.Check(ctx, r.Registration.Address))
@@ -91,7 +86,7 @@ func elsewhere(ctx context.Context, ports *modules.Ports, r registry.PutRequest)
 
 // hideReasons leaves of a service's health whether it is good, for those who may not register it.
 func hideReasons(ctx context.Context, l *registry.Listing) {
-	if lessee(contract.PrincipalOf(ctx), l.Name) {
+	if core.MayLease(contract.PrincipalOf(ctx), l.Name) {
 		return
 	}
 	for i := range l.Instances {

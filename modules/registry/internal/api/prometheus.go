@@ -29,11 +29,7 @@ var errLearning = status.New(status.Unavailable, "still_learning", "the registry
 	With(status.DetailRetryAfter, "5")
 
 // prometheus lists the instances of services outside that have an address: whether they are well is for Prometheus to see.
-func (r *routes) prometheus(ctx context.Context, in *targetsIn) (*targetsOut, error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*targetsOut, error) {
 	out, ask := &targetsOut{Body: []Target{}}, registry.ListRequest{Service: in.Service, Tag: in.Tag, Limit: targetsPage, Public: public}
 	for more := true; more; {
 		reply, err := r.s.List(ctx, ask)

@@ -95,5 +95,3 @@ func (c *Client) Changes(ctx context.Context, r registry.ChangesRequest) (regist
 func (c *Client) ChangesAt(ctx context.Context, node string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return c.changesAt(ctx, node, r)
 }
-
-var _ registry.Service = (*Client)(nil)

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules"
 	"holon/modules/registry"
+	"holon/modules/registry/internal/core"
 	"holon/modules/registry/internal/watch"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -34,15 +35,15 @@ type routes struct {
 
 func (r *routes) read(a *web.API) {
 	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/services", ID: "list-services",
-		Summary: "List services and their instances", About: aboutReasons, Knows: true}), r.list)
+		Summary: "List services and their instances", About: aboutReasons, Knows: true}), admit(r.readers, r.list))
 	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/services/{name}", ID: "get-service",
-		Summary: "Read one service", About: aboutReasons, Knows: true, Codes: []status.Code{status.NotFound}}), r.get)
+		Summary: "Read one service", About: aboutReasons, Knows: true, Codes: []status.Code{status.NotFound}}), admit(r.readers, r.get))
 	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/nodes", ID: "list-nodes",
-		Summary: "List the nodes of the cluster"}), r.nodes)
+		Summary: "List the nodes of the cluster"}), admit(r.readers, r.nodes))
 	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
-		Summary: "Read who depends on whom"}), r.graph)
+		Summary: "Read who depends on whom"}), admit(r.readers, r.graph))
 	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
-		Summary: "List instances for Prometheus (http_sd)"}), r.prometheus)
+		Summary: "List instances for Prometheus (http_sd)"}), admit(r.readers, r.prometheus))
 }
 
 // aboutReasons is for the document.
@@ -53,7 +54,7 @@ func (r *routes) stream(a *web.API) {
 		Summary: "Watch all services",
 		About: "Server-sent events: `snapshot` has all there is, each `change` behind it what is new, with numbers that have no gaps. " +
 			"Whoever is too slow, or comes back after too long, gets a snapshot again. " + aboutReasons,
-		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", r.watch)
+		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", admit(r.readers, r.watch))
 }
 
 type listIn struct {
@@ -71,11 +72,7 @@ type Page struct {
 	NextCursor string `json:"next_cursor"`
 }
 
-func (r *routes) list(ctx context.Context, in *listIn) (*tagged[Page], error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) list(ctx context.Context, in *listIn, public bool) (*tagged[Page], error) {
 	after, limit, err := position(in.Cursor, in.Limit)
 	if err != nil {
 		return nil, err
@@ -98,11 +95,7 @@ type getIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-func (r *routes) get(ctx context.Context, in *getIn) (*tagged[registry.Listing], error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) get(ctx context.Context, in *getIn, public bool) (*tagged[registry.Listing], error) {
 	service, err := r.s.Get(ctx, registry.GetRequest{Name: in.Name, Version: in.Version, Healthy: in.Healthy, Tag: in.Tag, Public: public})
 	if err != nil {
 		return nil, err
@@ -115,11 +108,7 @@ type matchIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-func (r *routes) nodes(ctx context.Context, in *matchIn) (*tagged[registry.NodesReply], error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) nodes(ctx context.Context, in *matchIn, public bool) (*tagged[registry.NodesReply], error) {
 	reply, err := r.s.Nodes(ctx, registry.NodesRequest{Public: public})
 	if err != nil {
 		return nil, err
@@ -127,11 +116,7 @@ func (r *routes) nodes(ctx context.Context, in *matchIn) (*tagged[registry.Nodes
 	return tag(reply, in.IfNoneMatch)
 }
 
-func (r *routes) graph(ctx context.Context, in *matchIn) (*tagged[registry.GraphReply], error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) graph(ctx context.Context, in *matchIn, public bool) (*tagged[registry.GraphReply], error) {
 	reply, err := r.s.Graph(ctx, registry.GraphRequest{Public: public})
 	if err != nil {
 		return nil, err
@@ -143,11 +128,7 @@ type watchIn struct {
 	LastEventID string `header:"Last-Event-ID" maxLength:"64" doc:"The id of the last event that was seen."`
 }
 
-func (r *routes) watch(ctx context.Context, in *watchIn) (func(*web.Stream), error) {
-	public, err := r.readers.admit(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web.Stream), error) {
 	if _, err := r.s.Nodes(ctx, registry.NodesRequest{Public: public}); err != nil { // the registry may be away, or closed
 		return nil, err
 	}
@@ -156,8 +137,8 @@ func (r *routes) watch(ctx context.Context, in *watchIn) (func(*web.Stream), err
 		return nil, err
 	}
 	w.Resume(strings.TrimSpace(in.LastEventID))
-	if who := contract.PrincipalOf(ctx); who.Holds(leaseScope) || who.Admin() {
-		w.Show(func(service string) bool { return lessee(who, service) })
+	if who := contract.PrincipalOf(ctx); who.Holds(core.Scope) || who.Admin() {
+		w.Show(func(service string) bool { return core.MayLease(who, service) })
 	}
 	return func(s *web.Stream) {
 		defer w.Leave()

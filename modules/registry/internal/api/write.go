@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"holon/modules/registry"
+	"holon/modules/registry/internal/core"
 	"holon/transport/status"
 	"holon/transport/versions"
 	"holon/transport/web"
@@ -12,14 +13,14 @@ import (
 
 func (r *routes) write(a *web.API) {
 	const at = "/registry/services/{name}/instances/{id}"
-	web.Add(a, web.Route{Method: http.MethodPut, Path: at, ID: "lease-instance", Scope: leaseScope,
+	web.Add(a, web.Route{Method: http.MethodPut, Path: at, ID: "lease-instance", Scope: core.Scope,
 		Summary: "Register an instance of a service outside, or renew its lease",
 		About:   "Whoever only repeats this, at least once in the time of the lease, is right: nothing else is needed.",
 		Codes:   []status.Code{status.PermissionDenied, status.Conflict}}, r.put)
-	web.Add(a, web.Route{Method: http.MethodPost, Path: at + "/heartbeat", ID: "renew-lease", Scope: leaseScope,
+	web.Add(a, web.Route{Method: http.MethodPost, Path: at + "/heartbeat", ID: "renew-lease", Scope: core.Scope,
 		Summary: "Renew a lease", About: "404 means: register again.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.beat)
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: at, ID: "end-lease", Scope: leaseScope, Status: http.StatusNoContent,
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: at, ID: "end-lease", Scope: core.Scope, Status: http.StatusNoContent,
 		Summary: "Say goodbye to an instance", About: "It is no error where there was none.",
 		Codes: []status.Code{status.PermissionDenied}}, r.drop)
 }

@@ -57,12 +57,12 @@ func (c *Catalog) Set(service, id string, now *registry.Instance) {
 	switch {
 	case e == nil && now == nil && c.gone[k] != nil:
 		return
+	case e != nil && now != nil && reflect.DeepEqual(*e.instance, *now):
+		return
 	case e == nil && now == nil:
 		e = &entry{key: k}
 		c.gone[k] = e
-	case e != nil && now != nil && reflect.DeepEqual(*e.instance, *now):
-		return
-	case e != nil && now == nil:
+	case now == nil:
 		c.remove(e)
 	case e == nil:
 		e = c.add(k)

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -87,15 +88,9 @@ func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 		return registry.Listing{}, status.New(status.NotFound, "no_such_instance", "no instance of %s matches the filters (healthy, tag)", r.Name).
 			With(status.DetailHint, "leave healthy and tag out to see all of them")
 	}
-	return registry.Listing{}, status.New(status.NotFound, "no_such_version", "no instance of %s has a version %.80q; there are %s", r.Name, r.Version, orNone(there)).
+	return registry.Listing{}, status.New(status.NotFound, "no_such_version", "no instance of %s has a version %.80q; there are %s", r.Name, r.Version,
+		cmp.Or(strings.Join(there, ", "), "none with a version")).
 		With(status.DetailHint, "ask for one of those, or for latest")
-}
-
-func orNone(texts []string) string {
-	if len(texts) == 0 {
-		return "none with a version"
-	}
-	return strings.Join(texts, ", ")
 }
 
 // instances are those of a service by id. The caller holds the lock.
@@ -144,10 +139,9 @@ func (c *Catalog) Graph() registry.GraphReply {
 	reply := registry.GraphReply{Services: []registry.Vertex{}}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		v := all[name]
-		for _, names := range []*[]string{&v.DependsOn, &v.NeededBy} {
-			slices.Sort(*names)
-			*names = slices.Compact(*names)
-		}
+		slices.Sort(v.DependsOn)
+		slices.Sort(v.NeededBy)
+		v.DependsOn, v.NeededBy = slices.Compact(v.DependsOn), slices.Compact(v.NeededBy)
 		reply.Services = append(reply.Services, *v)
 	}
 	return reply
@@ -179,18 +173,13 @@ func of(choice versions.Choice, all []registry.Instance) (chosen []registry.Inst
 	return chosen
 }
 
-// versionOf reads an instance's version. Modules are of binaries, whose versions need not be semver's.
-func versionOf(i registry.Instance) (*semver.Version, error) {
-	text, _ := versions.Canonical(i.Version)
-	return semver.StrictNewVersion(text)
-}
-
 // versionsOf are those there are, the greatest first; what is no version comes last.
 func versionsOf(all []registry.Instance) (texts []string) {
 	var good []*semver.Version
 	var other []string
 	for _, i := range all {
-		if v, err := versionOf(i); err == nil {
+		text, _ := versions.Canonical(i.Version)
+		if v, err := semver.StrictNewVersion(text); err == nil {
 			good = append(good, v)
 		} else if i.Version != "" {
 			other = append(other, i.Version)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"holon/modules/registry"
+	"holon/modules/registry/internal/catalog"
+	"holon/transport/wake"
 )
 
 const (
@@ -33,23 +35,20 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	for {
 		now, turned := c.catalog.Since(seq, page)
 		if len(now.List) > 0 || now.Snapshot || r.Wait <= 0 {
-			return c.reply(now.Seq, now.Snapshot, now.More, now.List), nil
+			return c.reply(now), nil
 		}
 		select {
 		case <-turned:
 		case <-until.C:
-			return c.reply(now.Seq, false, false, nil), nil
+			return c.reply(catalog.Changes{Seq: now.Seq}), nil
 		case <-c.stopping:
-			return c.reply(now.Seq, false, false, nil), nil
+			return c.reply(catalog.Changes{Seq: now.Seq}), nil
 		case <-withdrawn:
-			return c.reply(now.Seq, false, false, nil), nil
+			return c.reply(catalog.Changes{Seq: now.Seq}), nil
 		case <-ctx.Done():
 			return registry.ChangesReply{}, ctx.Err()
 		}
-		select {
-		case <-time.After(gather):
-		case <-ctx.Done():
-		}
+		_ = wake.Sleep(ctx, gather) // the next round checks ctx
 	}
 }
 
@@ -65,9 +64,9 @@ func (c *Core) recall(records []registry.Record) {
 	c.table.Recall(records, time.Duration(c.hearing.hears())*time.Second)
 }
 
-func (c *Core) reply(seq uint64, snapshot, more bool, list []registry.Change) registry.ChangesReply {
+func (c *Core) reply(changes catalog.Changes) registry.ChangesReply {
 	return registry.ChangesReply{
-		Node: c.params.Node, Boot: c.params.Boot, Seq: seq, Snapshot: snapshot, More: more, Changes: list, Recalled: c.table.Recalled(list),
-		Learning: c.hearing.isLearning(), Hears: c.hearing.hears(),
+		Node: c.params.Node, Boot: c.params.Boot, Seq: changes.Seq, Snapshot: changes.Snapshot, More: changes.More, Changes: changes.List,
+		Recalled: c.table.Recalled(changes.List), Learning: c.hearing.isLearning(), Hears: c.hearing.hears(),
 	}
 }

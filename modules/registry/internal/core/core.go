@@ -133,10 +133,7 @@ func (c *Core) learn(ctx context.Context) {
 		if !again {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(learnAgain):
-		}
+		_ = wake.Sleep(ctx, learnAgain) // the loop checks ctx
 	}
 }
 

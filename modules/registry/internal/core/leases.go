@@ -14,17 +14,21 @@ import (
 	"holon/transport/status"
 )
 
-// scope is the kind of scope that lets an API key lease names.
-const scope = "registry"
+// Scope is the kind of scope that lets an API key lease names.
+const Scope = "registry"
+
+// MayLease reports whether a principal may lease a name.
+func MayLease(who contract.Principal, service string) bool {
+	return who.Holds(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
+}
 
 // may says whether the principal may lease a name: an API key that was issued for it, or an admin. A key for everything that its owner may
 // do is none: who leases a name gets its traffic.
 func (c *Core) may(ctx context.Context, service string) error {
-	who := contract.PrincipalOf(ctx)
-	if who.Holds(scope) && who.Covers(scope, service) || who.Key == "" && who.Admin() {
+	if MayLease(contract.PrincipalOf(ctx), service) {
 		return nil
 	}
-	return status.New(status.PermissionDenied, "out_of_scope", "leases of %.64q are for API keys with the scope %s:%.64s, and for admins", service, scope, service).
+	return status.New(status.PermissionDenied, "out_of_scope", "leases of %.64q are for API keys with the scope %s:%.64s, and for admins", service, Scope, service).
 		With(status.DetailHint, "holon apikey create --scope registry:NAME makes one")
 }
 

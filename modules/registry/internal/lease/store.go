@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -99,11 +100,7 @@ func (s *store) note(l *lease, n news) {
 // caller holds mu.
 func (s *store) sorted() []*lease {
 	if s.order == nil {
-		s.order = make([]*lease, 0, len(s.leases))
-		for _, l := range s.leases {
-			s.order = append(s.order, l)
-		}
-		slices.SortFunc(s.order, func(a, b *lease) int { return a.key.compare(b.key) })
+		s.order = slices.SortedFunc(maps.Values(s.leases), func(a, b *lease) int { return a.key.compare(b.key) })
 	}
 	return s.order
 }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -34,12 +35,7 @@ func (p Params) defaults() Params {
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	if p.Max == 0 {
-		p.Max = defaultMax
-	}
-	if p.GuardMin == 0 {
-		p.GuardMin = defaultGuardMin
-	}
+	p.Max, p.GuardMin = cmp.Or(p.Max, defaultMax), cmp.Or(p.GuardMin, defaultGuardMin)
 	if p.Changed == nil {
 		p.Changed = func(Key, *State) {}
 	}
@@ -277,10 +273,7 @@ func (t *Table) bye(l *lease, stamp registry.Stamp, now time.Duration) {
 
 // full refuses who has no room for another lease, or in the place of a goodbye. The caller holds mu.
 func (t *Table) full(name string, known bool) error {
-	o := t.owners.byName[name]
-	if o == nil {
-		o = &owner{}
-	}
+	o := cmp.Or(t.owners.byName[name], &owner{})
 	// Goodbyes count too: who registers and leaves again and again would fill the memory with them.
 	if room(o.live, t.owners.live, t.params.Max) && (known || room(o.all, len(t.store.leases), 2*t.params.Max)) {
 		return nil

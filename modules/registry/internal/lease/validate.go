@@ -89,9 +89,7 @@ func (f *faults) list(field string, values []string, most int, what string, vali
 	for i, v := range values {
 		f.check(valid(v), "%s[%d] must be %s", field, i, what)
 	}
-	values = slices.Clone(values)
-	slices.Sort(values)
-	return slices.Clip(slices.Compact(values))
+	return slices.Clip(slices.Compact(slices.Sorted(slices.Values(values))))
 }
 
 func (f *faults) metadata(m map[string]string) map[string]string {
@@ -102,14 +100,12 @@ func (f *faults) metadata(m map[string]string) map[string]string {
 		f.add("metadata must have %d keys at most, not %d", registry.MaxMetadata, n)
 		return nil
 	}
-	kept := make(map[string]string, len(m))
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		f.check(validTag(k) && len(k) <= registry.MaxMetadataKey, "the metadata key %.64q must be like a tag", k)
 		f.check(printable(m[k]) && len(m[k]) <= registry.MaxMetadataValue,
 			"metadata of %.64q must be %d bytes of printable text at most", k, registry.MaxMetadataValue)
-		kept[k] = m[k]
 	}
-	return kept
+	return maps.Clone(m)
 }
 
 // number fills in a default and holds the bounds.
@@ -243,8 +239,6 @@ func lower(r rune) bool { return r >= 'a' && r <= 'z' }
 func upper(r rune) bool { return r >= 'A' && r <= 'Z' }
 
 func digit(r rune) bool { return r >= '0' && r <= '9' }
-
-func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
 
 // printable refuses what controls a terminal, breaks a line or changes the direction of text.
 func printable(s string) bool {

@@ -96,13 +96,6 @@ func (p *peer) tell(ctx context.Context, last bool) {
 	})
 }
 
-// leave forgets what a node that has gone was not told.
-func (p *peer) leave() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.all, p.records, p.pulses = false, nil, nil
-}
-
 // send tells everything, or what is new.
 func (p *peer) send(ctx context.Context, all bool, records map[key]dated[registry.Record], pulses map[key]dated[registry.Pulse]) error {
 	if all {

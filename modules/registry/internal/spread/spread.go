@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/registry"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 const (
@@ -75,20 +76,12 @@ func (s *Spreader) Stop() {
 func (s *Spreader) run(ctx context.Context) {
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			s.round(calls, false)
-		case <-ctx.Done():
-			defer time.AfterFunc(answer, cancel).Stop()
-			s.wait()
-			s.round(calls, true)
-			s.wait()
-			return
-		}
-	}
+	wake.Every(ctx, every, func(context.Context) { s.round(calls, false) })
+
+	defer time.AfterFunc(answer, cancel).Stop()
+	s.wait()
+	s.round(calls, true)
+	s.wait()
 }
 
 // wait returns when nobody is being told anything.
@@ -106,21 +99,14 @@ func (s *Spreader) round(ctx context.Context, last bool) {
 	records, pulses := s.params.Table.Dirty()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	there := make(map[Peer]bool)
-	for _, k := range s.params.Peers() {
-		there[k] = true
+	peers := s.params.Peers()
+	maps.DeleteFunc(s.peers, func(k Peer, _ *peer) bool { return !slices.Contains(peers, k) })
+	for _, k := range peers {
 		if s.peers[k] == nil {
 			s.peers[k] = &peer{Peer: k, params: &s.params, group: &s.group, all: true}
 		}
-	}
-	for k, p := range s.peers {
-		if !there[k] {
-			delete(s.peers, k)
-			p.leave()
-			continue
-		}
-		p.add(records, pulses)
-		p.tell(ctx, last)
+		s.peers[k].add(records, pulses)
+		s.peers[k].tell(ctx, last)
 	}
 }
 

@@ -123,14 +123,13 @@ func shown(changes []registry.Change, sees func(service string) bool) []registry
 func (f *feed) all(sees func(service string) bool) Snapshot {
 	s := Snapshot{Seq: f.seq, Services: []registry.Listing{}}
 	for _, service := range slices.Sorted(maps.Keys(f.known)) {
-		l := registry.Listing{Name: service}
+		l, withReasons := registry.Listing{Name: service}, sees(service)
 		for _, i := range f.known[service] {
-			l.Instances = append(l.Instances, *i)
-		}
-		if !sees(service) {
-			for n := range l.Instances {
-				l.Instances[n].Health.Reason = ""
+			instance := *i
+			if !withReasons {
+				instance.Health.Reason = ""
 			}
+			l.Instances = append(l.Instances, instance)
 		}
 		slices.SortFunc(l.Instances, func(a, b registry.Instance) int { return strings.Compare(a.ID, b.ID) })
 		s.Services = append(s.Services, l)

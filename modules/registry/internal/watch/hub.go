@@ -30,7 +30,7 @@ type Hub struct {
 	feeds int
 	// cancel ends the follower, ended is closed when it has. Both are nil while nobody watches.
 	cancel context.CancelFunc
-	ended  chan struct{}
+	ended  sync.WaitGroup
 	feed   *feed
 }
 
@@ -57,13 +57,8 @@ func (h *Hub) follow() {
 	follower := registry.Follower{Service: h.service, Told: f.told}
 	// It is for nobody's request: the first watcher's would have all calls in its journal.
 	ctx, cancel := context.WithCancel(context.Background())
-	h.cancel = cancel
-	ended := make(chan struct{})
-	h.feed, h.ended = f, ended
-	go func() {
-		defer close(ended)
-		follower.Run(ctx)
-	}()
+	h.feed, h.cancel = f, cancel
+	h.ended.Go(func() { follower.Run(ctx) })
 }
 
 // leave takes a watcher off. The last one waits for the follower.
@@ -74,13 +69,6 @@ func (h *Hub) leave() {
 		return
 	}
 	h.cancel()
-	<-h.ended
+	h.ended.Wait()
 	h.feed = nil
-}
-
-// Watchers is how many there are.
-func (h *Hub) Watchers() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.watchers
 }
