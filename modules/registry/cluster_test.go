@@ -17,8 +17,8 @@ import (
 	"holon/transport/contract"
 )
 
-// seen is a registry on a node that is part of a cluster.
-func seen(c *cluster.Cluster) modules.Module {
+// clusteredRegistry is a registry on a node that is part of a cluster.
+func clusteredRegistry(c *cluster.Cluster) modules.Module {
 	m := registryfx.Module()
 	m.Offer = fx.Options(m.Offer, fx.Supply(fx.Private, c))
 	return m
@@ -57,7 +57,7 @@ func TestServicesOfTheCluster(t *testing.T) {
 	}
 	elsewhere := modulestest.Elsewhere(userfx.Module())
 	for _, mode := range modulestest.Modes()[:2] { // a cluster is one node's, however calls reach it
-		n := modulestest.Start(t, mode, []modules.Module{seen(own.Cluster)}, elsewhere)
+		n := modulestest.Start(t, mode, []modules.Module{clusteredRegistry(own.Cluster)}, elsewhere)
 		s := modulestest.Client[registry.Service](n, "registry", contract.Gateway)
 		require.Equal(t, map[string]string{"test": "ready", "other": "starting"}, ask(t, s, "registry"))
 		state(cluster.Ready, "user")

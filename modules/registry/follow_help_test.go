@@ -16,11 +16,11 @@ import (
 	"holon/modules/registry/internal/catalog"
 )
 
-// sources are registry nodes that a follower asks, as a bubble has them.
-type sources struct {
+// fakeRegistries are registry nodes that a follower asks, as a bubble has them.
+type fakeRegistries struct {
 	registry.Service
 	mu    sync.Mutex
-	nodes map[string]*source
+	nodes map[string]*fakeRegistry
 	// any are who answers when nobody is named, the first of them that is there.
 	any   []string
 	page  int
@@ -29,43 +29,43 @@ type sources struct {
 	before func(r registry.ChangesRequest)
 }
 
-type source struct {
+type fakeRegistry struct {
 	boot     string
 	catalog  *catalog.Catalog
 	learning bool
 	away     bool
-	// hears is for how many seconds it has been told of leases.
-	hears int
+	// coverageSeconds is for how many seconds it has been told of leases.
+	coverageSeconds int
 }
 
-var errAway = errors.New("nobody is there")
+var errUnreachable = errors.New("nobody is there")
 
-func newSources(names ...string) *sources {
-	s := &sources{nodes: make(map[string]*source), any: names, page: 100}
+func newFakeRegistries(names ...string) *fakeRegistries {
+	s := &fakeRegistries{nodes: make(map[string]*fakeRegistry), any: names, page: 100}
 	for _, name := range names {
-		s.nodes[name] = &source{boot: name + "1", catalog: catalog.New()}
+		s.nodes[name] = &fakeRegistry{boot: name + "1", catalog: catalog.New()}
 	}
 	return s
 }
 
 // restart makes another run of a node, which knows nothing.
-func (s *sources) restart(name string, learning bool) {
+func (s *fakeRegistries) restart(name string, learning bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.nodes[name]
-	s.nodes[name] = &source{boot: was.boot + "+", catalog: catalog.New(), learning: learning, away: was.away}
+	s.nodes[name] = &fakeRegistry{boot: was.boot + "+", catalog: catalog.New(), learning: learning, away: was.away}
 }
 
-func (s *sources) change(name string, change func(*source)) {
+func (s *fakeRegistries) change(name string, change func(*fakeRegistry)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(s.nodes[name])
 }
 
 // set makes instances known to a node; one that begins with a - is gone.
-func (s *sources) set(node string, ids ...string) {
+func (s *fakeRegistries) set(node string, ids ...string) {
 	for _, id := range ids {
-		s.change(node, func(n *source) {
+		s.change(node, func(n *fakeRegistry) {
 			if id[0] == '-' {
 				n.catalog.Set("shop", id[1:], nil)
 			} else {
@@ -75,22 +75,22 @@ func (s *sources) set(node string, ids ...string) {
 	}
 }
 
-func (s *sources) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
+func (s *fakeRegistries) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	s.mu.Lock()
 	at := slices.IndexFunc(s.any, func(name string) bool { return !s.nodes[name].away })
 	s.mu.Unlock()
 	if at < 0 {
-		s.note("nobody", r)
-		return registry.ChangesReply{}, errAway
+		s.recordCall("nobody", r)
+		return registry.ChangesReply{}, errUnreachable
 	}
-	return s.answer(ctx, s.any[at], r)
+	return s.reply(ctx, s.any[at], r)
 }
 
-func (s *sources) ChangesAt(ctx context.Context, node string, r registry.ChangesRequest) (registry.ChangesReply, error) {
-	return s.answer(ctx, node, r)
+func (s *fakeRegistries) ChangesAt(ctx context.Context, node string, r registry.ChangesRequest) (registry.ChangesReply, error) {
+	return s.reply(ctx, node, r)
 }
 
-func (s *sources) note(node string, r registry.ChangesRequest) {
+func (s *fakeRegistries) recordCall(node string, r registry.ChangesRequest) {
 	s.mu.Lock()
 	s.calls = append(s.calls, node)
 	before := s.before
@@ -100,16 +100,16 @@ func (s *sources) note(node string, r registry.ChangesRequest) {
 	}
 }
 
-// answer is what Core does.
-func (s *sources) answer(ctx context.Context, name string, r registry.ChangesRequest) (registry.ChangesReply, error) {
-	s.note(name, r)
+// reply is what Core does.
+func (s *fakeRegistries) reply(ctx context.Context, name string, r registry.ChangesRequest) (registry.ChangesReply, error) {
+	s.recordCall(name, r)
 	over := time.After(time.Duration(r.Wait) * time.Millisecond)
 	for {
 		s.mu.Lock()
 		n, page := *s.nodes[name], s.page
 		s.mu.Unlock()
 		if n.away {
-			return registry.ChangesReply{}, errAway
+			return registry.ChangesReply{}, errUnreachable
 		}
 		seq := r.Seq
 		if r.Boot != n.boot {
@@ -117,7 +117,7 @@ func (s *sources) answer(ctx context.Context, name string, r registry.ChangesReq
 		}
 		now, turned := n.catalog.Since(seq, page)
 		reply := registry.ChangesReply{Node: name, Boot: n.boot, Seq: now.Seq, Snapshot: now.Snapshot, Changes: now.List,
-			Learning: n.learning, Hears: n.hears, More: now.More}
+			Learning: n.learning, Hears: n.coverageSeconds, More: now.More}
 		if now.Snapshot || len(now.List) > 0 {
 			return reply, nil
 		}
@@ -132,20 +132,20 @@ func (s *sources) answer(ctx context.Context, name string, r registry.ChangesReq
 	}
 }
 
-// pupil is who a follower tells.
-type pupil struct {
-	mu     sync.Mutex
-	told   []string
-	known  map[string]bool
-	failed int
+// changeRecorder is who a follower tells.
+type changeRecorder struct {
+	mu      sync.Mutex
+	updates []string
+	known   map[string]bool
+	failed  int
 	// wrong is what should not have been told.
 	wrong []string
 }
 
 // follow has a follower run in a bubble until the test ends.
-func follow(t *testing.T, s *sources) *pupil {
-	p := &pupil{known: make(map[string]bool)}
-	f := registry.Follower{Service: s, Told: p.tell, Failed: func(error) { p.mu.Lock(); defer p.mu.Unlock(); p.failed++ }}
+func follow(t *testing.T, s *fakeRegistries) *changeRecorder {
+	p := &changeRecorder{known: make(map[string]bool)}
+	f := registry.Follower{Service: s, Told: p.record, Failed: func(error) { p.mu.Lock(); defer p.mu.Unlock(); p.failed++ }}
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { f.Run(ctx) })
@@ -153,7 +153,7 @@ func follow(t *testing.T, s *sources) *pupil {
 	return p
 }
 
-func (p *pupil) tell(changes []registry.Change, first bool) {
+func (p *changeRecorder) record(changes []registry.Change, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var line []string
@@ -172,25 +172,25 @@ func (p *pupil) tell(changes []registry.Change, first bool) {
 	if first {
 		line = append([]string{"first"}, line...)
 	}
-	p.told = append(p.told, fmt.Sprint(line))
+	p.updates = append(p.updates, fmt.Sprint(line))
 }
 
-// heard returns what was told since it was asked before.
-func (p *pupil) heard(t require.TestingT) (told []string) {
+// takeChanges returns what was told since it was asked before.
+func (p *changeRecorder) takeChanges(t require.TestingT) (updates []string) {
 	synctest.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	require.Empty(t, p.wrong)
-	told, p.told = p.told, nil
-	return told
+	updates, p.updates = p.updates, nil
+	return updates
 }
 
-func (s *sources) asked() (calls []string) {
+func (s *fakeRegistries) takeCalls() (calls []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls, s.calls = s.calls, nil
 	return calls
 }
 
-// pass lets time go by in a bubble.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceTime lets time go by in a bubble.
+func advanceTime(d time.Duration) { <-time.After(d) }

@@ -16,25 +16,25 @@ import (
 	"holon/modules/registry"
 )
 
-// bubbled hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline.
-type bubbled struct{ rapid.TB }
+// synctestTB hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline.
+type synctestTB struct{ rapid.TB }
 
-// TestFollowerWhateverHappens has nodes go, come back with nothing, learn and tell in parts: who lives is never said to be gone,
+// TestFollowerUnderRandomFaults has nodes go, come back with nothing, learn and tell in parts: who lives is never said to be gone,
 // nothing is told that was so before, and once it is quiet the follower knows what the nodes do.
-func TestFollowerWhateverHappens(t *testing.T) {
+func TestFollowerUnderRandomFaults(t *testing.T) {
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		rapid.Check(bubbled{t}, func(t *rapid.T) {
+		rapid.Check(synctestTB{t}, func(t *rapid.T) {
 			names := []string{"a", "b", "c"}
-			s := newSources(names...)
+			s := newFakeRegistries(names...)
 			live := []string{"l1", "l2", "l3", "l4"}
 			for _, name := range names {
 				s.set(name, live...)
 			}
 			truth := map[string]bool{"l1": true, "l2": true, "l3": true, "l4": true}
-			p := &pupil{known: make(map[string]bool)}
+			p := &changeRecorder{known: make(map[string]bool)}
 			f := registry.Follower{Service: s, Told: func(changes []registry.Change, first bool) {
-				p.tell(changes, first)
+				p.record(changes, first)
 				for _, c := range changes {
 					if c.Instance == nil && slices.Contains(live, c.ID) {
 						p.wrong = append(p.wrong, c.ID+" lives")
@@ -65,25 +65,25 @@ func TestFollowerWhateverHappens(t *testing.T) {
 					everywhere()
 				case "away":
 					away := rapid.Bool().Draw(t, "is")
-					s.change(name, func(n *source) { n.away = away })
+					s.change(name, func(n *fakeRegistry) { n.away = away })
 				case "restart":
 					s.restart(name, true)
 				case "learnt": // what a node does not know when it says so does not live
 					everywhere()
-					s.change(name, func(n *source) { n.learning = false })
+					s.change(name, func(n *fakeRegistry) { n.learning = false })
 				case "parts":
 					s.mu.Lock()
 					s.page = rapid.IntRange(1, 9).Draw(t, "page")
 					s.mu.Unlock()
 				}
-				pass(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
+				advanceTime(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
 			}
 			everywhere()
 			for _, name := range names {
-				s.change(name, func(n *source) { n.away, n.learning = false, false })
+				s.change(name, func(n *fakeRegistry) { n.away, n.learning = false, false })
 			}
-			pass(30 * time.Second)
-			p.heard(t)
+			advanceTime(30 * time.Second)
+			p.takeChanges(t)
 			for id, there := range truth {
 				require.Equal(t, there, p.known[id], id)
 			}

@@ -10,137 +10,137 @@ import (
 	"holon/modules/registry"
 )
 
-func TestFollowerKeepsWhatItKnew(t *testing.T) {
+func TestFollowerKeepsInstancesDuringOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a", "b")
+		s := newFakeRegistries("a", "b")
 		s.set("a", "1", "2")
 		p := follow(t, s)
-		require.Equal(t, []string{"[first +1 +2]"}, p.heard(t))
+		require.Equal(t, []string{"[first +1 +2]"}, p.takeChanges(t))
 		s.set("a", "-1")
-		require.Equal(t, []string{"[-1]"}, p.heard(t))
+		require.Equal(t, []string{"[-1]"}, p.takeChanges(t))
 		s.set("a", "3")
-		require.Equal(t, []string{"[+3]"}, p.heard(t))
+		require.Equal(t, []string{"[+3]"}, p.takeChanges(t))
 
 		for _, name := range s.any {
-			s.change(name, func(n *source) { n.away = true })
+			s.change(name, func(n *fakeRegistry) { n.away = true })
 		}
-		s.asked()
-		pass(time.Minute)
-		require.Empty(t, p.heard(t))
+		s.takeCalls()
+		advanceTime(time.Minute)
+		require.Empty(t, p.takeChanges(t))
 		require.Greater(t, p.failed, 20)
 		require.Less(t, p.failed, 40, "nobody is asked without end")
-		s.change("a", func(n *source) { n.away = false })
+		s.change("a", func(n *fakeRegistry) { n.away = false })
 		s.set("a", "4")
-		pass(3 * time.Second)
-		require.Equal(t, []string{"[+4]"}, p.heard(t), "the mark is still good")
+		advanceTime(3 * time.Second)
+		require.Equal(t, []string{"[+4]"}, p.takeChanges(t), "the mark is still good")
 	})
 }
 
-func TestFollowerOfNothing(t *testing.T) {
+func TestFollowerOfEmptyRegistry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a")
+		s := newFakeRegistries("a")
 		p := follow(t, s)
-		require.Equal(t, []string{"[first]"}, p.heard(t), "nothing is an answer")
-		pass(time.Minute)
-		require.LessOrEqual(t, len(s.asked()), 6, "and told once")
+		require.Equal(t, []string{"[first]"}, p.takeChanges(t), "nothing is an answer")
+		advanceTime(time.Minute)
+		require.LessOrEqual(t, len(s.takeCalls()), 6, "and told once")
 		require.Zero(t, p.failed)
 	})
 }
 
-func TestFollowerSticksAndMoves(t *testing.T) {
+func TestFollowerStaysWithNodeUntilItFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a", "b")
+		s := newFakeRegistries("a", "b")
 		s.set("a", "1", "2", "3")
 		s.set("b", "2", "3", "4")
 		p := follow(t, s)
-		p.heard(t)
+		p.takeChanges(t)
 		s.any = []string{"b", "a"}
-		pass(time.Minute)
-		require.NotContains(t, s.asked(), "b", "who has answered is asked again")
-		require.Empty(t, p.heard(t))
-		s.change("a", func(n *source) { n.away = true })
-		pass(time.Second)
-		require.Equal(t, []string{"[+4 -1]"}, p.heard(t), "only what is different")
-		s.change("a", func(n *source) { n.away = false })
-		pass(time.Minute)
-		require.NotContains(t, s.asked()[5:], "a")
-		require.Empty(t, p.heard(t))
+		advanceTime(time.Minute)
+		require.NotContains(t, s.takeCalls(), "b", "who has answered is asked again")
+		require.Empty(t, p.takeChanges(t))
+		s.change("a", func(n *fakeRegistry) { n.away = true })
+		advanceTime(time.Second)
+		require.Equal(t, []string{"[+4 -1]"}, p.takeChanges(t), "only what is different")
+		s.change("a", func(n *fakeRegistry) { n.away = false })
+		advanceTime(time.Minute)
+		require.NotContains(t, s.takeCalls()[5:], "a")
+		require.Empty(t, p.takeChanges(t))
 	})
 }
 
-// TestFollowerOfWhoIsLearning holds that what a node does not tell of that may not know it stays until the node would.
-func TestFollowerOfWhoIsLearning(t *testing.T) {
+// TestFollowerOfLearningNode holds that what a node does not tell of that may not know it stays until the node would.
+func TestFollowerOfLearningNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a")
+		s := newFakeRegistries("a")
 		s.set("a", "1", "2", "3")
 		p := follow(t, s)
-		p.heard(t)
+		p.takeChanges(t)
 		s.restart("a", true)
 		s.set("a", "4")
-		pass(time.Second)
-		require.Equal(t, []string{"[+4]"}, p.heard(t))
+		advanceTime(time.Second)
+		require.Equal(t, []string{"[+4]"}, p.takeChanges(t))
 		s.set("a", "1", "-4")
-		pass(20 * time.Second)
-		require.Equal(t, []string{"[-4]"}, p.heard(t), "a goodbye counts")
+		advanceTime(20 * time.Second)
+		require.Equal(t, []string{"[-4]"}, p.takeChanges(t), "a goodbye counts")
 		s.set("a", "2")
-		s.change("a", func(n *source) { n.learning = false })
-		pass(3 * time.Second)
-		require.Equal(t, []string{"[-3]"}, p.heard(t))
-		pass(time.Minute)
-		require.Empty(t, p.heard(t))
+		s.change("a", func(n *fakeRegistry) { n.learning = false })
+		advanceTime(3 * time.Second)
+		require.Equal(t, []string{"[-3]"}, p.takeChanges(t))
+		advanceTime(time.Minute)
+		require.Empty(t, p.takeChanges(t))
 	})
 }
 
 // TestFollowerKeepsLongLeases holds that a lease which a node cannot know of is kept for the lease's own time, and others are not.
 func TestFollowerKeepsLongLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a", "b")
+		s := newFakeRegistries("a", "b")
 		for id, ttl := range map[string]int{"module": 0, "short": 30, "long": 600, "back": 600, "gone": 600} {
 			s.nodes["a"].catalog.Set("shop", id, &registry.Instance{ID: id, TTL: ttl})
 		}
 		p := follow(t, s)
-		p.heard(t)
+		p.takeChanges(t)
 		s.restart("a", false)
-		s.change("a", func(n *source) { n.hears = 40 })
-		pass(20 * time.Second)
-		require.Equal(t, []string{"[-module -short]"}, p.heard(t))
-		pass(5 * time.Minute)
+		s.change("a", func(n *fakeRegistry) { n.coverageSeconds = 40 })
+		advanceTime(20 * time.Second)
+		require.Equal(t, []string{"[-module -short]"}, p.takeChanges(t))
+		advanceTime(5 * time.Minute)
 		s.nodes["a"].catalog.Set("shop", "back", &registry.Instance{ID: "back", TTL: 600})
 		s.set("a", "gone", "-gone")
-		pass(4 * time.Minute)
-		require.Equal(t, []string{"[-gone]"}, p.heard(t))
-		pass(time.Minute)
-		require.Equal(t, []string{"[-long]"}, p.heard(t), "its time is over")
-		pass(time.Hour)
-		require.Empty(t, p.heard(t))
+		advanceTime(4 * time.Minute)
+		require.Equal(t, []string{"[-gone]"}, p.takeChanges(t))
+		advanceTime(time.Minute)
+		require.Equal(t, []string{"[-long]"}, p.takeChanges(t), "its time is over")
+		advanceTime(time.Hour)
+		require.Empty(t, p.takeChanges(t))
 	})
 }
 
-// TestFollowerKeepsLeasesOnce holds that another start of the node does not prolong what is kept.
-func TestFollowerKeepsLeasesOnce(t *testing.T) {
+// TestRestartDoesNotExtendRetainedLeases holds that another start of the node does not prolong what is kept.
+func TestRestartDoesNotExtendRetainedLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a")
+		s := newFakeRegistries("a")
 		s.nodes["a"].catalog.Set("shop", "long", &registry.Instance{ID: "long", TTL: 600})
 		p := follow(t, s)
-		p.heard(t)
+		p.takeChanges(t)
 		for range 3 {
 			s.restart("a", false)
-			s.change("a", func(n *source) { n.hears = 30 })
-			pass(3 * time.Minute)
-			require.Empty(t, p.heard(t))
+			s.change("a", func(n *fakeRegistry) { n.coverageSeconds = 30 })
+			advanceTime(3 * time.Minute)
+			require.Empty(t, p.takeChanges(t))
 		}
-		pass(time.Minute)
-		require.Equal(t, []string{"[-long]"}, p.heard(t))
+		advanceTime(time.Minute)
+		require.Equal(t, []string{"[-long]"}, p.takeChanges(t))
 	})
 }
 
-func TestFollowerOfPages(t *testing.T) {
+func TestFollowerOfPagedSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a", "b")
+		s := newFakeRegistries("a", "b")
 		s.page = 2
 		s.set("a", "1", "2", "3", "4", "5")
 		p := follow(t, s)
-		require.Equal(t, []string{"[first +1 +2 +3 +4 +5]"}, p.heard(t), "parts are told at once")
+		require.Equal(t, []string{"[first +1 +2 +3 +4 +5]"}, p.takeChanges(t), "parts are told at once")
 		s.set("b", "1", "2", "5", "6", "7")
 		// What goes and comes while parts are asked for is as it is at the end.
 		s.before = func(r registry.ChangesRequest) {
@@ -151,20 +151,20 @@ func TestFollowerOfPages(t *testing.T) {
 				s.set("b", "-1", "8", "-7", "-8")
 			}
 		}
-		s.change("a", func(n *source) { n.away = true })
-		pass(time.Second)
-		require.Equal(t, []string{"[+6 -1 -3 -4]"}, p.heard(t))
+		s.change("a", func(n *fakeRegistry) { n.away = true })
+		advanceTime(time.Second)
+		require.Equal(t, []string{"[+6 -1 -3 -4]"}, p.takeChanges(t))
 	})
 }
 
 // TestFollowerOfABrokenSnapshot has a node start anew in the middle of one.
 func TestFollowerOfABrokenSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSources("a", "b")
+		s := newFakeRegistries("a", "b")
 		s.page = 2
 		s.set("a", "1", "2", "3")
 		p := follow(t, s)
-		p.heard(t)
+		p.takeChanges(t)
 		s.set("b", "1", "2", "3", "4")
 		s.before = func(r registry.ChangesRequest) {
 			if r.Boot == "b1" && r.Seq > 0 {
@@ -175,9 +175,9 @@ func TestFollowerOfABrokenSnapshot(t *testing.T) {
 				s.set("b", "2", "3", "5")
 			}
 		}
-		s.change("a", func(n *source) { n.away = true })
-		pass(2 * time.Second)
-		require.Equal(t, []string{"[+5 -1]"}, p.heard(t), "nothing of the run before")
+		s.change("a", func(n *fakeRegistry) { n.away = true })
+		advanceTime(2 * time.Second)
+		require.Equal(t, []string{"[+5 -1]"}, p.takeChanges(t), "nothing of the run before")
 		require.LessOrEqual(t, p.failed, 2)
 	})
 }

@@ -23,7 +23,7 @@ func TestRegistryLeavesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *modules.Host
 		var calls *rpc.Dispatcher
-		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Desk]), new(atomic.Pointer[registry.Admin])
+		m, desk, admin := registryfx.Module(), new(atomic.Pointer[registryfx.Admin]), new(atomic.Pointer[registry.Admin])
 		p := modules.Placement{All: []modules.Module{m}, Placed: []string{m.Name}, Settings: map[string]any{m.Name: m.Settings()}}
 		require.NoError(t, p.Wire(slog.New(slog.DiscardHandler), fx.Populate(&h, &calls),
 			fx.Supply(desk, admin, modules.Node{Name: "a", Boot: "boot"}, fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))))

@@ -21,15 +21,15 @@ import (
 const (
 	// Lifetime is how long a node's certificate lasts unless told otherwise.
 	Lifetime = 90 * 24 * time.Hour
-	// backdated is by how much the clocks of two machines may differ.
-	backdated = time.Hour
+	// certBackdate is by how much the clocks of two machines may differ.
+	certBackdate = time.Hour
 )
 
 // An authority counts at all times, whatever the clock said when it was made: its end is a decision, and no surprise. The end is what
 // RFC 5280 has for certificates without one.
 var (
-	authorityFrom  = time.Unix(0, 0)
-	authorityUntil = time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC)
+	authorityNotBefore = time.Unix(0, 0)
+	authorityNotAfter  = time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC)
 )
 
 // Authority signs the certificates of a cluster's nodes.
@@ -38,10 +38,10 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 	// bridges are certificates of this key and of former ones, each by the authority before it, for nodes that know only that.
 	bridges []certificate
-	// former are the authorities before this one, and secrets theirs.
-	former  []certificate
-	secrets []secret
-	removed []removal
+	// previous are the authorities before this one, and secrets theirs.
+	previous        []certificate
+	previousSecrets []gossipSecret
+	removals        []removal
 }
 
 // NewAuthority makes the authority of a cluster, which has the id as its name.
@@ -55,14 +55,14 @@ func NewAuthority(cluster string) (*Authority, error) {
 	}
 	template := authorityTemplate(cluster, "holon cluster "+cluster)
 	a := &Authority{key: key}
-	a.cert, err = sign(template, template, &key.PublicKey, key)
+	a.cert, err = createCertificate(template, template, &key.PublicKey, key)
 	return a, err
 }
 
 func authorityTemplate(cluster, name string) *x509.Certificate {
 	return &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, URIs: []*url.URL{{Scheme: scheme, Host: cluster}},
-		NotBefore: authorityFrom, NotAfter: authorityUntil,
+		Subject: pkix.Name{CommonName: name}, URIs: []*url.URL{{Scheme: uriScheme, Host: cluster}},
+		NotBefore: authorityNotBefore, NotAfter: authorityNotAfter,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 }
@@ -83,7 +83,7 @@ func ParseAuthority(text []byte) (*Authority, error) {
 	if !ok {
 		return nil, errors.New("there is no key of an authority")
 	}
-	a := &Authority{key: key, secrets: b.secrets, removed: b.removed}
+	a := &Authority{key: key, previousSecrets: b.secrets, removals: b.removals}
 	for _, c := range b.certs {
 		switch own := key.PublicKey.Equal(c.PublicKey); {
 		case !c.IsCA:
@@ -93,7 +93,7 @@ func ParseAuthority(text []byte) (*Authority, error) {
 		case own:
 			a.cert = c.Certificate
 		default:
-			a.former = append(a.former, c)
+			a.previous = append(a.previous, c)
 		}
 	}
 	if a.cert == nil {
@@ -108,71 +108,71 @@ func ClusterOf(text []byte) string {
 	if err != nil {
 		return ""
 	}
-	return domainOf(b.certs[0].Certificate)
+	return certCluster(b.certs[0].Certificate)
 }
 
 // Encode returns the authority as PEM text, with its key.
 func (a *Authority) Encode() ([]byte, error) {
-	return blocks{certs: a.certs(), key: a.key, secrets: a.secrets, removed: a.removed}.encode()
+	return pemBlocks{certs: a.certs(), key: a.key, secrets: a.previousSecrets, removals: a.removals}.encode()
 }
 
 // certs are all that nodes are given.
 func (a *Authority) certs() []certificate {
-	return slices.Concat([]certificate{{Certificate: a.cert}}, a.bridges, a.former)
+	return slices.Concat([]certificate{{Certificate: a.cert}}, a.bridges, a.previous)
 }
 
 // Cluster returns the id of the cluster.
-func (a *Authority) Cluster() string { return domainOf(a.cert) }
+func (a *Authority) Cluster() string { return certCluster(a.cert) }
 
 // Issue makes a key and a certificate for a node.
-func (a *Authority) Issue(s Subject, now time.Time, lasts time.Duration) (*Bundle, error) {
+func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	return a.issue(s, key, now, lasts)
+	return a.issue(s, key, now, lifetime)
 }
 
-func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lasts time.Duration) (*Bundle, error) {
-	given, err := a.certify(s, key.Public(), now, lasts, signsName)
+func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime time.Duration) (*Bundle, error) {
+	blocks, err := a.certify(s, key.Public(), now, lifetime, signingMarker)
 	if err != nil {
 		return nil, err
 	}
-	given.key = key
-	return newBundle(given)
+	blocks.key = key
+	return newBundle(blocks)
 }
 
 // NewKey makes the private key of a node.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
 // certify gives a node all but its key: its certificate, the authority's, and the secret of gossip. More are further names of it.
-func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, lasts time.Duration, more ...string) (given blocks, err error) {
-	if err := s.checkEither(); err != nil {
-		return given, err
+func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
+	if err := s.validate(); err != nil {
+		return blocks, err
 	}
-	cert, err := sign(nodeTemplate(a.Cluster(), s, now.Add(-backdated), now.Add(lasts), more...), a.cert, public, a.key)
+	cert, err := createCertificate(nodeTemplate(a.Cluster(), s, now.Add(-certBackdate), now.Add(lifetime), extraNames...), a.cert, public, a.key)
 	if err != nil {
-		return given, err
+		return blocks, err
 	}
-	own, err := a.secret()
-	return blocks{certs: append([]certificate{{Certificate: cert}}, a.certs()...), secrets: append([]secret{{text: own}}, a.secrets...)}, err
+	own, err := a.gossipSecret()
+	return pemBlocks{certs: append([]certificate{{Certificate: cert}}, a.certs()...), secrets: append([]gossipSecret{{value: own}}, a.previousSecrets...)}, err
 }
 
-func nodeTemplate(cluster string, s Subject, from, until time.Time, more ...string) *x509.Certificate {
+func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames ...string) *x509.Certificate {
 	return &x509.Certificate{
-		Subject: pkix.Name{CommonName: s.Node}, URIs: []*url.URL{nodeURI(cluster, s.Node)}, DNSNames: append(s.names(), more...),
+		Subject: pkix.Name{CommonName: s.Node}, URIs: []*url.URL{nodeURI(cluster, s.Node)}, DNSNames: append(s.dnsNames(), extraNames...),
 		NotBefore: from, NotAfter: until, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 }
 
-// beliefs are a bundle that shows nothing, and knows the nodes of the cluster.
-func (a *Authority) beliefs() *Bundle {
-	return &Bundle{Cluster: a.Cluster(), text: blocks{certs: a.certs()}}
+// verifierBundle are a bundle that shows nothing, and knows the nodes of the cluster.
+func (a *Authority) verifierBundle() *Bundle {
+	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
 }
 
-// secret is the same for all nodes of the cluster, and tells nothing of the key that it comes from.
-func (a *Authority) secret() ([]byte, error) {
+// gossipSecret is the same for all nodes of the cluster, and tells nothing of the key that it comes from.
+func (a *Authority) gossipSecret() ([]byte, error) {
 	key, err := a.key.Bytes()
 	if err != nil {
 		return nil, err
@@ -180,12 +180,12 @@ func (a *Authority) secret() ([]byte, error) {
 	return hkdf.Key(sha256.New, key, nil, "holon gossip secret", 32)
 }
 
-func sign(template, parent *x509.Certificate, public crypto.PublicKey, by crypto.Signer) (*x509.Certificate, error) {
+func createCertificate(template, parent *x509.Certificate, public crypto.PublicKey, parentKey crypto.Signer) (*x509.Certificate, error) {
 	var err error
 	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
 		return nil, err
 	}
-	raw, err := x509.CreateCertificate(rand.Reader, template, parent, public, by)
+	raw, err := x509.CreateCertificate(rand.Reader, template, parent, public, parentKey)
 	if err != nil {
 		return nil, fmt.Errorf("sign the certificate of %q: %w", template.Subject.CommonName, err)
 	}
@@ -194,13 +194,13 @@ func sign(template, parent *x509.Certificate, public crypto.PublicKey, by crypto
 
 // NewToken makes a token for the cluster of an authority.
 func (a *Authority) NewToken() Token {
-	secret := make([]byte, secretBytes)
+	secret := make([]byte, tokenSecretBytes)
 	_, _ = rand.Read(secret) // it never fails
-	return Token{secret: secret, pin: pinOf(a.cert)}
+	return Token{secret: secret, pin: publicKeyHash(a.cert)}
 }
 
-// formerKept is for how long nodes that were away can still get a certificate with one of a former authority.
-const formerKept = renewable
+// previousRetention is for how long nodes that were away can still get a certificate with one of a former authority.
+const previousRetention = renewalGrace
 
 // Next returns the authority that takes the place of this one. Nodes trust this one and all before it no longer than until, by which all
 // have to have a certificate of the next. It is signed by this one too, so nobody needs to know it before nodes show its certificates. The
@@ -211,54 +211,54 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 		return nil, err
 	}
 	next := &Authority{key: key.(*ecdsa.PrivateKey)}
-	next.removed = slices.DeleteFunc(slices.Clone(a.removed), func(r removal) bool { return now.Sub(r.at) >= formerKept+Lifetime })
+	next.removals = slices.DeleteFunc(slices.Clone(a.removals), func(r removal) bool { return now.Sub(r.at) >= previousRetention+Lifetime })
 	for _, node := range removed {
-		next.removed = append(next.removed, removal{node: node, at: now, last: fingerprint(a.cert)})
+		next.removals = append(next.removals, removal{node: node, at: now, lastAuthority: fingerprint(a.cert)})
 	}
 	// Nodes of earlier releases tell authorities apart by name, so two of one second must differ in more than the time.
 	name := fmt.Sprintf("holon cluster %s since %s after %.8s", a.Cluster(), now.UTC().Format(time.RFC3339), fingerprint(a.cert))
 	template := authorityTemplate(a.Cluster(), name)
-	if next.cert, err = sign(template, template, key.Public(), key); err != nil {
+	if next.cert, err = createCertificate(template, template, key.Public(), key); err != nil {
 		return nil, err
 	}
-	bridge, err := sign(template, a.cert, key.Public(), a.key)
+	bridge, err := createCertificate(template, a.cert, key.Public(), a.key)
 	if err != nil {
 		return nil, err
 	}
 	until = until.UTC().Truncate(time.Second)
-	next.former = []certificate{{a.cert, until}}
-	for _, c := range a.former {
-		if now.Sub(c.until) < formerKept {
-			next.former = append(next.former, c)
+	next.previous = []certificate{{a.cert, until}}
+	for _, c := range a.previous {
+		if now.Sub(c.until) < previousRetention {
+			next.previous = append(next.previous, c)
 		}
 	}
 	next.bridges = []certificate{{Certificate: bridge}}
 	for _, c := range a.bridges {
-		if next.formerIndex(fingerprint(c.Certificate)) >= 0 { // a bridge has no end but that of its authority, and goes with it
+		if next.previousIndex(fingerprint(c.Certificate)) >= 0 { // a bridge has no end but that of its authority, and goes with it
 			next.bridges = append(next.bridges, c)
 		}
 	}
-	own, err := a.secret()
+	own, err := a.gossipSecret()
 	if err != nil {
 		return nil, err
 	}
-	next.secrets = []secret{{own, until}}
-	for _, s := range a.secrets {
-		if counts(s.until, now) {
-			next.secrets = append(next.secrets, s)
+	next.previousSecrets = []gossipSecret{{own, until}}
+	for _, s := range a.previousSecrets {
+		if validAt(s.until, now) {
+			next.previousSecrets = append(next.previousSecrets, s)
 		}
 	}
-	endInOrder(next.former, next.secrets)
+	capExpiries(next.previous, next.previousSecrets)
 	return next, nil
 }
 
-// endInOrder ends each former authority and gossip secret no later than the one that replaced it. Both lists have the newest first.
+// capExpiries ends each former authority and gossip secret no later than the one that replaced it. Both lists have the newest first.
 // Otherwise a removed node would stay in by an older certificate, for as long as an earlier rotation allowed.
-func endInOrder(certs []certificate, secrets []secret) {
+func capExpiries(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
 		if !until.IsZero() {
-			if counts(limit, *until) {
+			if validAt(limit, *until) {
 				limit = *until
 			}
 			*until = limit
@@ -273,9 +273,9 @@ func endInOrder(certs []certificate, secrets []secret) {
 	}
 }
 
-// removalOf returns the removal that keeps a node's certificate from being renewed, nil for none. The node may have come back since.
-func (a *Authority) removalOf(node string, c *x509.Certificate) *removal {
-	for _, r := range slices.Backward(a.removed) {
+// findRemoval returns the removal that keeps a node's certificate from being renewed, nil for none. The node may have come back since.
+func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
+	for _, r := range slices.Backward(a.removals) {
 		if r.node == node && !a.signedAfter(r, c) {
 			return &r
 		}
@@ -285,26 +285,26 @@ func (a *Authority) removalOf(node string, c *x509.Certificate) *removal {
 
 // signedAfter reports whether a node got its certificate after a removal.
 func (a *Authority) signedAfter(r removal, c *x509.Certificate) bool {
-	if r.last == "" {
-		return c.NotBefore.Add(backdated).After(r.at)
+	if r.lastAuthority == "" {
+		return c.NotBefore.Add(certBackdate).After(r.at)
 	}
-	later := a.former
-	if i := a.formerIndex(r.last); i >= 0 {
-		later = a.former[:i]
+	later := a.previous
+	if i := a.previousIndex(r.lastAuthority); i >= 0 {
+		later = a.previous[:i]
 	}
 	signer := func(by certificate) bool { return c.CheckSignatureFrom(by.Certificate) == nil }
 	return signer(certificate{Certificate: a.cert}) || slices.ContainsFunc(later, signer)
 }
 
-// formerIndex returns where an authority is among the former ones, or -1.
-func (a *Authority) formerIndex(key string) int {
-	return slices.IndexFunc(a.former, func(c certificate) bool { return fingerprint(c.Certificate) == key })
+// previousIndex returns where an authority is among the former ones, or -1.
+func (a *Authority) previousIndex(key string) int {
+	return slices.IndexFunc(a.previous, func(c certificate) bool { return fingerprint(c.Certificate) == key })
 }
 
 // fingerprint names the key of an authority.
-func fingerprint(c *x509.Certificate) string { return hex.EncodeToString(pinOf(c)) }
+func fingerprint(c *x509.Certificate) string { return hex.EncodeToString(publicKeyHash(c)) }
 
-// remembers reports whether a key is that of this authority or of one before it.
-func (a *Authority) remembers(key string) bool {
-	return key == fingerprint(a.cert) || a.formerIndex(key) >= 0
+// hasFingerprint reports whether a key is that of this authority or of one before it.
+func (a *Authority) hasFingerprint(key string) bool {
+	return key == fingerprint(a.cert) || a.previousIndex(key) >= 0
 }

@@ -21,15 +21,15 @@ type Bundle struct {
 	// From and Until are when the node's certificate counts.
 	From, Until time.Time
 
-	pair tls.Certificate
-	// shown are the certificates of pair, one after the other, as far as they are passed on.
-	shown string
-	// brief takes the place of shown in a gateway's word, if it is not empty. See Subject.brief.
-	brief string
-	seals []*seal
-	text  blocks
-	// derived says that it was made from cluster secrets.
-	derived bool
+	tlsCert tls.Certificate
+	// chain are the certificates of pair, one after the other, as far as they are passed on.
+	chain string
+	// compactChain takes the place of shown in a gateway's word, if it is not empty. See Subject.brief.
+	compactChain string
+	gossipKeys   []*gossipKey
+	blocks       pemBlocks
+	// fromSecret says that it was made from cluster secrets.
+	fromSecret bool
 }
 
 // ParseBundle reads PEM text: the node's certificate and its key, and the certificates of the authorities that it believes.
@@ -42,14 +42,14 @@ func ParseBundle(text []byte) (*Bundle, error) {
 	return newBundle(b)
 }
 
-func newBundle(b blocks) (*Bundle, error) {
+func newBundle(b pemBlocks) (*Bundle, error) {
 	if b.key == nil {
 		return nil, errors.New("there is no private key")
 	}
-	out := &Bundle{text: b}
+	out := &Bundle{blocks: b}
 	public, comparable := b.key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	var own *x509.Certificate
-	var between [][]byte // signed by another, and signing nodes: peers may know the other alone
+	var intermediates [][]byte // signed by another, and signing nodes: peers may know the other alone
 	authorities := 0
 	for _, c := range b.certs {
 		switch {
@@ -58,7 +58,7 @@ func newBundle(b blocks) (*Bundle, error) {
 		case c.IsCA:
 			authorities++
 			if !selfSigned(c.Certificate) {
-				between = append(between, c.Raw)
+				intermediates = append(intermediates, c.Raw)
 			}
 		}
 	}
@@ -72,19 +72,19 @@ func newBundle(b blocks) (*Bundle, error) {
 		return nil, errors.New("the certificate of the cluster's authority is missing")
 	}
 	var err error
-	if out.Cluster, out.Subject, err = subjectOf(own); err != nil {
+	if out.Cluster, out.Subject, err = parseSubject(own); err != nil {
 		return nil, err
 	}
 	for _, s := range b.secrets {
-		one, err := newSeal(s)
+		one, err := newGossipKey(s)
 		if err != nil {
 			return nil, err
 		}
-		out.seals = append(out.seals, one)
+		out.gossipKeys = append(out.gossipKeys, one)
 	}
 	out.From, out.Until = own.NotBefore, own.NotAfter
-	out.pair = tls.Certificate{Certificate: append([][]byte{own.Raw}, between...), PrivateKey: b.key, Leaf: own}
-	out.shown = string(slices.Concat(out.pair.Certificate[:min(len(out.pair.Certificate), maxPassedOn)]...))
+	out.tlsCert = tls.Certificate{Certificate: append([][]byte{own.Raw}, intermediates...), PrivateKey: b.key, Leaf: own}
+	out.chain = string(slices.Concat(out.tlsCert.Certificate[:min(len(out.tlsCert.Certificate), maxForwardedCerts)]...))
 	return out, nil
 }
 
@@ -94,81 +94,83 @@ func selfSigned(c *x509.Certificate) bool {
 }
 
 // Encode returns the bundle as PEM text, with its key.
-func (b *Bundle) Encode() ([]byte, error) { return b.text.encode() }
+func (b *Bundle) Encode() ([]byte, error) { return b.blocks.encode() }
 
-// Aged reports whether it is time for a new certificate: half of this one's is over.
-func (b *Bundle) Aged(now time.Time) bool { return now.After(b.From.Add(b.Until.Sub(b.From) / 2)) }
+// NeedsRenewal reports whether it is time for a new certificate: half of this one's is over.
+func (b *Bundle) NeedsRenewal(now time.Time) bool {
+	return now.After(b.From.Add(b.Until.Sub(b.From) / 2))
+}
 
-// Seals reports whether the node can seal its gossip, as others read it on another machine.
-func (b *Bundle) Seals() bool { return len(b.text.secrets) > 0 }
+// HasGossipKey reports whether the node can seal its gossip, as others read it on another machine.
+func (b *Bundle) HasGossipKey() bool { return len(b.blocks.secrets) > 0 }
 
 // Authorities returns the certificates of those that the node believes, as PEM text.
-func (b *Bundle) Authorities() ([]byte, error) { return blocks{certs: b.authorities()}.encode() }
+func (b *Bundle) Authorities() ([]byte, error) { return pemBlocks{certs: b.authorities()}.encode() }
 
 func (b *Bundle) authorities() []certificate {
-	return slices.DeleteFunc(slices.Clone(b.text.certs), func(c certificate) bool { return !c.IsCA })
+	return slices.DeleteFunc(slices.Clone(b.blocks.certs), func(c certificate) bool { return !c.IsCA })
 }
 
 // verify holds the certificates that a peer shows against the authorities, and tells who it is.
-func (b *Bundle) verify(shown []*x509.Certificate, now time.Time) (Subject, error) {
-	if len(shown) > 0 && (b.derived || ofSecret(shown[0])) {
-		return b.verifyDerived(shown, now)
+func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, error) {
+	if len(chain) > 0 && (b.fromSecret || claimsSecretIssuer(chain[0])) {
+		return b.verifyFromSecret(chain, now)
 	}
-	return b.recall(shown, now, now)
+	return b.verifyAt(chain, now, now)
 }
 
-// verifyDerived is verify where either side has cluster secrets. Such a node shows a certificate from each, and one is enough. Only the
+// verifyFromSecret is verify where either side has cluster secrets. Such a node shows a certificate from each, and one is enough. Only the
 // key of the first is proved, so the others must have the same.
-func (b *Bundle) verifyDerived(shown []*x509.Certificate, now time.Time) (Subject, error) {
-	for _, c := range shown[:min(len(shown), maxSecrets)] {
-		if bytes.Equal(c.RawSubjectPublicKeyInfo, shown[0].RawSubjectPublicKeyInfo) {
-			if who, err := b.recall([]*x509.Certificate{c}, now, now); err == nil {
-				return who, nil
+func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Subject, error) {
+	for _, c := range chain[:min(len(chain), maxSecrets)] {
+		if bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
+			if subject, err := b.verifyAt([]*x509.Certificate{c}, now, now); err == nil {
+				return subject, nil
 			}
 		}
 	}
 	switch {
-	case !b.derived:
-		return Subject{}, fmt.Errorf("%w: it has a %w, and this node has none", errStranger, errSecret)
-	case !ofSecret(shown[0]):
-		return Subject{}, fmt.Errorf("%w: this node has a %w, and that one has none", errStranger, errSecret)
+	case !b.fromSecret:
+		return Subject{}, fmt.Errorf("%w: it has a %w, and this node has none", errOtherCluster, errSecretMismatch)
+	case !claimsSecretIssuer(chain[0]):
+		return Subject{}, fmt.Errorf("%w: this node has a %w, and that one has none", errOtherCluster, errSecretMismatch)
 	}
-	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errStranger, errSecret)
+	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errOtherCluster, errSecretMismatch)
 }
 
-// recall is verify with certificates as of one time and the authorities as of another. Those of no time are all that there were.
-func (b *Bundle) recall(shown []*x509.Certificate, at, believed time.Time) (Subject, error) {
-	if len(shown) == 0 {
+// verifyAt is verify with certificates as of one time and the authorities as of another. Those of no time are all that there were.
+func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (Subject, error) {
+	if len(chain) == 0 {
 		return Subject{}, errors.New("it shows no certificate")
 	}
-	roots, between := x509.NewCertPool(), x509.NewCertPool()
+	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 	for _, c := range b.authorities() {
-		if counts(b.ends(c), believed) {
+		if validAt(b.trustedUntil(c), trustedAt) {
 			roots.AddCert(c.Certificate)
 		}
 	}
-	for _, c := range shown[1:] {
-		if !b.knows(c) { // or it is among the roots, unless it has ended
-			between.AddCert(c)
+	for _, c := range chain[1:] {
+		if !b.hasCertificate(c) { // or it is among the roots, unless it has ended
+			intermediates.AddCert(c)
 		}
 	}
-	_, err := shown[0].Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: between, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	_, err := chain[0].Verify(x509.VerifyOptions{
+		Roots: roots, Intermediates: intermediates, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if err != nil {
-		return Subject{}, inWords(err, shown[0], at)
+		return Subject{}, explainVerifyError(err, chain[0], at)
 	}
-	cluster, s, err := subjectOf(shown[0])
+	cluster, s, err := parseSubject(chain[0])
 	if err == nil && cluster != b.Cluster {
 		err = fmt.Errorf("its certificate is for cluster %s, and this node's for %s", cluster, b.Cluster)
 	}
 	return s, err
 }
 
-// ends returns until when an authority is believed. One that followed another has a certificate from that too, which counts no longer
+// trustedUntil returns until when an authority is believed. One that followed another has a certificate from that too, which counts no longer
 // than its own.
-func (b *Bundle) ends(c certificate) time.Time {
-	for _, own := range b.text.certs {
+func (b *Bundle) trustedUntil(c certificate) time.Time {
+	for _, own := range b.blocks.certs {
 		if !own.until.IsZero() && bytes.Equal(own.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) {
 			return own.until
 		}
@@ -176,15 +178,15 @@ func (b *Bundle) ends(c certificate) time.Time {
 	return c.until
 }
 
-// knows reports whether a certificate of an authority is among those that the node has.
-func (b *Bundle) knows(c *x509.Certificate) bool {
-	return slices.ContainsFunc(b.text.certs, func(own certificate) bool { return own.Equal(c) })
+// hasCertificate reports whether a certificate of an authority is among those that the node has.
+func (b *Bundle) hasCertificate(c *x509.Certificate) bool {
+	return slices.ContainsFunc(b.blocks.certs, func(own certificate) bool { return own.Equal(c) })
 }
 
-// inWords says what is wrong with a peer's certificate, and about a clock where that may be the cause.
-func inWords(err error, c *x509.Certificate, now time.Time) error {
+// explainVerifyError says what is wrong with a peer's certificate, and about a clock where that may be the cause.
+func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return fmt.Errorf("%w: its certificate is of %q, which this node does not know", errStranger, c.Issuer.CommonName)
+		return fmt.Errorf("%w: its certificate is of %q, which this node does not know", errOtherCluster, c.Issuer.CommonName)
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); !ok || invalid.Reason != x509.Expired {
 		return err
@@ -196,14 +198,14 @@ func inWords(err error, c *x509.Certificate, now time.Time) error {
 	return fmt.Errorf("its certificate ended at %s, and here it is %s", c.NotAfter.Format(time.RFC3339), when)
 }
 
-// errStranger is in the chain of the error for a certificate of another authority.
-var errStranger = errors.New("not of this cluster")
+// errOtherCluster is in the chain of the error for a certificate of another authority.
+var errOtherCluster = errors.New("not of this cluster")
 
-// errSecret is there too where a cluster secret is the reason, and a token would not help.
-var errSecret = errors.New("cluster_secret")
+// errSecretMismatch is there too where a cluster secret is the reason, and a token would not help.
+var errSecretMismatch = errors.New("cluster_secret")
 
 func (b *Bundle) sign(text []byte) ([]byte, error) {
-	signer := b.text.key
+	signer := b.blocks.key
 	digest, hash := text, crypto.Hash(0)
 	if _, whole := signer.Public().(ed25519.PublicKey); !whole {
 		sum := sha256.Sum256(text)

@@ -55,8 +55,8 @@ func TestBundles(t *testing.T) {
 		_, err := trust.ParseBundle([]byte(text))
 		require.ErrorContains(t, err, says)
 	}
-	require.True(t, b.Seals())
-	require.False(t, got.Seals())
+	require.True(t, b.HasGossipKey())
+	require.False(t, got.HasGossipKey())
 	for _, weak := range []string{"", "c2hvcA==\n"} {
 		_, err = trust.ParseBundle([]byte(cert + ca + key + "-----BEGIN HOLON GOSSIP SECRET-----\n" + weak + "-----END HOLON GOSSIP SECRET-----\n"))
 		require.ErrorContains(t, err, "it can be guessed")
@@ -67,8 +67,8 @@ func TestBundles(t *testing.T) {
 	require.ErrorContains(t, err, "is a node's, not an authority's")
 }
 
-// TestNamesThatCannotBe are refused before anybody has a certificate with them.
-func TestNamesThatCannotBe(t *testing.T) {
+// TestInvalidNames are refused before anybody has a certificate with them.
+func TestInvalidNames(t *testing.T) {
 	t.Parallel()
 	for _, cluster := range []string{"", "Shop", "shop 1", "a/b"} {
 		_, err := trust.NewAuthority(cluster)
@@ -81,8 +81,8 @@ func TestNamesThatCannotBe(t *testing.T) {
 	}
 }
 
-// TestFilesAreTakenUp: whoever renews a bundle writes it where it is; a bad one leaves the old one in place.
-func TestFilesAreTakenUp(t *testing.T) {
+// TestBundleFilesAreReloaded: whoever renews a bundle writes it where it is; a bad one leaves the old one in place.
+func TestBundleFilesAreReloaded(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
 	write := func(path, text string, at time.Time) {

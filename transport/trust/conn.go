@@ -7,38 +7,38 @@ import (
 	"sync/atomic"
 )
 
-// proved is a connection whose other end has shown its certificate.
-type proved struct {
+// tlsConn is a connection whose other end has shown its certificate.
+type tlsConn struct {
 	*tls.Conn
-	who *Peer
-	// cuts is how many of the door's cuts the connection has passed.
-	cuts atomic.Uint64
+	remote *Peer
+	// passedRechecks is how many of the door's cuts the connection has passed.
+	passedRechecks atomic.Uint64
 }
 
-func (p *proved) peer() *Peer { return p.who }
+func (c *tlsConn) peer() *Peer { return c.remote }
 
-func (p *proved) Read(b []byte) (int, error) {
-	n, err := p.Conn.Read(b)
-	if cut := p.check(); cut != nil {
-		return 0, cut
+func (c *tlsConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if untrusted := c.checkStillTrusted(); untrusted != nil {
+		return 0, untrusted
 	}
 	return n, err
 }
 
-func (p *proved) Write(b []byte) (int, error) {
-	if err := p.check(); err != nil {
+func (c *tlsConn) Write(b []byte) (int, error) {
+	if err := c.checkStillTrusted(); err != nil {
 		return 0, err
 	}
-	return p.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
-// plain is one without certificates.
-type plain struct {
+// plainConn is one without certificates.
+type plainConn struct {
 	Peeked
-	who *Peer
+	remote *Peer
 }
 
-func (p *plain) peer() *Peer { return p.who }
+func (c *plainConn) peer() *Peer { return c.remote }
 
 // Peeked is a connection whose beginning was read to see what kind it is, and is read again.
 type Peeked struct {
@@ -67,22 +67,22 @@ func (p *Peeked) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-var errDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
+var errSecretDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
 
-// check ends a connection that a cut has reached.
-func (p *proved) check() error {
-	creds := p.who.creds
+// checkStillTrusted ends a connection that a cut has reached.
+func (c *tlsConn) checkStillTrusted() error {
+	creds := c.remote.creds
 	if creds == nil {
 		return nil
 	}
-	cuts := creds.cuts.Load()
-	if cuts == p.cuts.Load() {
+	rechecks := creds.rechecks.Load()
+	if rechecks == c.passedRechecks.Load() {
 		return nil
 	}
-	if !creds.isDoubting() && !creds.trusts(p.who) { // while in doubt, the next cut decides
-		_ = p.NetConn().Close() // without the alert, which could wait for the peer
-		return errDropped
+	if !creds.isRecheckPending() && !creds.trusts(c.remote) { // while in doubt, the next cut decides
+		_ = c.NetConn().Close() // without the alert, which could wait for the peer
+		return errSecretDropped
 	}
-	p.cuts.Store(cuts)
+	c.passedRechecks.Store(rechecks)
 	return nil
 }

@@ -1,6 +1,9 @@
 package trust
 
-import "log/slog"
+import (
+	"log/slog"
+	"time"
+)
 
 // Deprecated: Use [PeerAuth].
 //
@@ -10,7 +13,7 @@ type Door = PeerAuth
 // Deprecated: Use [PeerAuth.SetCertIssuer].
 //
 //go:fix inline
-func (d *PeerAuth) Staff(p *CertIssuer) { d.SetCertIssuer(p) }
+func (a *PeerAuth) Staff(p *CertIssuer) { a.SetCertIssuer(p) }
 
 // Deprecated: Use [NewPeerAuth].
 //
@@ -25,6 +28,31 @@ type Porter = CertIssuer
 // Deprecated: Use [NewCertIssuer].
 //
 //go:fix inline
-func NewPorter(present func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer {
-	return NewCertIssuer(present, i, log)
+func NewPorter(current func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer {
+	return NewCertIssuer(current, i, log)
 }
+
+// Deprecated: Use [Bundle.NeedsRenewal].
+//
+//go:fix inline
+func (b *Bundle) Aged(now time.Time) bool { return b.NeedsRenewal(now) }
+
+// Deprecated: Use [Bundle.HasGossipKey].
+//
+//go:fix inline
+func (b *Bundle) Seals() bool { return b.HasGossipKey() }
+
+// Deprecated: Use [SealOverhead].
+//
+//go:fix inline
+const SealedRoom = SealOverhead
+
+// Deprecated: Use [Peer.Rejection].
+//
+//go:fix inline
+func (p *Peer) Stranger() error { return p.Rejection() }
+
+// Deprecated: Use [Peer.MayCallAs].
+//
+//go:fix inline
+func (p *Peer) Speaks(caller string) bool { return p.MayCallAs(caller) }

@@ -12,16 +12,16 @@ import (
 )
 
 // OwnedBy has a door believe that all processes of this machine belong to this user, or to another where why says so.
-func (d *PeerAuth) OwnedBy(why error) *PeerAuth {
-	d.caller = func(net.Conn) error { return why }
-	d.listener = func(net.Addr) error { return why }
-	d.sender = d.listener
-	return d
+func (a *PeerAuth) OwnedBy(why error) *PeerAuth {
+	a.checkDialer = func(net.Conn) error { return why }
+	a.checkListener = func(net.Addr) error { return why }
+	a.checkSender = a.checkListener
+	return a
 }
 
 // IssuedAt is Issued by another clock.
 func IssuedAt(a *Authority, s Subject, clock func() time.Time) Source {
-	return &issued{authority: func() (*Authority, error) { return a, nil }, subject: s, clock: clock}
+	return &authoritySource{authority: func() (*Authority, error) { return a, nil }, subject: s, clock: clock}
 }
 
 // IssueFor makes the certificate for a key that somebody else has made.
@@ -38,14 +38,14 @@ func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 	return newBundle(given)
 }
 
-// At has a door go by another clock.
-func (d *PeerAuth) At(clock func() time.Time) *PeerAuth {
-	d.principals.now = clock
-	return d
+// WithClock has a door go by another clock.
+func (a *PeerAuth) WithClock(clock func() time.Time) *PeerAuth {
+	a.principals.now = clock
+	return a
 }
 
-// IssueFormer makes what nodes had before gateways gave their word.
-func IssueFormer(a *Authority, s Subject) (*Bundle, error) {
+// IssueLegacy makes what nodes had before gateways gave their word.
+func IssueLegacy(a *Authority, s Subject) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
@@ -58,51 +58,53 @@ func IssueFormer(a *Authority, s Subject) (*Bundle, error) {
 	return newBundle(given)
 }
 
-// RenewAsBefore is Renew of a release before gateways gave their word.
-func (b *Bundle) RenewAsBefore(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
+// RenewLegacy is Renew of a release before gateways gave their word.
+func (b *Bundle) RenewLegacy(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	return ask(ctx, dial, addr, b.pair, func([]*x509.Certificate) error { return nil }, joinRequest{Node: b.Node, Modules: b.Modules}, key)
+	return requestCertificate(ctx, dial, addr, b.tlsCert, func([]*x509.Certificate) error { return nil }, joinRequest{Node: b.Node, Modules: b.Modules}, key)
 }
 
-// Known is a node that has shown a good certificate, without a connection.
-func (d *PeerAuth) Known(s Subject) *Peer {
-	shown := &x509.Certificate{DNSNames: append(s.names(), signsName)}
-	return &Peer{Subject: s, creds: d.creds, principals: d.principals, shown: []*x509.Certificate{shown}, near: func() bool { return false }}
+// VerifiedPeer is a node that has shown a good certificate, without a connection.
+func (a *PeerAuth) VerifiedPeer(s Subject) *Peer {
+	chain := &x509.Certificate{DNSNames: append(s.dnsNames(), signingMarker)}
+	return &Peer{Subject: s, creds: a.creds, principals: a.principals, certs: []*x509.Certificate{chain}, trustedWithoutCert: func() bool { return false }}
 }
 
-// Checked is by what a word is remembered that was found to be true.
-func Checked(who contract.Principal, w contract.Signature) string {
+// VerifiedCacheKey is by what a word is remembered that was found to be true.
+func VerifiedCacheKey(who contract.Principal, w contract.Signature) string {
 	until := int64(binary.BigEndian.Uint64([]byte(w.Text)))
-	return string(appendText(appendText(appendStatement(nil, who, until), w.Text), w.By))
+	return string(appendText(appendText(appendPrincipal(nil, who, until), w.Text), w.By))
 }
 
-// MaxWords is how many words a door remembers.
-const MaxWords = maxWords
+// MaxCacheEntries is how many words a door remembers.
+const MaxCacheEntries = maxCacheEntries
 
-// Given returns how many words of its own a door remembers.
-func (d *PeerAuth) Given() int { return len(d.principals.signed.known) }
+// CachedSignatures returns how many words of its own a door remembers.
+func (a *PeerAuth) CachedSignatures() int { return len(a.principals.signed.entries) }
 
-// Forget has a door give and check all words anew.
-func (d *PeerAuth) Forget() { d.principals.signed.known, d.principals.verified.known = nil, nil }
+// ClearCaches has a door give and check all words anew.
+func (a *PeerAuth) ClearCaches() {
+	a.principals.signed.entries, a.principals.verified.entries = nil, nil
+}
 
 // NameOf returns the name in the certificate of an authority.
 func NameOf(a *Authority) string { return a.cert.Subject.CommonName }
 
 // Verify checks the certificate of a bundle as a handshake does, whether or not its node would take that of the door.
-func (d *PeerAuth) Verify(of *Bundle) (Subject, error) {
-	b, err := d.creds.bundle()
+func (a *PeerAuth) Verify(of *Bundle) (Subject, error) {
+	b, err := a.creds.bundle()
 	if err != nil {
 		return Subject{}, err
 	}
-	return b.verify([]*x509.Certificate{of.pair.Leaf}, time.Now())
+	return b.verify([]*x509.Certificate{of.tlsCert.Leaf}, time.Now())
 }
 
-// Showing returns the bundle with the certificates of another behind its own.
-func (b *Bundle) Showing(other *Bundle) *Bundle {
+// WithCertsOf returns the bundle with the certificates of another behind its own.
+func (b *Bundle) WithCertsOf(other *Bundle) *Bundle {
 	mixed := *b
-	mixed.pair.Certificate = slices.Concat(b.pair.Certificate, other.pair.Certificate)
+	mixed.tlsCert.Certificate = slices.Concat(b.tlsCert.Certificate, other.tlsCert.Certificate)
 	return &mixed
 }

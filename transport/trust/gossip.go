@@ -16,29 +16,29 @@ import (
 // A sealed packet is a byte that begins nothing else, the number of the key, and what AES-256-GCM makes of the packet, with a random
 // nonce before it.
 const (
-	sealedMark = 0xE5
-	sealedHead = 1 + 4
-	// SealedRoom is by how many bytes a packet grows.
-	SealedRoom = sealedHead + 12 + 16
+	sealedMagic      = 0xE5
+	sealedHeaderSize = 1 + 4
+	// SealOverhead is by how many bytes a packet grows.
+	SealOverhead = sealedHeaderSize + 12 + 16
 )
 
-// handOver is how long before the end of a former authority's key nodes ask for packets with the next.
-const handOver = 15 * time.Second
+// keySwitchLead is how long before the end of a former authority's key nodes ask for packets with the next.
+const keySwitchLead = 15 * time.Second
 
 // Key returns the number of the key with which packets to this node are to be sealed, 0 for a node that has none. While a former
 // authority still counts it is the key from that time, which all have.
-func (d *PeerAuth) Key() uint32 {
-	if keys := d.Keys(); len(keys) > 0 {
+func (a *PeerAuth) Key() uint32 {
+	if keys := a.Keys(); len(keys) > 0 {
 		return keys[0]
 	}
 	return 0
 }
 
 // Keys returns Key, and after it the other keys that this node will go on reading, four at most. A sender uses the first one that it has.
-func (d *PeerAuth) Keys() (ids []uint32) {
-	soon := time.Now().Add(handOver)
-	for _, s := range slices.Backward(d.creds.allSeals()) {
-		if counts(s.until, soon) && len(ids) < maxSecrets {
+func (a *PeerAuth) Keys() (ids []uint32) {
+	soon := time.Now().Add(keySwitchLead)
+	for _, s := range slices.Backward(a.creds.gossipKeys()) {
+		if validAt(s.until, soon) && len(ids) < maxSecrets {
 			ids = append(ids, s.id)
 		}
 	}
@@ -46,39 +46,39 @@ func (d *PeerAuth) Keys() (ids []uint32) {
 }
 
 // Has reports whether this node has the key with that number.
-func (d *PeerAuth) Has(key uint32) bool { return d.creds.seal(key) != nil }
+func (a *PeerAuth) Has(key uint32) bool { return a.creds.findGossipKey(key) != nil }
 
 // Seal returns a packet for a node that has that key, and false where this node has not got it.
-func (d *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
-	s := d.creds.seal(key)
+func (a *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
+	s := a.creds.findGossipKey(key)
 	if s == nil {
 		return nil, false
 	}
-	return s.close(packet), true
+	return s.seal(packet), true
 }
 
 // Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
-func (d *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
-	if d.links != nil && d.links.Drops(from) {
+func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
+	if a.links != nil && a.links.Drops(from) {
 		return nil, net.ErrClosed
 	}
-	if len(packet) > SealedRoom && packet[0] == sealedMark {
+	if len(packet) > SealOverhead && packet[0] == sealedMagic {
 		id := binary.BigEndian.Uint32(packet[1:])
-		if s := d.creds.seal(id); s != nil {
+		if s := a.creds.findGossipKey(id); s != nil {
 			return s.open(packet)
 		}
-		if d.derived {
+		if a.fromSecret {
 			return nil, fmt.Errorf("a packet that is sealed with key %08x, of a cluster_secret that this node does not have", id)
 		}
 		return nil, fmt.Errorf("a packet that is sealed with key %08x, which this node does not have", id)
 	}
-	if d.insecure {
+	if a.insecure {
 		return packet, nil
 	}
-	if d.derived {
+	if a.fromSecret {
 		return nil, errors.New("a packet that is not sealed: its sender lacks the cluster_secret of this node")
 	}
-	if err := d.sender(from); err != nil {
+	if err := a.checkSender(from); err != nil {
 		return nil, fmt.Errorf("a packet that is not sealed: %w", err)
 	}
 	return packet, nil
@@ -86,16 +86,16 @@ func (d *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 
 // Retired reports whether a packet is sealed with a key that this node has dropped a moment ago. Open still takes it, for the sake of
 // members that have not heard of that yet.
-func (d *PeerAuth) Retired(packet []byte) bool {
-	if len(packet) < sealedHead || packet[0] != sealedMark {
+func (a *PeerAuth) Retired(packet []byte) bool {
+	if len(packet) < sealedHeaderSize || packet[0] != sealedMagic {
 		return false
 	}
-	s := d.creds.seal(binary.BigEndian.Uint32(packet[1:]))
+	s := a.creds.findGossipKey(binary.BigEndian.Uint32(packet[1:]))
 	return s != nil && s.retired
 }
 
-// seal is for what nodes of a cluster tell each other without a connection: whoever has the key is one of them.
-type seal struct {
+// gossipKey is for what nodes of a cluster tell each other without a connection: whoever has the key is one of them.
+type gossipKey struct {
 	id    uint32
 	aead  cipher.AEAD
 	until time.Time
@@ -103,9 +103,9 @@ type seal struct {
 	retired bool
 }
 
-// newSeal derives the key from a secret that all nodes of the cluster have.
-func newSeal(from secret) (*seal, error) {
-	raw, err := hkdf.Key(sha256.New, from.text, nil, "holon gossip 1", 32+4)
+// newGossipKey derives the key from a secret that all nodes of the cluster have.
+func newGossipKey(from gossipSecret) (*gossipKey, error) {
+	raw, err := hkdf.Key(sha256.New, from.value, nil, "holon gossip 1", 32+4)
 	if err != nil {
 		return nil, err
 	}
@@ -117,18 +117,18 @@ func newSeal(from secret) (*seal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &seal{id: max(binary.BigEndian.Uint32(raw[32:]), 1), aead: aead, until: from.until}, nil
+	return &gossipKey{id: max(binary.BigEndian.Uint32(raw[32:]), 1), aead: aead, until: from.until}, nil
 }
 
-func (s *seal) close(packet []byte) []byte {
-	out := make([]byte, sealedHead, SealedRoom+len(packet))
-	out[0] = sealedMark
-	binary.BigEndian.PutUint32(out[1:], s.id)
-	return s.aead.Seal(out, nil, packet, out[:sealedHead])
+func (k *gossipKey) seal(packet []byte) []byte {
+	out := make([]byte, sealedHeaderSize, SealOverhead+len(packet))
+	out[0] = sealedMagic
+	binary.BigEndian.PutUint32(out[1:], k.id)
+	return k.aead.Seal(out, nil, packet, out[:sealedHeaderSize])
 }
 
-func (s *seal) open(packet []byte) ([]byte, error) {
-	opened, err := s.aead.Open(nil, nil, packet[sealedHead:], packet[:sealedHead])
+func (k *gossipKey) open(packet []byte) ([]byte, error) {
+	opened, err := k.aead.Open(nil, nil, packet[sealedHeaderSize:], packet[:sealedHeaderSize])
 	if err != nil {
 		return nil, errors.New("a packet that was changed on its way, or was not sealed by a node of this cluster")
 	}

@@ -25,12 +25,12 @@ func TestGroupCertificate(t *testing.T) {
 	written, err := trust.ParseBundle([]byte(encode(t, issue(t, a, orders, time.Now(), time.Hour).bundle)))
 	require.NoError(t, err)
 	require.Equal(t, "order", written.Group())
-	m := meet(t, apart(t, trust.Issued(a, admin)), apart(t, fixed{written}).Dial(dialer()))
+	m := handshake(t, newRemoteAuth(t, trust.Issued(a, admin)), newRemoteAuth(t, fixedSource{written}).Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 
 	who := trust.PeerOf(m.acceptor)
-	require.True(t, who.Is("order+3f9c2a71d4be") && who.Runs("order") && who.Speaks("order"))
-	require.False(t, who.Runs("user") || who.Speaks("gateway") || who.Speaks("node"))
+	require.True(t, who.Is("order+3f9c2a71d4be") && who.Runs("order") && who.MayCallAs("order"))
+	require.False(t, who.Runs("user") || who.MayCallAs("gateway") || who.MayCallAs("node"))
 	for _, other := range []string{"order", "order+", "order-1", "order-eu+1", "user+1", "a"} {
 		require.False(t, who.Is(other), other)
 	}
@@ -52,12 +52,12 @@ func TestTokenIsForOneNode(t *testing.T) {
 	a := authority(t, "shop")
 	invitations, token := trust.InvitationsIn(t.TempDir()), a.NewToken()
 	require.NoError(t, invitations.Add(token, trust.Invitation{Modules: orders.Modules, Uses: 2, Until: time.Now().Add(time.Hour)}, time.Now()))
-	server := door(t, trust.Issued(a, admin), false)
+	server := newPeerAuth(t, trust.Issued(a, admin), false)
 	server.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, invitations, slog.New(slog.DiscardHandler)))
 	for _, name := range []string{orders.Node, "order+1"} {
 		key, err := trust.NewKey()
 		require.NoError(t, err)
-		m := meet(t, server, func(ctx context.Context, _, addr string) (net.Conn, error) {
+		m := handshake(t, server, func(ctx context.Context, _, addr string) (net.Conn, error) {
 			_, err := token.Join(ctx, dialer(), addr, "", trust.Subject{Node: name, Modules: orders.Modules}, key)
 			return nil, cmp.Or(err, errors.New("admitted"))
 		})
@@ -74,13 +74,13 @@ func TestGossipKeysFromAFile(t *testing.T) {
 		s.set(list...)
 		source, err := trust.WithGossipKeys(trust.Issued(a, order), s.read, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
-		return door(t, source, false), s
+		return newPeerAuth(t, source, false), s
 	}
 	common := func(a, b *trust.PeerAuth) bool { return slices.ContainsFunc(a.Keys(), b.Has) }
 	a := authority(t, "shop")
 	one, its := keyed(a, old)
 	other, _ := keyed(authority(t, "shop"), next)
-	require.True(t, common(one, door(t, trust.Issued(a, admin), false)))
+	require.True(t, common(one, newPeerAuth(t, trust.Issued(a, admin), false)))
 	require.False(t, common(one, other))
 	its.set(old, next)
 	require.True(t, common(one, other) && common(other, one))
@@ -103,7 +103,7 @@ func TestGroupHintsAtNoToken(t *testing.T) {
 	var sent sync.WaitGroup
 	defer sent.Wait()
 	sent.Go(func() { _, _ = there.Write([]byte("H")) })
-	c, err := apart(t, trust.Issued(authority(t, "shop"), orders)).Accept(here)
+	c, err := newRemoteAuth(t, trust.Issued(authority(t, "shop"), orders)).Accept(here)
 	require.NoError(t, err)
-	require.ErrorContains(t, trust.PeerOf(c).Stranger(), "it needs a bundle from the authority of this node")
+	require.ErrorContains(t, trust.PeerOf(c).Rejection(), "it needs a bundle from the authority of this node")
 }

@@ -45,15 +45,15 @@ func InvitationsIn(dir string) Invitations { return Invitations{dir} }
 
 const (
 	invitationFile = "invitation.json"
-	// usePattern matches the files of the nodes that have joined: 1.json and so on.
-	usePattern = "[0-9]*.json"
-	// invitationsKept is how long a token whose time is over is still known, to say so.
-	invitationsKept = 30 * 24 * time.Hour
+	// useFilePattern matches the files of the nodes that have joined: 1.json and so on.
+	useFilePattern = "[0-9]*.json"
+	// invitationRetention is how long a token whose time is over is still known, to say so.
+	invitationRetention = 30 * 24 * time.Hour
 )
 
 // Add keeps an invitation for a token, and forgets those that ended long ago.
 func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
-	if err := s.forget(now); err != nil {
+	if err := s.deleteOld(now); err != nil {
 		return err
 	}
 	dir := filepath.Join(s.dir, t.ID())
@@ -64,16 +64,16 @@ func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return writeNew(filepath.Join(dir, invitationFile), text)
+	return writeExclusive(filepath.Join(dir, invitationFile), text)
 }
 
-func (s Invitations) forget(now time.Time) error {
+func (s Invitations) deleteOld(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		if i, err := s.read(e.Name()); err == nil && now.Sub(i.Until) > invitationsKept {
+		if i, err := s.read(e.Name()); err == nil && now.Sub(i.Until) > invitationRetention {
 			if err := os.RemoveAll(filepath.Join(s.dir, e.Name())); err != nil {
 				return err
 			}
@@ -132,8 +132,8 @@ func (s Invitations) read(id string) (r invitationRecord, err error) {
 	return r, err
 }
 
-// use is who has joined with a token. The same node may ask again when it has not heard the answer.
-type use struct {
+// tokenUse is who has joined with a token. The same node may ask again when it has not heard the answer.
+type tokenUse struct {
 	Node string    `json:"node"`
 	Key  []byte    `json:"key"` // SHA-256 of the public key
 	At   time.Time `json:"at"`
@@ -141,18 +141,18 @@ type use struct {
 
 // Nodes returns the names of the nodes that have joined with the tokens that are still kept. It leaves out what cannot be read.
 func (s Invitations) Nodes() (names []string) {
-	paths, _ := fs.Glob(os.DirFS(s.dir), "*/"+usePattern) // the pattern is good
+	paths, _ := fs.Glob(os.DirFS(s.dir), "*/"+useFilePattern) // the pattern is good
 	for _, path := range paths {
-		if u, err := readJSON[use](filepath.Join(s.dir, path)); err == nil {
+		if u, err := readJSON[tokenUse](filepath.Join(s.dir, path)); err == nil {
 			names = append(names, u.Node)
 		}
 	}
 	return names
 }
 
-// take has a node join by the secret of a token, for as many as the token is for.
-func (s Invitations) take(a *Authority, secret []byte, who Subject, key []byte, now time.Time) (Invitation, error) {
-	id := idOf(secret)
+// redeem has a node join by the secret of a token, for as many as the token is for.
+func (s Invitations) redeem(a *Authority, tokenSecret []byte, subject Subject, key []byte, now time.Time) (Invitation, error) {
+	id := tokenID(tokenSecret)
 	t, err := s.info(id, a, now)
 	i := t.Invitation
 	switch {
@@ -161,31 +161,31 @@ func (s Invitations) take(a *Authority, secret []byte, who Subject, key []byte, 
 	case err != nil:
 		return i, fmt.Errorf("cannot read the token: %w", err)
 	case t.State != TokenValid:
-		return i, t.refusal()
+		return i, t.stateError()
 	}
-	if err := i.admits(who); err != nil {
+	if err := i.checkModules(subject); err != nil {
 		return i, err
 	}
-	text, err := json.Marshal(use{Node: who.Node, Key: key, At: now.UTC()})
+	text, err := json.Marshal(tokenUse{Node: subject.Node, Key: key, At: now.UTC()})
 	if err != nil {
 		return i, err
 	}
 	var users []string
 	for n := range i.Uses {
 		path := filepath.Join(s.dir, id, strconv.Itoa(n+1)+".json")
-		before, err := readJSON[use](path)
+		before, err := readJSON[tokenUse](path)
 		if errors.Is(err, os.ErrNotExist) {
-			if err := writeNew(path, text); !errors.Is(err, os.ErrExist) {
+			if err := writeExclusive(path, text); !errors.Is(err, os.ErrExist) {
 				return i, err
 			}
-			before, err = readJSON[use](path)
+			before, err = readJSON[tokenUse](path)
 		}
 		if err == nil && slices.Equal(before.Key, key) {
 			return i, nil
 		}
 		users = append(users, before.Node)
 	}
-	return i, usedUp(users)
+	return i, usedUpError(users)
 }
 
 func readJSON[T any](path string) (value T, err error) {
@@ -196,9 +196,9 @@ func readJSON[T any](path string) (value T, err error) {
 	return value, err
 }
 
-// writeNew writes a file that must not be there yet: of several who try, one succeeds, and the others find it complete. A node may be
+// writeExclusive writes a file that must not be there yet: of several who try, one succeeds, and the others find it complete. A node may be
 // asking two nodes of one data dir at once.
-func writeNew(path string, text []byte) error {
+func writeExclusive(path string, text []byte) error {
 	temp := filepath.Join(filepath.Dir(path), "new-"+rand.Text())
 	defer func() { _ = os.Remove(temp) }() // nothing reads one that is left
 	if err := writeFile(temp, os.O_CREATE|os.O_EXCL, text); err != nil {
@@ -219,18 +219,18 @@ func writeFile(path string, flags int, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// grants returns the modules for the certificate of a node that runs some of them: all, because the others may move to it. The gateway
+// grantedModules returns the modules for the certificate of a node that runs some of them: all, because the others may move to it. The gateway
 // never moves, and its name lets a node sign for any user, so only a node that runs it gets that.
-func (i Invitation) grants(runs []string) []string {
-	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gateway && !slices.Contains(runs, gateway) })
+func (i Invitation) grantedModules(runs []string) []string {
+	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runs, gatewayModule) })
 }
 
-// admits reports why a node may not join with the invitation, if so.
-func (i Invitation) admits(who Subject) error {
-	for _, m := range who.Modules {
+// checkModules reports why a node may not join with the invitation, if so.
+func (i Invitation) checkModules(subject Subject) error {
+	for _, m := range subject.Modules {
 		if !slices.Contains(i.Modules, m) {
-			return fmt.Errorf(aboutToken+"is for a node with %s, and node %s runs %s",
-				strings.Join(i.Modules, ", "), who.Node, strings.Join(who.Modules, ", "))
+			return fmt.Errorf(tokenErrorPrefix+"is for a node with %s, and node %s runs %s",
+				strings.Join(i.Modules, ", "), subject.Node, strings.Join(subject.Modules, ", "))
 		}
 	}
 	return nil
@@ -271,7 +271,7 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 		if err != nil {
 			continue
 		}
-		uses, _ := fs.Glob(os.DirFS(filepath.Join(s.dir, t.ID)), usePattern) // the pattern is good
+		uses, _ := fs.Glob(os.DirFS(filepath.Join(s.dir, t.ID)), useFilePattern) // the pattern is good
 		if t.Used = len(uses); t.Used >= t.Uses && (t.State == TokenValid || t.State == TokenExpired) {
 			t.State = TokenUsedUp
 		}
@@ -286,42 +286,42 @@ func (s Invitations) info(id string, a *Authority, now time.Time) (TokenInfo, er
 	r, err := s.read(id)
 	t := TokenInfo{ID: id, Invitation: r.Invitation, Created: r.Created, State: TokenValid}
 	// Earlier releases counted on the new authority to end tokens at a removal.
-	removal := slices.IndexFunc(a.removed, func(x removal) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
+	removal := slices.IndexFunc(a.removals, func(x removal) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
 	switch {
 	case r.Ended != "":
 		t.State = r.Ended
 	case removal >= 0:
-		t.State, t.Until = TokenRemoval, a.removed[removal].at
+		t.State, t.Until = TokenRemoval, a.removals[removal].at
 	case now.After(r.Until):
 		t.State = TokenExpired
-	case r.Authority != "" && !a.remembers(r.Authority):
+	case r.Authority != "" && !a.hasFingerprint(r.Authority):
 		t.State = TokenOrphaned
 	}
 	return t, err
 }
 
-// aboutToken begins every refusal by a node that knows the token.
-const aboutToken = "the token "
+// tokenErrorPrefix begins every refusal by a node that knows the token.
+const tokenErrorPrefix = "the token "
 
-// refusal says why nobody can join with the token any more.
-func (t TokenInfo) refusal() error {
+// stateError says why nobody can join with the token any more.
+func (t TokenInfo) stateError() error {
 	at := t.Until.UTC().Format(time.RFC3339)
 	switch t.State {
 	case TokenExpired:
-		return fmt.Errorf(aboutToken+"ended at %s: it has expired", at)
+		return fmt.Errorf(tokenErrorPrefix+"ended at %s: it has expired", at)
 	case TokenRevoked:
-		return fmt.Errorf(aboutToken+"ended at %s: it was revoked", at)
+		return fmt.Errorf(tokenErrorPrefix+"ended at %s: it was revoked", at)
 	case TokenRemoval:
-		return fmt.Errorf(aboutToken+"ended at %s: holon cluster remove ends all tokens", at)
+		return fmt.Errorf(tokenErrorPrefix+"ended at %s: holon cluster remove ends all tokens", at)
 	}
-	return errors.New(aboutToken + "is of an authority that the cluster does not have any more")
+	return errors.New(tokenErrorPrefix + "is of an authority that the cluster does not have any more")
 }
 
-// usedUp is the refusal of a token that these nodes have used.
-func usedUp(users []string) error {
-	const named = 3
-	if len(users) > named {
-		return fmt.Errorf(aboutToken+"was used by %d nodes, and is used up; the last were %s", len(users), strings.Join(users[len(users)-named:], ", "))
+// usedUpError is the refusal of a token that these nodes have used.
+func usedUpError(users []string) error {
+	const maxNames = 3
+	if len(users) > maxNames {
+		return fmt.Errorf(tokenErrorPrefix+"was used by %d nodes, and is used up; the last were %s", len(users), strings.Join(users[len(users)-maxNames:], ", "))
 	}
-	return fmt.Errorf(aboutToken+"was used by %s, and is used up", strings.Join(users, ", "))
+	return fmt.Errorf(tokenErrorPrefix+"was used by %s, and is used up", strings.Join(users, ", "))
 }

@@ -14,34 +14,34 @@ import (
 
 // Join asks the node at an address for a certificate of a cluster, or of any where it has no name yet. The key that goes with it
 // never leaves this process. Who has not heard the answer may ask again with the same one.
-func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, who Subject, key crypto.Signer) (*Bundle, error) {
-	known := func(shown []*x509.Certificate) error {
-		c := t.signerOf(shown)
-		if c == nil && ofSecret(shown[0]) {
+func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, subject Subject, key crypto.Signer) (*Bundle, error) {
+	verifyServer := func(chain []*x509.Certificate) error {
+		c := t.findTrustedIssuer(chain)
+		if c == nil && claimsSecretIssuer(chain[0]) {
 			return &RefusedError{"it uses a cluster_secret, and takes no tokens: give this node the same secret"}
 		}
 		if c == nil {
 			return &RefusedError{"it is of another cluster than the token"}
 		}
-		if is := domainOf(c); cluster != "" && is != cluster {
-			return &RefusedError{fmt.Sprintf(aboutToken+"is for cluster %s, and this data dir belongs to %s: use another data dir", is, cluster)}
+		if is := certCluster(c); cluster != "" && is != cluster {
+			return &RefusedError{fmt.Sprintf(tokenErrorPrefix+"is for cluster %s, and this data dir belongs to %s: use another data dir", is, cluster)}
 		}
 		return nil
 	}
-	return ask(ctx, dial, addr, tls.Certificate{}, known, joinRequest{Secret: t.secret, Node: who.Node, Modules: who.Modules, Signs: true}, key)
+	return requestCertificate(ctx, dial, addr, tls.Certificate{}, verifyServer, joinRequest{Secret: t.secret, Node: subject.Node, Modules: subject.Modules, Signs: true}, key)
 }
 
 // Renew exchanges the certificate for a new one, which is possible for a year after its end.
 func (b *Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
-	known := func(shown []*x509.Certificate) error {
-		_, err := b.verify(shown, time.Now())
+	verifyServer := func(chain []*x509.Certificate) error {
+		_, err := b.verify(chain, time.Now())
 		return err
 	}
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	return ask(ctx, dial, addr, b.pair, known, joinRequest{Node: b.Node, Modules: b.Modules, Signs: true}, key)
+	return requestCertificate(ctx, dial, addr, b.tlsCert, verifyServer, joinRequest{Node: b.Node, Modules: b.Modules, Signs: true}, key)
 }
 
 // RefusedError is why a node that was reached gives no certificate.
@@ -50,14 +50,14 @@ type RefusedError struct{ Why string }
 func (e *RefusedError) Error() string { return e.Why }
 
 // Final reports whether the reason is the token itself, so that no other node of the cluster would accept it.
-func (e *RefusedError) Final() bool { return strings.HasPrefix(e.Why, aboutToken) }
+func (e *RefusedError) Final() bool { return strings.HasPrefix(e.Why, tokenErrorPrefix) }
 
-// ask says a question on a connection of its own. The other end is asked nothing before it is known.
-func ask(
-	ctx context.Context, dial DialFunc, addr string, own tls.Certificate, known func([]*x509.Certificate) error, q joinRequest, key crypto.Signer,
+// requestCertificate says a question on a connection of its own. The other end is asked nothing before it is known.
+func requestCertificate(
+	ctx context.Context, dial DialFunc, addr string, own tls.Certificate, verifyServer func([]*x509.Certificate) error, req joinRequest, key crypto.Signer,
 ) (*Bundle, error) {
 	var err error
-	if q.Request, err = x509.CreateCertificateRequest(nil, &x509.CertificateRequest{}, key); err != nil {
+	if req.Request, err = x509.CreateCertificateRequest(nil, &x509.CertificateRequest{}, key); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
@@ -73,26 +73,26 @@ func ask(
 		MinVersion: tls.VersionTLS13, NextProtos: []string{protocolJoin},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it
-		VerifyConnection:     func(s tls.ConnectionState) error { return known(s.PeerCertificates) },
+		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates) },
 	})
 	if err := secured.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("make sure who answers at %s: %w", addr, err)
 	}
-	q.Now = time.Now()
-	if err := json.NewEncoder(secured).Encode(q); err != nil {
+	req.Now = time.Now()
+	if err := json.NewEncoder(secured).Encode(req); err != nil {
 		return nil, err
 	}
 	var reply joinReply
-	if err := json.NewDecoder(io.LimitReader(secured, maxJoinReply)).Decode(&reply); err != nil {
+	if err := json.NewDecoder(io.LimitReader(secured, maxJoinReplyBytes)).Decode(&reply); err != nil {
 		return nil, fmt.Errorf("the answer of %s: %w", addr, err)
 	}
 	if reply.Refused != "" {
 		return nil, &RefusedError{reply.Refused}
 	}
-	given, err := parseBlocks([]byte(reply.Bundle))
+	blocks, err := parseBlocks([]byte(reply.Bundle))
 	if err != nil {
 		return nil, fmt.Errorf("the certificate from %s: %w", addr, err)
 	}
-	given.key = key
-	return newBundle(given)
+	blocks.key = key
+	return newBundle(blocks)
 }

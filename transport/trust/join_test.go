@@ -13,10 +13,10 @@ import (
 	"holon/transport/trust"
 )
 
-// holder is a door that gives certificates, with its address.
-func holder(t *testing.T, a *trust.Authority, i trust.Invitations) string {
+// startIssuer is a door that gives certificates, with its address.
+func startIssuer(t *testing.T, a *trust.Authority, i trust.Invitations) string {
 	t.Helper()
-	d := door(t, trust.Issued(a, admin), false)
+	d := newPeerAuth(t, trust.Issued(a, admin), false)
 	d.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, i, slog.New(slog.DiscardHandler)))
 	return listen(t, d)
 }
@@ -50,7 +50,7 @@ func TestJoin(t *testing.T) {
 	t.Parallel()
 	a, now := authority(t, "shop"), time.Now()
 	tokens := trust.InvitationsIn(t.TempDir())
-	at := holder(t, a, tokens)
+	at := startIssuer(t, a, tokens)
 	invite := func(i trust.Invitation) trust.Token {
 		token := a.NewToken()
 		require.NoError(t, tokens.Add(token, i, now))
@@ -76,8 +76,8 @@ func TestJoin(t *testing.T) {
 	// It is a node like others, also after it was written down.
 	b, err = trust.ParseBundle([]byte(encode(t, b)))
 	require.NoError(t, err)
-	own, other := door(t, fixed{b}, false).OwnedBy(errOther), door(t, trust.Issued(a, admin), false).OwnedBy(errOther)
-	m := meet(t, other, own.Dial(dialer()))
+	own, other := newPeerAuth(t, fixedSource{b}, false).OwnedBy(errOther), newPeerAuth(t, trust.Issued(a, admin), false).OwnedBy(errOther)
+	m := handshake(t, other, own.Dial(dialer()))
 	require.NoError(t, m.dialErr)
 	require.Equal(t, admitted, trust.PeerOf(m.acceptor).Subject)
 	require.Equal(t, other.Key(), own.Key())
@@ -116,7 +116,7 @@ func TestRenew(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	a := authority(t, "shop")
-	at := holder(t, a, trust.InvitationsIn(t.TempDir()))
+	at := startIssuer(t, a, trust.InvitationsIn(t.TempDir()))
 	ended := func(ago time.Duration, by *trust.Authority) *trust.Bundle {
 		return issue(t, by, order, time.Now().Add(-ago-day), day).bundle
 	}
@@ -134,14 +134,14 @@ func TestRenew(t *testing.T) {
 func TestRefusedNode(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	porter := door(t, trust.Issued(a, admin), false)
+	porter := newPeerAuth(t, trust.Issued(a, admin), false)
 	porter.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	key, err := trust.NewKey()
 	require.NoError(t, err)
 	for _, c := range []struct{ node, why string }{
 		{"order-1", "unknown token"}, {strings.Repeat("x", 60000), "a certificate cannot name the node"},
 	} {
-		m := meet(t, porter, func(ctx context.Context, _, addr string) (net.Conn, error) {
+		m := handshake(t, porter, func(ctx context.Context, _, addr string) (net.Conn, error) {
 			_, err := a.NewToken().Join(ctx, dialer(), addr, "", trust.Subject{Node: c.node, Modules: []string{"order"}}, key)
 			return nil, err
 		})
@@ -152,8 +152,8 @@ func TestRefusedNode(t *testing.T) {
 	}
 }
 
-// TestSilentPorter: who asks a node that hangs does not hang with it.
-func TestSilentPorter(t *testing.T) {
+// TestJoinTimesOut: who asks a node that hangs does not hang with it.
+func TestJoinTimesOut(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -185,7 +185,7 @@ func TestCertificateNamesWhatMayMove(t *testing.T) {
 	t.Parallel()
 	a, now := authority(t, "shop"), time.Now()
 	tokens, token := trust.InvitationsIn(t.TempDir()), a.NewToken()
-	at := holder(t, a, tokens)
+	at := startIssuer(t, a, tokens)
 	require.NoError(t, tokens.Add(token, trust.Invitation{Modules: []string{"gateway", "order"}, Until: now.Add(time.Hour), Uses: 2}, now))
 	for _, c := range []struct{ runs, want []string }{{nil, []string{"order"}}, {[]string{"gateway"}, []string{"gateway", "order"}}} {
 		key, err := trust.NewKey()

@@ -15,29 +15,29 @@ const (
 	blockKey         = "PRIVATE KEY"
 	blockSecret      = "HOLON GOSSIP SECRET"
 	blockRemoved     = "HOLON REMOVED NODE"
-	// minSecret is the fewest bytes of a secret of gossip. Everybody can seal packets with one that is empty.
-	minSecret = 16
-	// headUntil is a header of what is left over from a former authority, with the time until which it counts.
-	headUntil = "Trusted-Until"
-	// headLast is a header of a removed node, with the fingerprint of the authority that the removal replaced.
-	headLast = "Last-Authority"
+	// minGossipSecretBytes is the fewest bytes of a secret of gossip. Everybody can seal packets with one that is empty.
+	minGossipSecretBytes = 16
+	// headerTrustedUntil is a header of what is left over from a former authority, with the time until which it counts.
+	headerTrustedUntil = "Trusted-Until"
+	// headerLastAuthority is a header of a removed node, with the fingerprint of the authority that the removal replaced.
+	headerLastAuthority = "Last-Authority"
 )
 
-// blocks are the parts of PEM text that this package knows.
-type blocks struct {
+// pemBlocks are the parts of PEM text that this package knows.
+type pemBlocks struct {
 	certs []certificate
 	key   crypto.Signer
 	// secrets are what the nodes of a cluster derive the keys of their gossip from, the present one first.
-	secrets []secret
-	removed []removal
+	secrets  []gossipSecret
+	removals []removal
 }
 
 // removal is a node whose certificates from before then are renewed no more.
 type removal struct {
 	node string
 	at   time.Time
-	// last is the fingerprint of the newest authority that signed before then. Earlier releases did not write it.
-	last string
+	// lastAuthority is the fingerprint of the newest authority that signed before then. Earlier releases did not write it.
+	lastAuthority string
 }
 
 // certificate counts for as long as it says itself, and where until is set no longer than that.
@@ -46,24 +46,24 @@ type certificate struct {
 	until time.Time
 }
 
-type secret struct {
-	text  []byte
+type gossipSecret struct {
+	value []byte
 	until time.Time
 }
 
-// counts reports whether something counts at a time that has an end, or none.
-func counts(until, now time.Time) bool { return until.IsZero() || now.Before(until) }
+// validAt reports whether something counts at a time that has an end, or none.
+func validAt(until, now time.Time) bool { return until.IsZero() || now.Before(until) }
 
-func parseBlocks(text []byte) (b blocks, err error) {
+func parseBlocks(text []byte) (b pemBlocks, err error) {
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
 			break
 		}
 		var until time.Time
-		if end, ok := block.Headers[headUntil]; ok {
+		if end, ok := block.Headers[headerTrustedUntil]; ok {
 			if until, err = time.Parse(time.RFC3339, end); err != nil {
-				return b, fmt.Errorf("%s: %w", headUntil, err)
+				return b, fmt.Errorf("%s: %w", headerTrustedUntil, err)
 			}
 		}
 		switch block.Type {
@@ -81,29 +81,29 @@ func parseBlocks(text []byte) (b blocks, err error) {
 				return b, err
 			}
 		case blockSecret:
-			if len(block.Bytes) < minSecret {
-				return b, fmt.Errorf("the secret of gossip has %d bytes: with fewer than %d it can be guessed", len(block.Bytes), minSecret)
+			if len(block.Bytes) < minGossipSecretBytes {
+				return b, fmt.Errorf("the secret of gossip has %d bytes: with fewer than %d it can be guessed", len(block.Bytes), minGossipSecretBytes)
 			}
-			b.secrets = append(b.secrets, secret{block.Bytes, until})
+			b.secrets = append(b.secrets, gossipSecret{block.Bytes, until})
 		case blockRemoved:
-			b.removed = append(b.removed, removal{node: string(block.Bytes), at: until, last: block.Headers[headLast]})
+			b.removals = append(b.removals, removal{node: string(block.Bytes), at: until, lastAuthority: block.Headers[headerLastAuthority]})
 		}
 	}
 	if len(b.certs) == 0 {
 		return b, errors.New("there is no certificate in PEM form (-----BEGIN CERTIFICATE-----)")
 	}
-	endInOrder(b.certs, b.secrets) // earlier releases did not
+	capExpiries(b.certs, b.secrets) // earlier releases did not
 	return b, nil
 }
 
-func (b blocks) encode() ([]byte, error) {
+func (b pemBlocks) encode() ([]byte, error) {
 	var out bytes.Buffer
 	var err error
 	add := func(kind string, raw []byte, headers map[string]string) {
 		err = errors.Join(err, pem.Encode(&out, &pem.Block{Type: kind, Headers: headers, Bytes: raw}))
 	}
 	for _, c := range b.certs {
-		add(blockCertificate, c.Raw, headersOf(c.until))
+		add(blockCertificate, c.Raw, expiryHeaders(c.until))
 	}
 	if b.key != nil {
 		key, err := x509.MarshalPKCS8PrivateKey(b.key)
@@ -113,29 +113,29 @@ func (b blocks) encode() ([]byte, error) {
 		add(blockKey, key, nil)
 	}
 	for _, s := range b.secrets {
-		add(blockSecret, s.text, headersOf(s.until))
+		add(blockSecret, s.value, expiryHeaders(s.until))
 	}
-	for _, r := range b.removed {
-		headers := headersOf(r.at)
-		if r.last != "" {
-			headers[headLast] = r.last
+	for _, r := range b.removals {
+		headers := expiryHeaders(r.at)
+		if r.lastAuthority != "" {
+			headers[headerLastAuthority] = r.lastAuthority
 		}
 		add(blockRemoved, []byte(r.node), headers)
 	}
 	return out.Bytes(), err
 }
 
-// headersOf returns those of a block with an end, or with none.
-func headersOf(until time.Time) map[string]string {
+// expiryHeaders returns those of a block with an end, or with none.
+func expiryHeaders(until time.Time) map[string]string {
 	headers := make(map[string]string)
 	if !until.IsZero() {
-		headers[headUntil] = until.UTC().Format(time.RFC3339)
+		headers[headerTrustedUntil] = until.UTC().Format(time.RFC3339)
 	}
 	return headers
 }
 
 // EncodeKey returns a private key as PEM text.
-func EncodeKey(key crypto.Signer) ([]byte, error) { return blocks{key: key}.encode() }
+func EncodeKey(key crypto.Signer) ([]byte, error) { return pemBlocks{key: key}.encode() }
 
 // ParseKey reads what EncodeKey has written.
 func ParseKey(text []byte) (crypto.Signer, error) {

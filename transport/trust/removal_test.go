@@ -18,8 +18,8 @@ import (
 
 var stolen = trust.Subject{Node: "stolen", Modules: []string{"order"}}
 
-// follow returns the next authority as a node reads it from the file.
-func follow(t *testing.T, a *trust.Authority, now time.Time, ttl time.Duration, removed ...string) *trust.Authority {
+// nextAuthority returns the next authority as a node reads it from the file.
+func nextAuthority(t *testing.T, a *trust.Authority, now time.Time, ttl time.Duration, removed ...string) *trust.Authority {
 	t.Helper()
 	next, err := a.Next(now, now.Add(ttl), removed...)
 	require.NoError(t, err)
@@ -30,10 +30,10 @@ func follow(t *testing.T, a *trust.Authority, now time.Time, ttl time.Duration, 
 	return next
 }
 
-// holderOf returns a node that has the key of an authority, and the address at which it gives certificates.
-func holderOf(t *testing.T, a *trust.Authority) (*trust.PeerAuth, string) {
+// startIssuerOf returns a node that has the key of an authority, and the address at which it gives certificates.
+func startIssuerOf(t *testing.T, a *trust.Authority) (*trust.PeerAuth, string) {
 	t.Helper()
-	holder := door(t, trust.Issued(a, admin), false).OwnedBy(errOther)
+	holder := newPeerAuth(t, trust.Issued(a, admin), false).OwnedBy(errOther)
 	holder.SetCertIssuer(trust.NewCertIssuer(func() (*trust.Authority, error) { return a, nil }, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	return holder, listen(t, holder)
 }
@@ -41,8 +41,8 @@ func holderOf(t *testing.T, a *trust.Authority) (*trust.PeerAuth, string) {
 // requireOut checks that a node refuses the connections and the gossip of another.
 func requireOut(t *testing.T, by *trust.PeerAuth, s trust.Source) {
 	t.Helper()
-	out := door(t, s, false).OwnedBy(errOther)
-	require.ErrorContains(t, trust.PeerOf(meet(t, by, out.Dial(dialer())).acceptor).Stranger(), "not of this cluster")
+	out := newPeerAuth(t, s, false).OwnedBy(errOther)
+	require.ErrorContains(t, trust.PeerOf(handshake(t, by, out.Dial(dialer())).acceptor).Rejection(), "not of this cluster")
 	packet, ok := out.Seal([]byte("hello"), out.Key())
 	require.True(t, ok)
 	_, err := by.Open(packet, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7946})
@@ -52,17 +52,17 @@ func requireOut(t *testing.T, by *trust.PeerAuth, s trust.Source) {
 // requireRenews checks that a node notices the new authority and gets a certificate that the holder takes, and returns it with that.
 func requireRenews(t *testing.T, holder *trust.PeerAuth, at string, s trust.Source) *trust.PeerAuth {
 	t.Helper()
-	node := door(t, s, false).OwnedBy(errOther)
-	require.NoError(t, meet(t, holder, node.Dial(dialer())).dialErr)
+	node := newPeerAuth(t, s, false).OwnedBy(errOther)
+	require.NoError(t, handshake(t, holder, node.Dial(dialer())).dialErr)
 	require.True(t, node.Outdated())
 	old, err := s.Bundle()
 	require.NoError(t, err)
 	renewed, err := old.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
-	node = door(t, fixed{renewed}, false).OwnedBy(errOther)
-	m := meet(t, holder, node.Dial(dialer()))
+	node = newPeerAuth(t, fixedSource{renewed}, false).OwnedBy(errOther)
+	m := handshake(t, holder, node.Dial(dialer()))
 	require.NoError(t, m.dialErr)
-	require.NoError(t, trust.PeerOf(m.acceptor).Stranger())
+	require.NoError(t, trust.PeerOf(m.acceptor).Rejection())
 	return node
 }
 
@@ -71,10 +71,10 @@ func TestRemovalEndsAllFormerAuthorities(t *testing.T) {
 	t.Parallel()
 	began := time.Now().Add(-time.Hour)
 	first := authority(t, "shop")
-	rotated := follow(t, first, began.Add(time.Minute), 24*time.Hour)
-	holder, at := holderOf(t, follow(t, rotated, began.Add(3*time.Minute), 10*time.Minute, stolen.Node))
+	rotated := nextAuthority(t, first, began.Add(time.Minute), 24*time.Hour)
+	holder, at := startIssuerOf(t, nextAuthority(t, rotated, began.Add(3*time.Minute), 10*time.Minute, stolen.Node))
 	good := requireRenews(t, holder, at, issue(t, first, order, began, trust.Lifetime))
-	for name, gone := range map[string]fixed{
+	for name, gone := range map[string]fixedSource{
 		"missed the rotation": issue(t, first, stolen, began, trust.Lifetime),
 		"took part in it":     issue(t, rotated, stolen, began.Add(2*time.Minute), trust.Lifetime),
 	} {
@@ -108,13 +108,13 @@ func TestChangesWithinOneSecond(t *testing.T) {
 			names := make(map[string]bool)
 			for _, node := range changes {
 				if node == "" {
-					a = follow(t, a, now, time.Hour)
+					a = nextAuthority(t, a, now, time.Hour)
 				} else {
-					a = follow(t, a, now, time.Hour, node)
+					a = nextAuthority(t, a, now, time.Hour, node)
 				}
 				names[trust.NameOf(a)] = true
 			}
-			holder, at := holderOf(t, a)
+			holder, at := startIssuerOf(t, a)
 			requireRenews(t, holder, at, good)
 			word := holder.Vouch(contract.Principal{Subject: "ada"}, time.Time{})
 			require.NotEmpty(t, word.By)
@@ -131,11 +131,11 @@ func TestNodeMissesManyRotations(t *testing.T) {
 	a := authority(t, "shop")
 	off := issue(t, a, order, began, trust.Lifetime)
 	for day := range 5 {
-		a = follow(t, a, began.AddDate(0, 0, day), time.Hour)
+		a = nextAuthority(t, a, began.AddDate(0, 0, day), time.Hour)
 	}
-	holder, at := holderOf(t, a)
-	node := door(t, off, false).OwnedBy(errOther)
-	meet(t, holder, node.Dial(dialer()))
+	holder, at := startIssuerOf(t, a)
+	node := newPeerAuth(t, off, false).OwnedBy(errOther)
+	handshake(t, holder, node.Dial(dialer()))
 	require.True(t, node.Outdated())
 	_, err := off.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
@@ -146,17 +146,17 @@ func TestRemovalGoesByTheSigner(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	first := authority(t, "shop")
-	removed := follow(t, first, now, time.Hour, stolen.Node)
+	removed := nextAuthority(t, first, now, time.Hour, stolen.Node)
 	meanwhile, back := issue(t, first, stolen, now.Add(time.Second), time.Hour), issue(t, removed, stolen, now, time.Hour)
 
-	_, at := holderOf(t, follow(t, removed, now, time.Hour))
+	_, at := startIssuerOf(t, nextAuthority(t, removed, now, time.Hour))
 	_, err := meanwhile.bundle.Renew(t.Context(), dialer(), at)
 	require.ErrorContains(t, err, "was removed at", "it got this certificate while the removal was being written")
 	_, err = back.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err, "it was let in again right after the removal")
 
-	_, at = holderOf(t, follow(t, removed, now, time.Hour, stolen.Node))
-	for _, gone := range []fixed{meanwhile, back} {
+	_, at = startIssuerOf(t, nextAuthority(t, removed, now, time.Hour, stolen.Node))
+	for _, gone := range []fixedSource{meanwhile, back} {
 		_, err = gone.bundle.Renew(t.Context(), dialer(), at)
 		require.ErrorContains(t, err, "was removed at")
 	}
@@ -167,9 +167,9 @@ func TestForgottenAuthorityStaysOut(t *testing.T) {
 	t.Parallel()
 	const year = 365 * 24 * time.Hour
 	began := time.Now().Add(-2 * year)
-	second := follow(t, authority(t, "shop"), began, time.Hour)
+	second := nextAuthority(t, authority(t, "shop"), began, time.Hour)
 	gone := issue(t, second, stolen, began, 10*year)
-	holder, _ := holderOf(t, follow(t, follow(t, second, began.Add(time.Hour), time.Hour, stolen.Node), time.Now(), time.Hour))
+	holder, _ := startIssuerOf(t, nextAuthority(t, nextAuthority(t, second, began.Add(time.Hour), time.Hour, stolen.Node), time.Now(), time.Hour))
 	_, err := holder.Verify(gone.bundle)
 	require.ErrorContains(t, err, "not of this cluster")
 }
@@ -188,8 +188,8 @@ func TestAuthorityOfAnEarlierRelease(t *testing.T) {
 		require.NoError(t, err)
 		return s
 	}
-	for _, a := range []*trust.Authority{a, follow(t, a, time.Date(2025, time.February, 1, 0, 0, 0, 0, time.UTC), time.Hour)} {
-		holder, at := holderOf(t, a)
+	for _, a := range []*trust.Authority{a, nextAuthority(t, a, time.Date(2025, time.February, 1, 0, 0, 0, 0, time.UTC), time.Hour)} {
+		holder, at := startIssuerOf(t, a)
 		good := requireRenews(t, holder, at, bundle("good"))
 		requireOut(t, holder, bundle("stolen"))
 		requireOut(t, good, bundle("stolen"))

@@ -23,8 +23,8 @@ import (
 const (
 	labelAuthority = "holon cluster secret 1 authority"
 	labelGossip    = "holon cluster secret 1 gossip"
-	// secretAuthority is the name of every such authority.
-	secretAuthority = "holon cluster secret"
+	// secretAuthorityName is the name of every such authority.
+	secretAuthorityName = "holon cluster secret"
 	// secretPrefix begins the secrets that NewSecret makes, so that they can be found and hidden.
 	secretPrefix = "hlns1."
 	// maxSecrets is how many secrets or gossip keys a node may have at once. A rotation needs two.
@@ -39,13 +39,13 @@ const SecretCluster = "secret"
 // take a secret, or give it up, node by node.
 func SameCluster(a, b string) bool { return a == b || a == SecretCluster || b == SecretCluster }
 
-var secretText = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+var base32Lower = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
 // NewSecret returns 256 random bits as text, for a cluster secret or a gossip key.
 func NewSecret() string {
 	raw := make([]byte, 32)
 	_, _ = rand.Read(raw) // it never fails
-	return secretPrefix + secretText.EncodeToString(raw)
+	return secretPrefix + base32Lower.EncodeToString(raw)
 }
 
 // CheckSecrets returns why a list of secrets, separated by commas or lines, cannot be used. The error repeats none of them.
@@ -56,7 +56,7 @@ func CheckSecrets(list string) error {
 
 func splitSecrets(list string) ([]string, error) {
 	// First, because a generator's punctuation may have commas, and the parts between them would only be called too short.
-	if strings.ContainsFunc(list, func(r rune) bool { return kindOf(r) == kindNone && r != ',' && !unicode.IsSpace(r) }) {
+	if strings.ContainsFunc(list, func(r rune) bool { return charKind(r) == kindInvalid && r != ',' && !unicode.IsSpace(r) }) {
 		return nil, errors.New("a secret has only letters, digits and +/=-_. : generate it without punctuation, and give it without quotes")
 	}
 	var all []string
@@ -76,7 +76,7 @@ func splitSecrets(list string) ([]string, error) {
 		case why == "":
 		case len(all) == 1:
 			return nil, errors.New("the secret " + why)
-		case i > 0 && len(one) < minSecretText && wrapped(all[i-1]):
+		case i > 0 && len(one) < minSecretLength && hasWrapWidth(all[i-1]):
 			return nil, fmt.Errorf("secret %d of %d %s; if it is the rest of a wrapped line, join the two", i+1, len(all), why)
 		default:
 			return nil, fmt.Errorf("secret %d of %d %s", i+1, len(all), why)
@@ -85,88 +85,88 @@ func splitSecrets(list string) ([]string, error) {
 	return all, nil
 }
 
-// wrapped reports whether a line is as long as those of openssl rand -base64 and of base64, which go on in the next.
-func wrapped(line string) bool { return len(line) == 64 || len(line) == 76 }
+// hasWrapWidth reports whether a line is as long as those of openssl rand -base64 and of base64, which go on in the next.
+func hasWrapWidth(line string) bool { return len(line) == 64 || len(line) == 76 }
 
 // FromSecrets returns the source of a node that has cluster secrets. Any two nodes that have one in common trust each other. The node's key
 // and all that is derived stay in memory.
 //
 // read returns the list of secrets as it is now, and is called at each use. A new list that cannot be used leaves the old one in place,
 // and log is told.
-func FromSecrets(read func() (string, error), who Subject, log *slog.Logger) (Source, error) {
+func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger) (Source, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	s := &derived{list: secretList{what: "cluster_secret", read: read, log: log}, who: who, key: key}
+	s := &secretSource{list: secretList{setting: "cluster_secret", read: read, log: log}, subject: subject, key: key}
 	if err := s.list.load(); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// derived keeps one key for as long as the process runs: by that others know the node again on connections from before a rotation.
-type derived struct {
-	who Subject
-	key crypto.Signer
+// secretSource keeps one key for as long as the process runs: by that others know the node again on connections from before a rotation.
+type secretSource struct {
+	subject Subject
+	key     crypto.Signer
 
-	mu   sync.Mutex
-	list secretList
-	kept *Bundle
+	mu     sync.Mutex
+	list   secretList
+	cached *Bundle
 }
 
-func (s *derived) Bundle() (_ *Bundle, err error) {
+func (s *secretSource) Bundle() (_ *Bundle, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.list.changed() || s.kept == nil {
-		s.kept, err = deriveBundle(s.list.secrets, s.who, s.key)
+	if s.list.reload() || s.cached == nil {
+		s.cached, err = deriveBundle(s.list.secrets, s.subject, s.key)
 	}
-	return s.kept, err
+	return s.cached, err
 }
 
 // deriveBundle has a certificate for the key from each secret's authority. They do not expire: whoever has the secret can make new ones.
-func deriveBundle(secrets []string, who Subject, key crypto.Signer) (*Bundle, error) {
-	if err := who.check(); err != nil {
+func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle, error) {
+	if err := subject.validateNode(); err != nil {
 		return nil, err
 	}
-	all := blocks{key: key}
-	var shown [][]byte
+	all := pemBlocks{key: key}
+	var chain [][]byte
 	for _, text := range secrets {
-		signer, gossip, err := derive(text)
+		signer, gossip, err := deriveKeys(text)
 		if err != nil {
 			return nil, err
 		}
-		template := authorityTemplate(SecretCluster, secretAuthority)
-		root, err := sign(template, template, signer.Public(), signer)
+		template := authorityTemplate(SecretCluster, secretAuthorityName)
+		root, err := createCertificate(template, template, signer.Public(), signer)
 		if err != nil {
 			return nil, err
 		}
-		own, err := sign(nodeTemplate(SecretCluster, who, authorityFrom, authorityUntil, signsName), root, key.Public(), signer)
+		own, err := createCertificate(nodeTemplate(SecretCluster, subject, authorityNotBefore, authorityNotAfter, signingMarker), root, key.Public(), signer)
 		if err != nil {
 			return nil, err
 		}
 		all.certs = append(all.certs, certificate{Certificate: root}, certificate{Certificate: own})
-		all.secrets = append(all.secrets, secret{text: gossip})
-		shown = append(shown, own.Raw)
+		all.secrets = append(all.secrets, gossipSecret{value: gossip})
+		chain = append(chain, own.Raw)
 	}
 	b, err := newBundle(all)
 	if err != nil {
 		return nil, err
 	}
-	slices.Reverse(shown) // newBundle has taken the last one for the node's
-	b.derived, b.pair.Certificate, b.shown = true, shown, string(slices.Concat(shown...))
-	if short, needed := who.brief(); needed {
+	slices.Reverse(chain) // newBundle has taken the last one for the node's
+	b.fromSecret, b.tlsCert.Certificate, b.chain = true, chain, string(slices.Concat(chain...))
+	if short, needed := subject.compact(); needed {
 		second, err := deriveBundle(secrets, short, key)
 		if err != nil {
 			return nil, err
 		}
-		b.brief = second.shown
+		b.compactChain = second.chain
 	}
 	return b, nil
 }
 
-// derive returns the authority's key and the gossip secret for which a cluster secret stands.
-func derive(text string) (ed25519.PrivateKey, []byte, error) {
+// deriveKeys returns the authority's key and the gossip secret for which a cluster secret stands.
+func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	seed, err := hkdf.Key(sha256.New, []byte(text), nil, labelAuthority, ed25519.SeedSize)
 	if err != nil {
 		return nil, nil, err
@@ -175,53 +175,53 @@ func derive(text string) (ed25519.PrivateKey, []byte, error) {
 	return ed25519.NewKeyFromSeed(seed), gossip, err
 }
 
-// ofSecret reports whether a certificate says that it was made from a cluster secret. That is no proof, and is for hints only.
-func ofSecret(c *x509.Certificate) bool { return c.Issuer.CommonName == secretAuthority }
+// claimsSecretIssuer reports whether a certificate says that it was made from a cluster secret. That is no proof, and is for hints only.
+func claimsSecretIssuer(c *x509.Certificate) bool { return c.Issuer.CommonName == secretAuthorityName }
 
 // secretList is a list of secrets that somebody else may replace at any time. Its owner guards it.
 type secretList struct {
-	// what is the setting, for the log.
-	what string
-	read func() (string, error)
-	log  *slog.Logger
+	// setting is the setting, for the log.
+	setting string
+	read    func() (string, error)
+	log     *slog.Logger
 
 	secrets []string
-	// last is what was read last, or why nothing was, so that each fault is logged once.
-	last string
+	// lastRead is what was read last, or why nothing was, so that each fault is logged once.
+	lastRead string
 }
 
 func (l *secretList) load() (err error) {
-	if l.last, err = l.read(); err == nil {
-		l.secrets, err = splitSecrets(l.last)
+	if l.lastRead, err = l.read(); err == nil {
+		l.secrets, err = splitSecrets(l.lastRead)
 	}
 	return err
 }
 
-// changed reads the list again, and reports whether there are other secrets now.
-func (l *secretList) changed() bool {
+// reload reads the list again, and reports whether there are other secrets now.
+func (l *secretList) reload() bool {
 	text, err := l.read()
 	if err != nil {
 		text = err.Error()
 	}
-	if text == l.last {
+	if text == l.lastRead {
 		return false
 	}
-	l.last = text
+	l.lastRead = text
 	var next []string
 	if err == nil {
 		next, err = splitSecrets(text)
 	}
 	if err != nil {
-		l.log.Warn("cannot use the new secrets, continuing with the old ones", "setting", l.what, "err", err)
+		l.log.Warn("cannot use the new secrets, continuing with the old ones", "setting", l.setting, "err", err)
 		return false
 	}
 	if slices.Equal(next, l.secrets) {
 		return false
 	}
 	kept := len(slices.DeleteFunc(slices.Clone(next), func(s string) bool { return !slices.Contains(l.secrets, s) }))
-	l.log.Info("using the new secrets", "setting", l.what, "audit", "rotation", "added", len(next)-kept, "kept", kept, "dropped", len(l.secrets)-kept)
+	l.log.Info("using the new secrets", "setting", l.setting, "audit", "rotation", "added", len(next)-kept, "kept", kept, "dropped", len(l.secrets)-kept)
 	if kept == 0 {
-		l.log.Warn("none of the old secrets is left: this node loses all nodes that do not have a new one yet", "setting", l.what)
+		l.log.Warn("none of the old secrets is left: this node loses all nodes that do not have a new one yet", "setting", l.setting)
 	}
 	l.secrets = next
 	return true

@@ -50,11 +50,11 @@ func fromSecrets(t *testing.T, who trust.Subject, list ...string) (trust.Source,
 	return source, s
 }
 
-// secretDoor takes all processes of this machine for its user's.
-func secretDoor(t *testing.T, who trust.Subject, list ...string) (*trust.PeerAuth, *secrets) {
+// newSecretAuth takes all processes of this machine for its user's.
+func newSecretAuth(t *testing.T, who trust.Subject, list ...string) (*trust.PeerAuth, *secrets) {
 	t.Helper()
 	source, s := fromSecrets(t, who, list...)
-	return door(t, source, false).OwnedBy(nil), s
+	return newPeerAuth(t, source, false).OwnedBy(nil), s
 }
 
 func bundleOf(t *testing.T, s trust.Source) *trust.Bundle {
@@ -76,7 +76,7 @@ func TestSecretDerivation(t *testing.T) {
 	require.Equal(t, "8c09917ef5a8e90ee5b5af5ddffcf0513246b87fafa20c5fe41b6a94ba9473ee", hex.EncodeToString(root.PublicKey.(ed25519.PublicKey)))
 	require.Equal(t, "CN=holon cluster secret", root.Subject.String())
 	require.Equal(t, "secret", bundleOf(t, source).Cluster)
-	require.Equal(t, uint32(0xba667178), door(t, source, false).Key())
+	require.Equal(t, uint32(0xba667178), newPeerAuth(t, source, false).Key())
 }
 
 // TestOneSecretInCommon tries every pair of lists, on loopback and as one user.
@@ -86,9 +86,9 @@ func TestOneSecretInCommon(t *testing.T) {
 	lists := [][]string{{a}, {b}, {a, b}, {b, a}, {c, b}}
 	for _, one := range lists {
 		for _, other := range lists {
-			server, _ := secretDoor(t, admin, one...)
-			client, _ := secretDoor(t, order, other...)
-			m := meet(t, server, client.Dial(dialer()))
+			server, _ := newSecretAuth(t, admin, one...)
+			client, _ := newSecretAuth(t, order, other...)
+			m := handshake(t, server, client.Dial(dialer()))
 			common := false
 			for _, key := range server.Keys() {
 				if sealed, ok := client.Seal([]byte("ping"), key); ok {
@@ -106,31 +106,31 @@ func TestOneSecretInCommon(t *testing.T) {
 			}
 			require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 			require.Equal(t, order, trust.PeerOf(m.acceptor).Subject)
-			gw, _ := secretDoor(t, front, other...)
-			_, proved, err := server.Known(order).Admit(ada, gw.Vouch(ada, time.Time{}))
+			gw, _ := newSecretAuth(t, front, other...)
+			_, proved, err := server.VerifiedPeer(order).Admit(ada, gw.Vouch(ada, time.Time{}))
 			require.NoError(t, err)
 			require.Equal(t, trust.Signed, proved)
 		}
 	}
 }
 
-func TestSecretBelievesNobodyWithoutProof(t *testing.T) {
+func TestSecretRequiresCertificates(t *testing.T) {
 	t.Parallel()
 	secret := trust.NewSecret()
-	strict, _ := secretDoor(t, admin, secret)
-	without := door(t, trust.Issued(authority(t, "shop"), order), false).OwnedBy(nil)
+	strict, _ := newSecretAuth(t, admin, secret)
+	without := newPeerAuth(t, trust.Issued(authority(t, "shop"), order), false).OwnedBy(nil)
 	here := &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
 
-	require.ErrorContains(t, meet(t, strict, without.Dial(dialer())).dialErr, "it has a cluster_secret, and this node has none")
-	require.ErrorContains(t, meet(t, without, strict.Dial(dialer())).dialErr, "this node has a cluster_secret, and that one has none")
-	require.ErrorContains(t, trust.PeerOf(meet(t, strict, dialer()).acceptor).Stranger(), "give it the cluster_secret of this node")
+	require.ErrorContains(t, handshake(t, strict, without.Dial(dialer())).dialErr, "it has a cluster_secret, and this node has none")
+	require.ErrorContains(t, handshake(t, without, strict.Dial(dialer())).dialErr, "this node has a cluster_secret, and that one has none")
+	require.ErrorContains(t, trust.PeerOf(handshake(t, strict, dialer()).acceptor).Rejection(), "give it the cluster_secret of this node")
 	_, err := strict.Open([]byte("ping"), here)
 	require.ErrorContains(t, err, "lacks the cluster_secret")
 
 	source, _ := fromSecrets(t, admin, secret)
-	moving := door(t, source, true)
-	m := meet(t, moving, door(t, trust.Issued(authority(t, "shop"), order), true).Dial(dialer()))
-	require.NoError(t, errors.Join(m.dialErr, trust.PeerOf(m.acceptor).Stranger()))
+	moving := newPeerAuth(t, source, true)
+	m := handshake(t, moving, newPeerAuth(t, trust.Issued(authority(t, "shop"), order), true).Dial(dialer()))
+	require.NoError(t, errors.Join(m.dialErr, trust.PeerOf(m.acceptor).Rejection()))
 	_, err = moving.Open([]byte("ping"), here)
 	require.NoError(t, err)
 }
@@ -141,8 +141,8 @@ func TestCertificateOfAnotherKey(t *testing.T) {
 	secret := trust.NewSecret()
 	member, _ := fromSecrets(t, order, secret)
 	outsider, _ := fromSecrets(t, order, trust.NewSecret())
-	client, _ := secretDoor(t, admin, secret)
-	m := meet(t, door(t, fixed{bundleOf(t, outsider).Showing(bundleOf(t, member))}, false), client.Dial(dialer()))
+	client, _ := newSecretAuth(t, admin, secret)
+	m := handshake(t, newPeerAuth(t, fixedSource{bundleOf(t, outsider).WithCertsOf(bundleOf(t, member))}, false), client.Dial(dialer()))
 	require.ErrorContains(t, m.dialErr, "another cluster_secret")
 }
 
@@ -178,9 +178,9 @@ func carries(from, to net.Conn) error {
 func TestConnectionsOverRotation(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
-	here, mine := secretDoor(t, admin, old)
-	good, its := secretDoor(t, order, old)
-	behind, _ := secretDoor(t, order, old) // the name does not help it
+	here, mine := newSecretAuth(t, admin, old)
+	good, its := newSecretAuth(t, order, old)
+	behind, _ := newSecretAuth(t, order, old) // the name does not help it
 	fromGood, atGood := connect(t, here, good)
 	fromBehind, atBehind := connect(t, here, behind)
 	servedBehind, toBehind := connect(t, behind, here)
@@ -204,18 +204,18 @@ func TestConnectionsOverRotation(t *testing.T) {
 func TestIdentitiesOverRotation(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
-	gw, its := secretDoor(t, front, old)
-	last, mine := secretDoor(t, users, old, next)
+	gw, its := newSecretAuth(t, front, old)
+	last, mine := newSecretAuth(t, users, old, next)
 	before := gw.Vouch(ada, time.Time{})
-	_, _, err := last.Known(order).Admit(ada, before)
+	_, _, err := last.VerifiedPeer(order).Admit(ada, before)
 	require.NoError(t, err)
 	its.set(old, next)
 	mine.set(next)
 	gw.Keys() // as gossip does all the time
 	last.Keys()
-	_, _, err = last.Known(order).Admit(ada, gw.Vouch(ada, time.Time{}))
+	_, _, err = last.VerifiedPeer(order).Admit(ada, gw.Vouch(ada, time.Time{}))
 	require.NoError(t, err)
-	_, _, err = last.Known(order).Admit(ada, before)
+	_, _, err = last.VerifiedPeer(order).Admit(ada, before)
 	require.ErrorContains(t, err, "another cluster_secret")
 }
 
@@ -223,8 +223,8 @@ func TestDroppedGossipKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old, next := trust.NewSecret(), trust.NewSecret()
-		here, mine := secretDoor(t, admin, old, next)
-		sender, _ := secretDoor(t, order, old)
+		here, mine := newSecretAuth(t, admin, old, next)
+		sender, _ := newSecretAuth(t, order, old)
 		sealed, _ := sender.Seal([]byte("ping"), sender.Key())
 		mine.set(next)
 		require.NotContains(t, here.Keys(), sender.Key())

@@ -28,8 +28,8 @@ func (p *Proof) UnmarshalText(text []byte) error {
 }
 
 // Sign proves that this node says a text.
-func (d *PeerAuth) Sign(text []byte) (Proof, error) {
-	b, err := d.creds.bundle()
+func (a *PeerAuth) Sign(text []byte) (Proof, error) {
+	b, err := a.creds.bundle()
 	if err != nil {
 		return "", err
 	}
@@ -37,7 +37,7 @@ func (d *PeerAuth) Sign(text []byte) (Proof, error) {
 	if err != nil {
 		return "", err
 	}
-	own := b.pair.Leaf.Raw
+	own := b.tlsCert.Leaf.Raw
 	return Proof(binary.BigEndian.AppendUint16(nil, uint16(len(own)))) + Proof(own) + Proof(signature), nil
 }
 
@@ -53,42 +53,42 @@ func checkSignature(c *x509.Certificate, text, signature []byte) error {
 	return c.CheckSignature(algorithm, text, signature)
 }
 
-// maxChain is how many intermediate authorities go with a proof.
-const maxChain = 3
+// maxIntermediates is how many intermediate authorities go with a proof.
+const maxIntermediates = 3
 
 // Chain returns the certificates of the intermediate authorities above this node's, one after the other. A node that knows only the
 // root needs them to verify a proof. They are no part of the proof, as earlier releases could not read it then.
-func (d *PeerAuth) Chain() Proof {
-	b, err := d.creds.bundle()
-	if err != nil || b.derived {
+func (a *PeerAuth) Chain() Proof {
+	b, err := a.creds.bundle()
+	if err != nil || b.fromSecret {
 		return ""
 	}
-	above := b.pair.Certificate[1:]
-	return Proof(slices.Concat(above[:min(len(above), maxChain)]...))
+	intermediates := b.tlsCert.Certificate[1:]
+	return Proof(slices.Concat(intermediates[:min(len(intermediates), maxIntermediates)]...))
 }
 
 // Said returns who has said a text. That counts for longer than the certificate does: what is told of a node that is gone stays true.
-func (d *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return d.SaidUnder(text, p, "") }
+func (a *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return a.SaidUnder(text, p, "") }
 
 // SaidUnder is Said for a proof that has come with the signer's Chain.
-func (d *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
-	errShort := errors.New("its proof cannot be read")
+func (a *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
+	errMalformed := errors.New("its proof cannot be read")
 	if len(p) < 2 {
-		return Subject{}, errShort
+		return Subject{}, errMalformed
 	}
 	n := int(binary.BigEndian.Uint16([]byte(p[:2])))
 	if len(p) < 2+n {
-		return Subject{}, errShort
+		return Subject{}, errMalformed
 	}
 	c, err := x509.ParseCertificate([]byte(p[2 : 2+n]))
 	if err != nil {
-		return Subject{}, errShort
+		return Subject{}, errMalformed
 	}
-	above, err := x509.ParseCertificates([]byte(chain))
-	if err != nil || len(above) > maxChain {
-		return Subject{}, errShort
+	intermediates, err := x509.ParseCertificates([]byte(chain))
+	if err != nil || len(intermediates) > maxIntermediates {
+		return Subject{}, errMalformed
 	}
-	b, err := d.creds.bundle()
+	b, err := a.creds.bundle()
 	if err != nil {
 		return Subject{}, err
 	}
@@ -96,12 +96,12 @@ func (d *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 	if at.After(c.NotAfter) {
 		at = c.NotAfter
 	}
-	who, err := b.recall(append([]*x509.Certificate{c}, above...), at, time.Time{})
+	signer, err := b.verifyAt(append([]*x509.Certificate{c}, intermediates...), at, time.Time{})
 	if err != nil {
 		return Subject{}, err
 	}
 	if err := checkSignature(c, text, []byte(p[2+n:])); err != nil {
-		return Subject{}, fmt.Errorf("node %s has not said it: %w", who.Node, err)
+		return Subject{}, fmt.Errorf("node %s has not said it: %w", signer.Node, err)
 	}
-	return who, nil
+	return signer, nil
 }

@@ -18,8 +18,8 @@ import (
 func TestStatements(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	here := door(t, trust.Issued(a, admin), false)
-	ended := door(t, issue(t, a, order, time.Now().Add(-time.Minute), time.Second), false)
+	here := newPeerAuth(t, trust.Issued(a, admin), false)
+	ended := newPeerAuth(t, issue(t, a, order, time.Now().Add(-time.Minute), time.Second), false)
 	text := []byte("order is here")
 	p, err := ended.Sign(text)
 	require.NoError(t, err)
@@ -33,7 +33,7 @@ func TestStatements(t *testing.T) {
 
 	_, err = here.Said([]byte("user is here"), p)
 	require.ErrorContains(t, err, "node order-1 has not said it")
-	_, err = door(t, trust.Issued(authority(t, "shop"), admin), false).Said(text, p)
+	_, err = newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false).Said(text, p)
 	require.ErrorContains(t, err, "not of this cluster")
 	for n := range len(p) {
 		_, err := here.Said(text, p[:n])
@@ -54,7 +54,7 @@ func TestKeysOfCompanies(t *testing.T) {
 		require.NoError(t, err)
 		b, err := trust.IssueFor(a, order, raw)
 		require.NoError(t, err)
-		d := door(t, fixed{b}, false)
+		d := newPeerAuth(t, fixedSource{b}, false)
 		p, err := d.Sign([]byte("it"))
 		require.NoError(t, err)
 		who, err := d.Said([]byte("it"), p)

@@ -12,14 +12,14 @@ import (
 // random. No test can prove that: these find what people type instead, and refuse fewer than one random secret in a million.
 
 const (
-	// minSecretText is 128 bits as hex.
-	minSecretText = 32
-	maxSecretText = 512
+	// minSecretLength is 128 bits as hex.
+	minSecretLength = 32
+	maxSecretLength = 512
 )
 
 var (
-	toStandard   = strings.NewReplacer("-", "+", "_", "/", "=", "")
-	withoutMarks = strings.NewReplacer("-", "", "_", "", ".", "")
+	toStandardBase64  = strings.NewReplacer("-", "+", "_", "/", "=", "")
+	removePunctuation = strings.NewReplacer("-", "", "_", "", ".", "")
 )
 
 // weakness completes the sentence "the secret ...", and is empty for one that may be used.
@@ -30,59 +30,59 @@ func weakness(s string) string {
 	if strings.LastIndex(s, secretPrefix) > 0 { // a file without a line end was appended to
 		return "has " + secretPrefix + " in its middle: put each secret on a line of its own, with nothing before it"
 	}
-	if rest, printed := strings.CutPrefix(s, secretPrefix); printed {
-		if want := secretText.EncodedLen(32); len(rest) != want {
-			return fmt.Sprintf("has %d characters after %s, and must have %d: it was not copied whole", len(rest), secretPrefix, want)
+	if body, generated := strings.CutPrefix(s, secretPrefix); generated {
+		if want := base32Lower.EncodedLen(32); len(body) != want {
+			return fmt.Sprintf("has %d characters after %s, and must have %d: it was not copied whole", len(body), secretPrefix, want)
 		}
-		s = rest
+		s = body
 	}
 	switch {
 	case strings.HasPrefix(s, "hln1."):
 		return "is a join token"
-	case strings.ContainsFunc(s, func(r rune) bool { return kindOf(r) == kindNone }):
+	case strings.ContainsFunc(s, func(r rune) bool { return charKind(r) == kindInvalid }):
 		return "has characters that are neither hex nor base64"
-	case len(s) < minSecretText:
-		return fmt.Sprintf("is too short: it has %d characters, and needs %d or more", len(s), minSecretText)
-	case len(s) > maxSecretText:
-		return fmt.Sprintf("is longer than %d characters", maxSecretText)
-	case patterned(strings.ToLower(s)):
+	case len(s) < minSecretLength:
+		return fmt.Sprintf("is too short: it has %d characters, and needs %d or more", len(s), minSecretLength)
+	case len(s) > maxSecretLength:
+		return fmt.Sprintf("is longer than %d characters", maxSecretLength)
+	case isPatterned(strings.ToLower(s)):
 		return "repeats itself or follows a pattern"
-	case wordy(s):
+	case resemblesLanguage(s):
 		return "looks like words or a placeholder, not like random text"
 	}
-	if inner, ok := encodedText(s); ok && weakness(inner) != "" {
+	if inner, ok := decodePrintable(s); ok && weakness(inner) != "" {
 		return "is only the hex or base64 form of a text that can be guessed"
 	}
 	return ""
 }
 
-// encodedText returns the text that a secret encodes. Random bytes are never all printable.
-func encodedText(s string) (string, bool) {
+// decodePrintable returns the text that a secret encodes. Random bytes are never all printable.
+func decodePrintable(s string) (string, bool) {
 	raw, err := hex.DecodeString(s)
 	if err != nil {
-		raw, err = base64.RawStdEncoding.DecodeString(toStandard.Replace(s))
+		raw, err = base64.RawStdEncoding.DecodeString(toStandardBase64.Replace(s))
 	}
 	text := strings.TrimSpace(string(raw))
 	return text, err == nil && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// sequences are what people type when they need many characters. Each counts backwards too.
-const sequences = "abcdefghijklmnopqrstuvwxyz 01234567890 89abcdef01 qwertyuiopasdfghjklzxcvbnm qwertzuiop azertyuiopqsdfghjklmwxcvbn " +
+// keyboardSequences are what people type when they need many characters. Each counts backwards too.
+const keyboardSequences = "abcdefghijklmnopqrstuvwxyz 01234567890 89abcdef01 qwertyuiopasdfghjklzxcvbnm qwertzuiop azertyuiopqsdfghjklmwxcvbn " +
 	"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik9ol0p 1q2w3e4r5t6y7u8i9o0p"
 
-// patterned reports whether two characters in five follow from those before: they repeat an earlier run, continue a sequence, or count
+// isPatterned reports whether two characters in five follow from those before: they repeat an earlier run, continue a sequence, or count
 // up in pairs, as in a1b2c3.
-func patterned(s string) bool {
+func isPatterned(s string) bool {
 	counted := func(i int) bool { return s[i] == s[i-2] || s[i] == s[i-2]+1 }
-	foreseen := 0
+	predictable := 0
 	for i := 2; i < len(s); i++ {
 		run, backwards := s[i-2:i+1], string([]byte{s[i], s[i-1], s[i-2]})
-		if strings.Contains(s[:i], run) || strings.Contains(sequences, run) || strings.Contains(sequences, backwards) ||
+		if strings.Contains(s[:i], run) || strings.Contains(keyboardSequences, run) || strings.Contains(keyboardSequences, backwards) ||
 			i > 3 && counted(i) && counted(i-1) && counted(i-2) {
-			foreseen++
+			predictable++
 		}
 	}
-	return foreseen*5 >= len(s)*2
+	return predictable*5 >= len(s)*2
 }
 
 // placeholders are long enough not to turn up by chance.
@@ -96,11 +96,11 @@ const (
 	kindLower = iota
 	kindUpper
 	kindDigit
-	kindMark
-	kindNone
+	kindPunctuation
+	kindInvalid
 )
 
-func kindOf(r rune) int {
+func charKind(r rune) int {
 	switch {
 	case r >= 'a' && r <= 'z':
 		return kindLower
@@ -109,32 +109,32 @@ func kindOf(r rune) int {
 	case r >= '0' && r <= '9':
 		return kindDigit
 	case strings.ContainsRune("+/=-_.", r):
-		return kindMark
+		return kindPunctuation
 	}
-	return kindNone
+	return kindInvalid
 }
 
-// letterShare is roughly how often each of a to z stands in a thousand letters of English.
-var letterShare = [26]float64{80, 16, 32, 40, 120, 22, 20, 48, 72, 2, 8, 42, 26, 68, 75, 22, 2, 64, 66, 88, 30, 11, 19, 4, 20, 3}
+// letterFrequency is roughly how often each of a to z stands in a thousand letters of English.
+var letterFrequency = [26]float64{80, 16, 32, 40, 120, 22, 20, 48, 72, 2, 8, 42, 26, 68, 75, 22, 2, 64, 66, 88, 30, 11, 19, 4, 20, 3}
 
-// kindAfter is how likely each kind of character is after another, in words as people join them: in lower case, in camel case, and in
+// kindTransitions is how likely each kind of character is after another, in words as people join them: in lower case, in camel case, and in
 // upper case.
-var kindAfter = [...][kindNone][kindNone]float64{
+var kindTransitions = [...][kindInvalid][kindInvalid]float64{
 	{{.84, .01, .03, .12}, {.85, .05, .05, .05}, {.25, .05, .6, .1}, {.75, .1, .13, .02}},
 	{{.76, .19, .03, .02}, {.9, .06, .02, .02}, {.2, .2, .55, .05}, {.1, .75, .13, .02}},
 	{{.05, .85, .05, .05}, {.01, .84, .03, .12}, {.05, .25, .6, .1}, {.1, .75, .13, .02}},
 }
 
-// wordyOdds is in bits. A random text is that much more likely as words than as chance once in 2^wordyOdds times at most.
-const wordyOdds = 20
+// maxLanguageOddsBits is in bits. A random text is that much more likely as words than as chance once in 2^maxLanguageOddsBits times at most.
+const maxLanguageOddsBits = 20
 
-// wordy reports whether a text has a placeholder in it, or is far more likely words than random characters of its alphabet.
-func wordy(s string) bool {
+// resemblesLanguage reports whether a text has a placeholder in it, or is far more likely words than random characters of its alphabet.
+func resemblesLanguage(s string) bool {
 	s = strings.TrimRight(s, "=")
 	lower := strings.ToLower(s)
-	joined := withoutMarks.Replace(lower)
-	for _, word := range placeholders {
-		if strings.Contains(joined, word) {
+	joined := removePunctuation.Replace(lower)
+	for _, placeholder := range placeholders {
+		if strings.Contains(joined, placeholder) {
 			return true
 		}
 	}
@@ -145,18 +145,18 @@ func wordy(s string) bool {
 	case (s == lower || s == strings.ToUpper(s)) && only("0123456789abcdefghijklmnopqrstuvwxyz"):
 		alphabet = 36
 	}
-	for _, after := range kindAfter {
-		odds, before := 0.0, kindMark
+	for _, after := range kindTransitions {
+		odds, before := 0.0, kindPunctuation
 		for i, r := range s {
-			kind := kindOf(r)
-			share := [...]float64{kindDigit: .1, kindMark: .3}[kind]
+			kind := charKind(r)
+			share := [...]float64{kindDigit: .1, kindPunctuation: .3}[kind]
 			if kind == kindLower || kind == kindUpper {
-				share = letterShare[lower[i]-'a'] / 1000
+				share = letterFrequency[lower[i]-'a'] / 1000
 			}
 			odds += math.Log2(after[before][kind] * share * alphabet)
 			before = kind
 		}
-		if odds > wordyOdds {
+		if odds > maxLanguageOddsBits {
 			return true
 		}
 	}

@@ -18,16 +18,16 @@ func TestSuccession(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	first := authority(t, "shop")
-	var present atomic.Pointer[trust.Authority]
-	present.Store(first)
-	now := func() (*trust.Authority, error) { return present.Load(), nil }
-	holder := door(t, trust.IssuedBy(now, admin), false).OwnedBy(errOther)
+	var current atomic.Pointer[trust.Authority]
+	current.Store(first)
+	now := func() (*trust.Authority, error) { return current.Load(), nil }
+	holder := newPeerAuth(t, trust.IssuedBy(now, admin), false).OwnedBy(errOther)
 	holder.SetCertIssuer(trust.NewCertIssuer(now, trust.InvitationsIn(t.TempDir()), slog.New(slog.DiscardHandler)))
 	at := listen(t, holder)
 	old := issue(t, first, order, time.Now(), time.Hour)
 	gone := issue(t, first, trust.Subject{Node: "gone", Modules: []string{"order"}}, time.Now(), time.Hour)
-	node := door(t, old, false).OwnedBy(errOther)
-	require.NoError(t, meet(t, holder, node.Dial(dialer())).dialErr)
+	node := newPeerAuth(t, old, false).OwnedBy(errOther)
+	require.NoError(t, handshake(t, holder, node.Dial(dialer())).dialErr)
 	require.False(t, node.Outdated())
 	key := node.Key()
 
@@ -38,13 +38,13 @@ func TestSuccession(t *testing.T) {
 	require.NoError(t, err)
 	next, err = trust.ParseAuthority(text)
 	require.NoError(t, err)
-	present.Store(next)
-	m := meet(t, holder, node.Dial(dialer()))
+	current.Store(next)
+	m := handshake(t, holder, node.Dial(dialer()))
 	require.NoError(t, m.dialErr)
 	require.True(t, holder.Trusts(m.acceptor) && node.Trusts(m.dialer))
 	require.True(t, node.Outdated())
 	require.False(t, node.Outdated(), "it was said")
-	require.NoError(t, meet(t, node, holder.Dial(dialer())).dialErr)
+	require.NoError(t, handshake(t, node, holder.Dial(dialer())).dialErr)
 	far := &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 7946}
 	packet, ok := holder.Seal([]byte("hello"), key)
 	require.True(t, ok, "it has the former key")
@@ -53,7 +53,7 @@ func TestSuccession(t *testing.T) {
 
 	renewed, err := old.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
-	node = door(t, fixed{renewed}, false).OwnedBy(errOther)
+	node = newPeerAuth(t, fixedSource{renewed}, false).OwnedBy(errOther)
 	require.True(t, node.Has(key) && node.Has(holder.Key()))
 	_, err = gone.bundle.Renew(t.Context(), dialer(), at)
 	require.ErrorContains(t, err, "node gone was removed at")
@@ -64,13 +64,13 @@ func TestSuccession(t *testing.T) {
 
 	// After a while certificates of the former one count for nothing, but for getting a new one.
 	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, 10*time.Second, 10*time.Millisecond)
-	removed := door(t, gone, false).OwnedBy(errOther)
-	require.Error(t, trust.PeerOf(meet(t, holder, removed.Dial(dialer())).acceptor).Stranger())
+	removed := newPeerAuth(t, gone, false).OwnedBy(errOther)
+	require.Error(t, trust.PeerOf(handshake(t, holder, removed.Dial(dialer())).acceptor).Rejection())
 	packet, ok = removed.Seal([]byte("hello"), key)
 	require.True(t, ok)
 	_, err = node.Open(packet, far)
 	require.ErrorContains(t, err, "which this node does not have")
-	require.NoError(t, meet(t, holder, node.Dial(dialer())).dialErr)
+	require.NoError(t, handshake(t, holder, node.Dial(dialer())).dialErr)
 	late, err := old.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
 	require.Equal(t, order, late.Subject)
@@ -78,8 +78,8 @@ func TestSuccession(t *testing.T) {
 	// A third one knows nodes of the first.
 	third, err := next.Next(time.Now(), time.Now().Add(2*time.Second))
 	require.NoError(t, err)
-	present.Store(third)
-	m = meet(t, holder, node.Dial(dialer()))
+	current.Store(third)
+	m = handshake(t, holder, node.Dial(dialer()))
 	require.NoError(t, m.dialErr)
 	require.True(t, holder.Trusts(m.acceptor))
 	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, 10*time.Second, 10*time.Millisecond, "the second ends as the first did")

@@ -18,61 +18,61 @@ type Token struct {
 }
 
 const (
-	tokenForm   = "hln1"
-	secretBytes = 16
+	tokenVersion     = "hln1"
+	tokenSecretBytes = 16
 )
 
 // ParseToken reads what String has written, also where a line break or spaces of a mail have come into it.
 func ParseToken(text string) (Token, error) {
 	parts := strings.Split(strings.ToLower(strings.Join(strings.Fields(text), "")), ".")
-	if parts[0] != tokenForm {
-		return Token{}, errors.New("a token begins with " + tokenForm + "., as holon token create prints it")
+	if parts[0] != tokenVersion {
+		return Token{}, errors.New("a token begins with " + tokenVersion + "., as holon token create prints it")
 	}
 	if len(parts) != 3 {
 		return Token{}, errors.New("the token is not complete: it has three parts with dots between them")
 	}
-	secret, err := secretText.DecodeString(parts[1])
-	pin, pinErr := secretText.DecodeString(parts[2])
-	if err != nil || pinErr != nil || len(secret) != secretBytes || len(pin) != sha256.Size {
+	secret, err := base32Lower.DecodeString(parts[1])
+	pin, pinErr := base32Lower.DecodeString(parts[2])
+	if err != nil || pinErr != nil || len(secret) != tokenSecretBytes || len(pin) != sha256.Size {
 		return Token{}, errors.New("the token is not complete, or was changed: copy the whole of it")
 	}
 	return Token{secret: secret, pin: pin}, nil
 }
 
 func (t Token) String() string {
-	return tokenForm + "." + secretText.EncodeToString(t.secret) + "." + secretText.EncodeToString(t.pin)
+	return tokenVersion + "." + base32Lower.EncodeToString(t.secret) + "." + base32Lower.EncodeToString(t.pin)
 }
 
 // ID names the token, and cannot be used in its place.
-func (t Token) ID() string { return idOf(t.secret) }
+func (t Token) ID() string { return tokenID(t.secret) }
 
-func idOf(secret []byte) string {
+func tokenID(secret []byte) string {
 	sum := sha256.Sum256(secret)
 	return hex.EncodeToString(sum[:8])
 }
 
-func pinOf(authority *x509.Certificate) []byte {
+func publicKeyHash(authority *x509.Certificate) []byte {
 	sum := sha256.Sum256(authority.RawSubjectPublicKeyInfo)
 	return sum[:]
 }
 
 // Of reports whether the token is for the cluster of an authority: that one has made it, or one before it.
-func (t Token) Of(a *Authority) bool { return a.remembers(hex.EncodeToString(t.pin)) }
+func (t Token) Of(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
 
-// signerOf returns the authority that has signed a node's certificate, the first of those shown, if the token's authority has handed
+// findTrustedIssuer returns the authority that has signed a node's certificate, the first of those shown, if the token's authority has handed
 // over to it, or is that one. Otherwise it returns nil. Each rotation has the old authority sign the new one.
-func (t Token) signerOf(shown []*x509.Certificate) *x509.Certificate {
-	pinned := slices.IndexFunc(shown[1:], t.pins)
+func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
+	pinned := slices.IndexFunc(chain[1:], t.matchesPin)
 	if pinned < 0 {
 		return nil
 	}
-	trusted, seen := []*x509.Certificate{shown[1+pinned]}, map[string]bool{hex.EncodeToString(t.pin): true}
+	trusted, seen := []*x509.Certificate{chain[1+pinned]}, map[string]bool{hex.EncodeToString(t.pin): true}
 	for ; len(trusted) > 0; trusted = trusted[1:] {
 		by := trusted[0]
-		if shown[0].CheckSignatureFrom(by) == nil {
+		if chain[0].CheckSignatureFrom(by) == nil {
 			return by
 		}
-		for _, c := range shown[1:] {
+		for _, c := range chain[1:] {
 			if c.IsCA && bytes.Equal(c.RawIssuer, by.RawSubject) && !seen[fingerprint(c)] && c.CheckSignatureFrom(by) == nil {
 				trusted, seen[fingerprint(c)] = append(trusted, c), true
 			}
@@ -81,5 +81,7 @@ func (t Token) signerOf(shown []*x509.Certificate) *x509.Certificate {
 	return nil
 }
 
-// pins reports whether a certificate is that of the authority that has made the token.
-func (t Token) pins(c *x509.Certificate) bool { return c.IsCA && bytes.Equal(t.pin, pinOf(c)) }
+// matchesPin reports whether a certificate is that of the authority that has made the token.
+func (t Token) matchesPin(c *x509.Certificate) bool {
+	return c.IsCA && bytes.Equal(t.pin, publicKeyHash(c))
+}

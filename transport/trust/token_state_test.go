@@ -39,10 +39,10 @@ func TestTokenOutlivesRotations(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, token.Of(a))
 		require.Equal(t, trust.TokenValid, stateOf(t, tokens, a))
-		require.NoError(t, joinWith(t, token, holder(t, a, tokens)))
+		require.NoError(t, joinWith(t, token, startIssuer(t, a, tokens)))
 	}
 	require.Equal(t, trust.TokenUsedUp, stateOf(t, tokens, a))
-	require.ErrorContains(t, joinWith(t, token, holder(t, a, tokens)), "the token was used by 5 nodes, and is used up")
+	require.ErrorContains(t, joinWith(t, token, startIssuer(t, a, tokens)), "the token was used by 5 nodes, and is used up")
 	require.False(t, a.NewToken().Of(first))
 }
 
@@ -60,7 +60,7 @@ func TestTokenNeedsSignaturesDownToTheNode(t *testing.T) {
 	require.NoError(t, err)
 	mixed, err := trust.ParseBundle(append([]byte(encode(t, stranger)), public...))
 	require.NoError(t, err)
-	require.ErrorContains(t, joinWith(t, a.NewToken(), listen(t, door(t, fixed{mixed}, false))), "of another cluster than the token")
+	require.ErrorContains(t, joinWith(t, a.NewToken(), listen(t, newPeerAuth(t, fixedSource{mixed}, false))), "of another cluster than the token")
 }
 
 func TestTokenOfAForgottenAuthority(t *testing.T) {
@@ -85,16 +85,16 @@ func TestTokenOfAnEarlierRelease(t *testing.T) {
 	require.NoError(t, os.Chtimes(path, now, now.Add(-time.Hour)))
 	a, err := a.Next(now, now)
 	require.NoError(t, err)
-	require.NoError(t, joinWith(t, token, holder(t, a, tokens)))
+	require.NoError(t, joinWith(t, token, startIssuer(t, a, tokens)))
 	require.Equal(t, trust.TokenValid, stateOf(t, tokens, a))
 
 	a, err = a.Next(now, now, "lost")
 	require.NoError(t, err)
-	require.ErrorContains(t, joinWith(t, token, holder(t, a, tokens)), "holon cluster remove ends all tokens")
+	require.ErrorContains(t, joinWith(t, token, startIssuer(t, a, tokens)), "holon cluster remove ends all tokens")
 	require.Equal(t, trust.TokenRemoval, stateOf(t, tokens, a))
 }
 
-func TestOneNodeThatAsksTwiceAtOnceIsOneUse(t *testing.T) {
+func TestConcurrentJoinsOfOneNodeCountOnce(t *testing.T) {
 	t.Parallel()
 	a, tokens, now := authority(t, "shop"), trust.InvitationsIn(t.TempDir()), time.Now()
 	token := a.NewToken()
@@ -104,7 +104,7 @@ func TestOneNodeThatAsksTwiceAtOnceIsOneUse(t *testing.T) {
 	var asking sync.WaitGroup
 	errs := make([]error, 4)
 	for i := range errs {
-		at := holder(t, a, tokens)
+		at := startIssuer(t, a, tokens)
 		asking.Go(func() { _, errs[i] = token.Join(t.Context(), dialer(), at, "", order, key) })
 	}
 	asking.Wait()

@@ -23,7 +23,7 @@ import (
 )
 
 // Module is the registry module. Its graph also gives the node a *Desk, but a node that takes it cannot restart or move the registry. A node
-// that supplies an *atomic.Pointer[Desk] instead finds the Desk of the present run there, and nil while the registry does not run.
+// that supplies an *atomic.Pointer[Interface] instead finds the Desk of the present run there, and nil while the registry does not run.
 // An *atomic.Pointer[registry.Admin] works the same way, for a node that must not import this package.
 func Module() modules.Module {
 	return modules.Module{
@@ -31,35 +31,35 @@ func Module() modules.Module {
 		About:    "which services there are, where they run and how they are",
 		Contract: registry.Contract,
 		Uses:     []string{"user"},
-		Settings: func() any { return defaults() },
+		Settings: func() any { return defaultSettings() },
 		Client:   api.NewClient,
 		Surface:  newSurface,
 		Offer: fx.Options(
 			modules.Methods(api.Methods),
 			modules.Run(func(c *core.Core) modules.Runner { return c }),
-			fx.Provide(fx.Private, newCore, newView, (*Settings).readers, new(runs).next),
-			fx.Provide(newDesk),
-			fx.Invoke(showDesk),
+			fx.Provide(fx.Private, newCore, newView, (*Settings).readers, new(runIDs).next),
+			fx.Provide(newAdmin),
+			fx.Invoke(exposeAdmin),
 		),
 	}
 }
 
-// ownSettings are absent in a Placement that has those of its placed modules only.
-type ownSettings struct {
+// optionalSettings are absent in a Placement that has those of its placed modules only.
+type optionalSettings struct {
 	fx.In
 	*Settings `optional:"true"`
 }
 
-func newSurface(s registry.Service, n modules.Node, own ownSettings) web.Surface {
-	return api.NewSurface(s, n, cmp.Or(own.Settings, defaults()).readers())
+func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Surface {
+	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readers())
 }
 
 // errOwnPort is why an instance is not checked whose name has come to stand for a port of holon: a check is to tell nobody whether it
 // answers.
 var errOwnPort = errors.New("its address is a port of a registry node itself, which is not asked")
 
-// checked refuses what no service has for an address.
-func checked(ports *modules.Ports) check.Control {
+// dialControl refuses what no service has for an address.
+func dialControl(ports *modules.Ports) check.Control {
 	return func(network, address string, c syscall.RawConn) error {
 		if err := registry.Reachable(network, address, c); err != nil {
 			return err
@@ -71,37 +71,37 @@ func checked(ports *modules.Ports) check.Control {
 	}
 }
 
-// users is absent in a binary without that module; then leases end by themselves only.
-type users struct {
+// optionalUsers is absent in a binary without that module; then leases end by themselves only.
+type optionalUsers struct {
 	fx.In
 	user.Service `optional:"true"`
 }
 
-func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u users, log *slog.Logger) *core.Core {
+func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u optionalUsers, log *slog.Logger) *core.Core {
 	p := core.Params{
 		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
-		Control: checked(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log, Now: time.Now,
+		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log, Now: time.Now,
 		Withdrawn: l.Withdrawn,
 	}
-	if census, can := u.Service.(user.Census); can {
-		p.Gone = census.Gone
+	if census, ok := u.Service.(user.Census); ok {
+		p.FindRevoked = census.Gone
 	}
 	return core.New(p)
 }
 
-// Desk is the registry of this node, for those who operate it.
-type Desk struct{ core *core.Core }
+// Admin is the registry of this node, for those who operate it.
+type Admin struct{ core *core.Core }
 
-func newDesk(c *core.Core) *Desk { return &Desk{c} }
+func newAdmin(c *core.Core) *Admin { return &Admin{c} }
 
 // State is how the registry of this node is.
 type State = registry.State
 
 // State looks at it.
-func (d *Desk) State() State { return d.core.State() }
+func (a *Admin) State() State { return a.core.State() }
 
 // Released is what came of a release.
 type Released = registry.Released
 
 // Release ends the leases that the guards keep, on all registry nodes.
-func (d *Desk) Release(ctx context.Context) Released { return d.core.Release(ctx) }
+func (a *Admin) Release(ctx context.Context) Released { return a.core.Release(ctx) }

@@ -14,30 +14,30 @@ import (
 // runID tells the runs of the registry apart. Each run numbers its changes anew, and a follower must notice that.
 type runID string
 
-// runs remembers the starts of nodes that have had a run.
-type runs struct{ boots sync.Map }
+// runIDs remembers the starts of nodes that have had a run.
+type runIDs struct{ seenBoots sync.Map }
 
 // next returns the node's boot id for its first run, and a new id for each later one.
-func (r *runs) next(n modules.Node) (runID, error) {
-	if _, again := r.boots.LoadOrStore(n.Boot, true); !again {
+func (r *runIDs) next(n modules.Node) (runID, error) {
+	if _, again := r.seenBoots.LoadOrStore(n.Boot, true); !again {
 		return runID(n.Boot), nil
 	}
 	id, err := uuid.NewV7()
 	return runID(id.String()), err
 }
 
-// present is where a node looks for the Desk.
-type present struct {
+// adminPointers is where a node looks for the Desk.
+type adminPointers struct {
 	fx.In
 
-	Desk  *atomic.Pointer[Desk]           `optional:"true"`
-	Admin *atomic.Pointer[registry.Admin] `optional:"true"`
+	Concrete  *atomic.Pointer[Admin]          `optional:"true"`
+	Interface *atomic.Pointer[registry.Admin] `optional:"true"`
 }
 
-func showDesk(l fx.Lifecycle, d *Desk, node present) {
-	admin := registry.Admin(d)
-	storeWhileRunning(l, node.Desk, d)
-	storeWhileRunning(l, node.Admin, &admin)
+func exposeAdmin(l fx.Lifecycle, a *Admin, node adminPointers) {
+	admin := registry.Admin(a)
+	storeWhileRunning(l, node.Concrete, a)
+	storeWhileRunning(l, node.Interface, &admin)
 }
 
 func storeWhileRunning[T any](l fx.Lifecycle, p *atomic.Pointer[T], value *T) {

@@ -15,9 +15,11 @@ type Settings struct {
 	AnonymousRead bool `yaml:"anonymous_read" help:"whether everyone may read the registry over HTTP; false leaves that to admins and API keys for the registry; set it on the nodes of the gateway and of the registry"`
 }
 
-func defaults() *Settings { return &Settings{MaxLeases: 65_536, GuardMin: 10, AnonymousRead: true} }
+func defaultSettings() *Settings {
+	return &Settings{MaxLeases: 65_536, GuardMin: 10, AnonymousRead: true}
+}
 
-func (s *Settings) readers() api.Readers { return api.Readers{Closed: !s.AnonymousRead} }
+func (s *Settings) readers() api.ReadPolicy { return api.ReadPolicy{Closed: !s.AnonymousRead} }
 
 // Validate refuses what cannot be.
 func (s *Settings) Validate() error {

@@ -13,62 +13,62 @@ import (
 	"holon/modules"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 	"holon/transport/wake"
 )
 
 // view is what this node knows: itself, from its own board, and the others as the cluster tells of them.
 type view struct {
-	node    modules.Node
-	board   *modules.StatusTable
-	cluster *cluster.Cluster
-	needs   map[string][]string
-	// met is when the start first saw that others are there. Only the start asks.
-	met time.Time
+	node         modules.Node
+	statuses     *modules.StatusTable
+	cluster      *cluster.Cluster
+	dependencies map[string][]string
+	// joinedAt is when the start first saw that others are there. Only the start asks.
+	joinedAt time.Time
 }
 
 type viewParams struct {
 	fx.In
 
 	Node      modules.Node
-	Board     *modules.StatusTable
+	Statuses  *modules.StatusTable
 	Placement modules.Placement
 	// Cluster is absent where a node is by itself.
 	Cluster *cluster.Cluster `optional:"true"`
 }
 
 func newView(p viewParams) core.View {
-	v := &view{node: p.Node, board: p.Board, cluster: p.Cluster, needs: make(map[string][]string)}
+	v := &view{node: p.Node, statuses: p.Statuses, cluster: p.Cluster, dependencies: make(map[string][]string)}
 	for _, m := range p.Placement.All {
-		v.needs[m.Name] = append([]string{}, m.Needs...)
+		v.dependencies[m.Name] = append([]string{}, m.Needs...)
 	}
 	return v
 }
 
-// seen is what gossip tells, nil where a node is by itself.
-func (v *view) seen() *cluster.View {
+// clusterView is what gossip tells, nil where a node is by itself.
+func (v *view) clusterView() *cluster.View {
 	if v.cluster == nil {
 		return nil
 	}
 	return v.cluster.View()
 }
 
-// Module reports whether a name is a module's.
-func (v *view) Module(name string) bool { _, ok := v.needs[name]; return ok }
+// IsModule reports whether a name is a module's.
+func (v *view) IsModule(name string) bool { _, ok := v.dependencies[name]; return ok }
 
 // Services are the modules' instances.
 func (v *view) Services() map[string][]registry.Instance {
 	out := make(map[string][]registry.Instance)
-	seen := v.seen()
-	for _, s := range v.board.All() {
+	gossip := v.clusterView()
+	for _, s := range v.statuses.All() {
 		state, addr, version := string(s.State), "", v.node.Version
-		if seen != nil {
-			addr = seen.Self.Addr
-			own, _ := seen.Self.Module(s.Module)
+		if gossip != nil {
+			addr = gossip.Self.Addr
+			own, _ := gossip.Self.Module(s.Module)
 			version = cmp.Or(own.Version, version)
 			switch {
 			case s.State != modules.Ready:
-			case seen.Self.State == cluster.Draining:
+			case gossip.Self.State == cluster.Draining:
 				state = cluster.Draining.String()
 			case own.State == cluster.Failing:
 				state = cluster.Failing.String()
@@ -76,16 +76,16 @@ func (v *view) Services() map[string][]registry.Instance {
 		}
 		out[s.Module] = []registry.Instance{v.instance(s.Module, v.node.Name, v.node.Boot, version, addr, state, s.Since)}
 	}
-	if seen == nil {
+	if gossip == nil {
 		return out
 	}
-	for _, n := range seen.Nodes {
-		if n.Name == seen.Self.Name {
+	for _, n := range gossip.Nodes {
+		if n.Name == gossip.Self.Name {
 			continue
 		}
 		for _, m := range n.Modules {
-			if v.Module(m.Name) { // else it is no service, or one of another release: nobody here could call it
-				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, stateOf(n, m).String(), startOf(n.Boot)))
+			if v.IsModule(m.Name) { // else it is no service, or one of another release: nobody here could call it
+				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), bootTime(n.Boot)))
 			}
 		}
 	}
@@ -96,12 +96,12 @@ func (v *view) instance(module, node, boot, version, addr, state string, since t
 	since = since.UTC().Round(0)
 	return registry.Instance{
 		ID: node + "~" + boot, Kind: registry.KindModule, Node: node, Version: version, Address: addr, State: state,
-		Health: healthOf(state, since), Dependencies: v.needs[module], Since: since,
+		Health: moduleHealth(state, since), Dependencies: v.dependencies[module], Since: since,
 	}
 }
 
-// healthOf is what a module's state says: it checks itself.
-func healthOf(state string, since time.Time) registry.Health {
+// moduleHealth is what a module's state says: it checks itself.
+func moduleHealth(state string, since time.Time) registry.Health {
 	if state == cluster.Ready.String() || state == cluster.Draining.String() {
 		return registry.Health{Status: registry.Passing, Since: since}
 	}
@@ -115,18 +115,18 @@ func healthOf(state string, since time.Time) registry.Health {
 // Nodes are all nodes.
 func (v *view) Nodes() []registry.Node {
 	self := registry.Node{Name: v.node.Name, Boot: v.node.Boot, Version: v.node.Version, State: cluster.Ready.String(), Modules: []string{}}
-	for _, s := range v.board.All() {
+	for _, s := range v.statuses.All() {
 		self.Modules = append(self.Modules, s.Module)
 	}
-	seen := v.seen()
-	if seen == nil {
+	gossip := v.clusterView()
+	if gossip == nil {
 		return []registry.Node{self}
 	}
 	out := []registry.Node{}
-	for _, n := range seen.Nodes {
+	for _, n := range gossip.Nodes {
 		node := registry.Node{Name: n.Name, Boot: n.Boot, Version: n.Version, Address: n.Addr, State: n.State.String(), Modules: []string{}}
 		for _, m := range n.Modules {
-			if v.Module(m.Name) {
+			if v.IsModule(m.Name) {
 				node.Modules = append(node.Modules, m.Name)
 			}
 		}
@@ -138,48 +138,48 @@ func (v *view) Nodes() []registry.Node {
 }
 
 // Peers are the other registry nodes that take calls.
-func (v *view) Peers() (out []spread.Peer) {
-	seen := v.seen()
-	if seen == nil {
+func (v *view) Peers() (out []replication.Peer) {
+	gossip := v.clusterView()
+	if gossip == nil {
 		return nil
 	}
-	for _, n := range seen.Nodes {
+	for _, n := range gossip.Nodes {
 		for _, m := range n.Modules {
-			if m.Name == registry.Contract.Module && n.Name != seen.Self.Name && stateOf(n, m) != cluster.Starting {
-				out = append(out, spread.Peer{Node: n.Name, Boot: n.Boot})
+			if m.Name == registry.Contract.Module && n.Name != gossip.Self.Name && moduleState(n, m) != cluster.Starting {
+				out = append(out, replication.Peer{Node: n.Name, Boot: n.Boot})
 			}
 		}
 	}
 	return out
 }
 
-// startsTogether is how long a registry waits for others that are said to start, if they were started after it: they may be waiting for
+// concurrentStartWait is how long a registry waits for others that are said to start, if they were started after it: they may be waiting for
 // this one. For those that were started before it, it waits as long as a start may take: gossip may not have told yet that they are ready.
-const startsTogether = 500 * time.Millisecond
+const concurrentStartWait = 500 * time.Millisecond
 
-// Seeking reports whether this node may yet meet another registry that can tell it something.
-func (v *view) Seeking() bool {
+// ExpectsPeers reports whether this node may yet meet another registry that can tell it something.
+func (v *view) ExpectsPeers() bool {
 	switch {
 	case v.cluster == nil:
 		return false
 	case !v.cluster.Joined():
 		return !v.cluster.Tried() || !v.cluster.Alone() && v.cluster.JoinError() != nil
 	}
-	seen := v.seen()
-	if v.met.IsZero() {
-		v.met = time.Now()
+	gossip := v.clusterView()
+	if v.joinedAt.IsZero() {
+		v.joinedAt = time.Now()
 	}
-	starting := slices.ContainsFunc(seen.Nodes, func(n cluster.Node) bool {
-		awaited := time.Since(v.met) < startsTogether || startOf(n.Boot).Before(startOf(seen.Self.Boot))
-		return awaited && n.Name != seen.Self.Name && slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
-			return m.Name == registry.Contract.Module && stateOf(n, m) == cluster.Starting
+	starting := slices.ContainsFunc(gossip.Nodes, func(n cluster.Node) bool {
+		awaited := time.Since(v.joinedAt) < concurrentStartWait || bootTime(n.Boot).Before(bootTime(gossip.Self.Boot))
+		return awaited && n.Name != gossip.Self.Name && slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
+			return m.Name == registry.Contract.Module && moduleState(n, m) == cluster.Starting
 		})
 	})
-	return len(seen.Nodes) < 2 || starting // who has answered is seen in a moment
+	return len(gossip.Nodes) < 2 || starting // who has answered is seen in a moment
 }
 
-// lookAgain is how often the node looks at its own modules, whose states nobody tells it.
-const lookAgain = 500 * time.Millisecond
+// localPollInterval is how often the node looks at its own modules, whose states nobody tells it.
+const localPollInterval = 500 * time.Millisecond
 
 // Watch tells when it may have changed.
 func (v *view) Watch() (<-chan struct{}, func()) {
@@ -191,7 +191,7 @@ func (v *view) Watch() (<-chan struct{}, func()) {
 	}
 	go func() {
 		defer close(ended)
-		tick := time.NewTicker(lookAgain)
+		tick := time.NewTicker(localPollInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -209,16 +209,16 @@ func (v *view) Watch() (<-chan struct{}, func()) {
 	return out, func() { stop(); close(done); <-ended }
 }
 
-// stateOf is a module's state: its node's, unless the node is ready.
-func stateOf(n cluster.Node, m cluster.ModuleState) cluster.State {
+// moduleState is a module's state: its node's, unless the node is ready.
+func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	if n.State != cluster.Ready {
 		return n.State
 	}
 	return m.State
 }
 
-// startOf is when a process was started: its boot id is made then and has the time in it, in milliseconds.
-func startOf(boot string) time.Time {
+// bootTime is when a process was started: its boot id is made then and has the time in it, in milliseconds.
+func bootTime(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {
 		return time.Time{}

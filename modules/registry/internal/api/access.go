@@ -13,66 +13,66 @@ import (
 	"holon/transport/web"
 )
 
-// Readers says who may read the registry over HTTP. The node of the gateway and that of the registry each have the setting, and one
+// ReadPolicy says who may read the registry over HTTP. The node of the gateway and that of the registry each have the setting, and one
 // that is closed is enough.
-type Readers struct {
+type ReadPolicy struct {
 	// Closed lets only those read whom an operator has chosen. To be signed in is not enough, as anybody can make an account.
 	Closed bool
 }
 
-// readRoutes are the ids of the routes that read.
-var readRoutes = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
+// readRouteIDs are the ids of the routes that read.
+var readRouteIDs = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
 
-// chosen reports whether a principal may read a closed registry: an admin, or an API key that names the registry. The scope * does
+// mayReadClosed reports whether a principal may read a closed registry: an admin, or an API key that names the registry. The scope * does
 // not, as it stands for what the key's owner may do.
-func chosen(who contract.Principal) bool {
-	if who.Key == "" {
-		return who.Admin()
+func mayReadClosed(principal contract.Principal) bool {
+	if principal.Key == "" {
+		return principal.Admin()
 	}
-	return !slices.Contains(who.Scopes, contract.ScopeAll) && (who.Holds(core.Scope) || who.Covers("module", "registry") ||
-		slices.ContainsFunc(readRoutes, func(id string) bool { return who.Covers("route", id) }))
+	return !slices.Contains(principal.Scopes, contract.ScopeAll) && (principal.Holds(core.Scope) || principal.Covers("module", "registry") ||
+		slices.ContainsFunc(readRouteIDs, func(id string) bool { return principal.Covers("route", id) }))
 }
 
 var (
-	errNotChosen = status.New(status.PermissionDenied, "out_of_scope", "only admins and API keys for the registry may read it").
+	errMayNotRead = status.New(status.PermissionDenied, "out_of_scope", "only admins and API keys for the registry may read it").
 			With(status.DetailHint, "use an API key with the scope module:registry")
-	errClosedHere = status.New(status.PermissionDenied, "out_of_scope", "the registry is closed to anonymous readers").
-			With(status.DetailHint, "set registry.anonymous_read to false on the gateway's node too, so that it asks for credentials")
+	errClosedOnRegistryNode = status.New(status.PermissionDenied, "out_of_scope", "the registry is closed to anonymous readers").
+				With(status.DetailHint, "set registry.anonymous_read to false on the gateway's node too, so that it asks for credentials")
 )
 
-// route gives a route that reads its access.
-func (rs Readers) route(r web.Route) web.Route {
+// withAccess gives a route that reads its access.
+func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	r.Access = web.Public
-	if rs.Closed {
+	if policy.Closed {
 		r.Access, r.Knows, r.Scope = web.SignedIn, false, core.Scope
 	}
 	return r
 }
 
-// admit is the gateway's check. It reports whether the client may read only a registry that is open.
-func admit[In, Out any](rs Readers, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
+// checkAtGateway is the gateway's check. It reports whether the client may read only a registry that is open.
+func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
-		public := !chosen(contract.PrincipalOf(ctx))
-		if public && rs.Closed {
-			return out, errNotChosen
+		public := !mayReadClosed(contract.PrincipalOf(ctx))
+		if public && policy.Closed {
+			return out, errMayNotRead
 		}
 		return read(ctx, in, public)
 	}
 }
 
-// unlessClosed is the registry's check, for a gateway that has admitted everybody.
-func unlessClosed[Q, R any](rs Readers, public func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
-	return func(ctx context.Context, q Q) (reply R, err error) {
-		if rs.Closed && public(q) {
-			return reply, errClosedHere
+// checkAtRegistry is the registry's check, for a gateway that has admitted everybody.
+func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+	return func(ctx context.Context, req Q) (reply R, err error) {
+		if policy.Closed && isPublic(req) {
+			return reply, errClosedOnRegistryNode
 		}
-		return read(ctx, q)
+		return read(ctx, req)
 	}
 }
 
-// elsewhere refuses to register a port of this node: whoever may ask the service would reach what is for operators, or the gateway
+// rejectOwnPort refuses to register a port of this node: whoever may ask the service would reach what is for operators, or the gateway
 // itself in a circle. Who may not register anything is told that by the core, and nothing of our ports.
-func elsewhere(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
+func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
 	if !core.MayLease(contract.PrincipalOf(ctx), r.Service) {
 		return nil
 	}

@@ -44,27 +44,27 @@ func (c client) put(service, id string, body any) modulestest.Reply {
 	return c.do(http.MethodPut, "/registry/services/"+service+"/instances/"+id, body)
 }
 
-// outside runs a test in every mode, with an account and keys of it.
-func outside(t *testing.T, test func(t *testing.T, n *modulestest.Node, key func(scopes ...string) client)) {
+// withAPIKeys runs a test in every mode, with an account and keys of it.
+func withAPIKeys(t *testing.T, test func(t *testing.T, n *modulestest.Node, key func(scopes ...string) client)) {
 	t.Parallel()
 	placed := []modules.Module{gatewayfx.Module(), registryfx.Module(), userfx.Module()}
 	modulestest.Each(t, placed, func(t *testing.T, n *modulestest.Node) {
 		n.SignUp(t, "ada@example.com")
-		test(t, n, func(scopes ...string) client { return keyOf(t, n, "ada@example.com", scopes[0], scopes...) })
+		test(t, n, func(scopes ...string) client { return newKeyClient(t, n, "ada@example.com", scopes[0], scopes...) })
 	})
 }
 
-func keyOf(t *testing.T, n *modulestest.Node, owner, name string, scopes ...string) client {
+func newKeyClient(t *testing.T, n *modulestest.Node, owner, name string, scopes ...string) client {
 	made, err := modulestest.Client[user.Service](n, "user", contract.Node).
 		CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{Email: owner, Name: name, Scopes: scopes})
 	require.NoError(t, err)
 	return client{t, n, string(made.Text)}
 }
 
-var plain = map[string]any{"address": "10.0.0.1:9000"}
+var minimalRegistration = map[string]any{"address": "10.0.0.1:9000"}
 
 func TestLeases(t *testing.T) {
-	outside(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
+	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		shop, anybody := key("registry:shop"), client{t, n, ""}
 		token := n.SignIn(t, "ada@example.com")
 		const at = "/registry/services/shop/instances/1"
@@ -98,8 +98,8 @@ func TestLeases(t *testing.T) {
 			require.Equal(t, http.StatusForbidden, c.do(http.MethodDelete, at, nil).Status, what)
 		}
 		require.Equal(t, http.StatusUnauthorized, anybody.put("shop", "1", full).Status)
-		key("registry:sh*").put("shop", "2", plain).OK(t, http.StatusOK, "created", "revision", "ttl_seconds", "heartbeat_seconds")
-		key("registry:*").put("registry", "1", plain).Problem(t, http.StatusConflict, "is_a_module")
+		key("registry:sh*").put("shop", "2", minimalRegistration).OK(t, http.StatusOK, "created", "revision", "ttl_seconds", "heartbeat_seconds")
+		key("registry:*").put("registry", "1", minimalRegistration).Problem(t, http.StatusConflict, "is_a_module")
 
 		for range 2 {
 			require.Equal(t, http.StatusNoContent, shop.do(http.MethodDelete, at, nil).Status)
@@ -111,36 +111,36 @@ func TestLeases(t *testing.T) {
 	})
 }
 
-// TestAnothersInstance holds that a key for a name gives no right to what another owner has registered under it.
-func TestAnothersInstance(t *testing.T) {
-	outside(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
+// TestInstanceOfAnotherOwner holds that a key for a name gives no right to what another owner has registered under it.
+func TestInstanceOfAnotherOwner(t *testing.T) {
+	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		const at = "/registry/services/shop/instances/1"
 		n.SignUp(t, "eve@example.com")
 		n.SignUp(t, "root@example.com")
-		first, second, eve := key("registry:shop"), keyOf(t, n, "ada@example.com", "next", "registry:shop"), keyOf(t, n, "eve@example.com", "hers", "registry:shop")
+		first, second, eve := key("registry:shop"), newKeyClient(t, n, "ada@example.com", "next", "registry:shop"), newKeyClient(t, n, "eve@example.com", "hers", "registry:shop")
 		_, err := modulestest.Client[user.Service](n, "user", contract.Node).Promote(t.Context(), user.PromoteRequest{Email: "root@example.com"})
 		require.NoError(t, err)
 		root := client{t, n, n.SignIn(t, "root@example.com")}
-		require.Equal(t, http.StatusOK, first.put("shop", "1", plain).Status)
+		require.Equal(t, http.StatusOK, first.put("shop", "1", minimalRegistration).Status)
 		for _, refused := range []modulestest.Reply{
-			eve.put("shop", "1", plain), eve.put("shop", "1", map[string]any{"address": "10.0.0.66:9000"}),
+			eve.put("shop", "1", minimalRegistration), eve.put("shop", "1", map[string]any{"address": "10.0.0.66:9000"}),
 			eve.do(http.MethodPost, at+"/heartbeat", nil), eve.do(http.MethodDelete, at, nil),
 		} {
 			require.Contains(t, refused.Problem(t, http.StatusForbidden, "anothers_instance")["hint"], "another id")
 		}
-		require.Equal(t, http.StatusOK, eve.put("shop", "2", plain).Status, "under another id")
+		require.Equal(t, http.StatusOK, eve.put("shop", "2", minimalRegistration).Status, "under another id")
 		for _, c := range []client{second, root, first} {
 			require.Equal(t, http.StatusOK, c.put("shop", "1", map[string]any{"address": "10.0.0.2:9000"}).Status)
 			require.Equal(t, http.StatusOK, c.do(http.MethodPost, at+"/heartbeat", nil).Status)
 		}
 		require.Equal(t, http.StatusNoContent, root.do(http.MethodDelete, at, nil).Status)
-		require.Equal(t, http.StatusOK, eve.put("shop", "1", plain).Status, "it is nobody's")
+		require.Equal(t, http.StatusOK, eve.put("shop", "1", minimalRegistration).Status, "it is nobody's")
 	})
 }
 
-// TestLeasesThatAreRefused holds that what breaks a rule is said to, by the field's name.
-func TestLeasesThatAreRefused(t *testing.T) {
-	outside(t, func(t *testing.T, _ *modulestest.Node, key func(...string) client) {
+// TestInvalidRegistrations holds that what breaks a rule is said to, by the field's name.
+func TestInvalidRegistrations(t *testing.T) {
+	withAPIKeys(t, func(t *testing.T, _ *modulestest.Node, key func(...string) client) {
 		all := key("registry:*")
 		for what, body := range map[string]map[string]any{
 			"address":           {"address": "nowhere"},
@@ -160,20 +160,20 @@ func TestLeasesThatAreRefused(t *testing.T) {
 			require.Less(t, reply.Status, 500, what)
 			require.Contains(t, string(reply.Body), what)
 		}
-		require.Contains(t, []int{http.StatusBadRequest, http.StatusUnprocessableEntity}, all.put("Shop", "1", plain).Status)
+		require.Contains(t, []int{http.StatusBadRequest, http.StatusUnprocessableEntity}, all.put("Shop", "1", minimalRegistration).Status)
 		all.get("/registry/services/shop").Problem(t, http.StatusNotFound, "service_not_found")
 	})
 }
 
 // TestReading holds versions, pages, ETags and what Prometheus reads.
 func TestReading(t *testing.T) {
-	outside(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
+	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		all, anybody := key("registry:*"), client{t, n, ""}
 		for _, v := range []string{"9.0.0", "10.0.0", "11.0.0-rc.1"} {
 			all.put("shop", "v"+v, map[string]any{"address": "10.0.0.1:9000", "version": v, "tags": []string{"blue", "eu"},
 				"metadata": map[string]string{"metrics_path": "/m", "scheme": "https", "zone.a": "1"}})
 		}
-		all.put("bank", "1", plain)
+		all.put("bank", "1", minimalRegistration)
 		t.Run("versions", func(t *testing.T) {
 			for version, want := range map[string][]string{
 				"latest": {"v11.0.0-rc.1"}, "9.0.0": {"v9.0.0"}, "%5E10": {"v10.0.0"}, "%3E%3D9": {"v10.0.0", "v9.0.0"}, "11.0.0-rc.1": {"v11.0.0-rc.1"},
@@ -223,9 +223,9 @@ func TestReading(t *testing.T) {
 				require.Equal(t, first.Body, other.Body)
 			}
 			before := anybody.get("/registry/services/bank").Header.Get("ETag")
-			all.put("bank", "1", plain)
+			all.put("bank", "1", minimalRegistration)
 			require.Equal(t, before, anybody.get("/registry/services/bank").Header.Get("ETag"), "a heartbeat is no change")
-			all.put("bank", "2", plain)
+			all.put("bank", "2", minimalRegistration)
 			require.NotEqual(t, before, anybody.get("/registry/services/bank").Header.Get("ETag"))
 		})
 		t.Run("prometheus", func(t *testing.T) {
@@ -243,5 +243,5 @@ func texts(all []any) (out []string) {
 	return out
 }
 
-// settled is how long a test waits for what should be at once.
-const settled = 10 * time.Second
+// waitTimeout is how long a test waits for what should be at once.
+const waitTimeout = 10 * time.Second

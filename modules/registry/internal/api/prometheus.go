@@ -30,9 +30,9 @@ var errLearning = status.New(status.Unavailable, "still_learning", "the registry
 
 // prometheus lists the instances of services outside that have an address: whether they are well is for Prometheus to see.
 func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*targetsOut, error) {
-	out, ask := &targetsOut{Body: []Target{}}, registry.ListRequest{Service: in.Service, Tag: in.Tag, Limit: targetsPage, Public: public}
+	out, req := &targetsOut{Body: []Target{}}, registry.ListRequest{Service: in.Service, Tag: in.Tag, Limit: targetsPageSize, Public: public}
 	for more := true; more; {
-		reply, err := r.s.List(ctx, ask)
+		reply, err := r.service.List(ctx, req)
 		if err != nil {
 			return nil, err
 		}
@@ -40,10 +40,10 @@ func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*t
 			return nil, errLearning
 		}
 		for _, s := range reply.Services {
-			ask.After = s.Name
+			req.After = s.Name
 			for _, i := range s.Instances {
 				if i.Kind == registry.KindLease && (in.Service == "" || in.Service == s.Name) {
-					out.Body = append(out.Body, Target{Targets: []string{i.Address}, Labels: labels(s.Name, i)})
+					out.Body = append(out.Body, Target{Targets: []string{i.Address}, Labels: targetLabels(s.Name, i)})
 				}
 			}
 		}
@@ -52,12 +52,12 @@ func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*t
 	return out, nil
 }
 
-// targetsPage is how many services one call asks for: all of them could be more than a reply holds.
-const targetsPage = 100
+// targetsPageSize is how many services one call asks for: all of them could be more than a reply holds.
+const targetsPageSize = 100
 
-// labels are those that relabelling sees, in Prometheus' way of naming them. The path, its query and the scheme go by what the metadata
+// targetLabels are those that relabelling sees, in Prometheus' way of naming them. The path, its query and the scheme go by what the metadata
 // says.
-func labels(service string, i registry.Instance) map[string]string {
+func targetLabels(service string, i registry.Instance) map[string]string {
 	l := map[string]string{
 		"__meta_holon_service": service, "__meta_holon_instance": i.ID, "__meta_holon_version": i.Version,
 		"__meta_holon_health": i.Health.Status, "__meta_holon_tags": "," + strings.Join(i.Tags, ",") + ",",

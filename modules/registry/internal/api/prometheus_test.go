@@ -30,14 +30,14 @@ func targets(t *testing.T, at, query string) (out []api.Target) {
 // TestAllTargets holds that Prometheus is told of all services, of more than one call has too.
 func TestAllTargets(t *testing.T) {
 	t.Run("serving", func(t *testing.T) {
-		require.Len(t, targets(t, serve(t, newSource(750)), ""), 750)
+		require.Len(t, targets(t, serve(t, newFakeRegistry(750)), ""), 750)
 	})
 }
 
 // TestTargets holds what Prometheus reads of an instance.
 func TestTargets(t *testing.T) {
 	t.Run("serving", func(t *testing.T) {
-		s := newSource(1)
+		s := newFakeRegistry(1)
 		s.catalog.Set("shop", "1", &registry.Instance{
 			ID: "1", Kind: registry.KindLease, Version: "10.0.0", Address: "10.0.0.1:9000", State: "ready", Tags: []string{"blue", "eu"},
 			Metadata: map[string]string{"metrics_path": "/m?format=a%20b&match[]=up", "scheme": "https", "zone.a": "1"}, Health: registry.Health{Status: registry.Unknown},

@@ -11,18 +11,18 @@ import (
 )
 
 // Methods ties the contract's methods to the core of a node.
-func Methods(c *core.Core, n modules.Node, readers Readers) []rpc.Handler {
+func Methods(c *core.Core, n modules.Node, policy ReadPolicy) []rpc.Handler {
 	put := func(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
-		if err := elsewhere(ctx, n.Ports, r); err != nil {
+		if err := rejectOwnPort(ctx, n.Ports, r); err != nil {
 			return registry.Lease{}, err
 		}
 		return c.Put(ctx, r)
 	}
 	return []rpc.Handler{
-		rpc.Handle(registry.List, unlessClosed(readers, func(r registry.ListRequest) bool { return r.Public }, c.List)),
-		rpc.Handle(registry.Get, unlessClosed(readers, func(r registry.GetRequest) bool { return r.Public }, c.Get)),
-		rpc.Handle(registry.Nodes, unlessClosed(readers, func(r registry.NodesRequest) bool { return r.Public }, c.Nodes)),
-		rpc.Handle(registry.Graph, unlessClosed(readers, func(r registry.GraphRequest) bool { return r.Public }, c.Graph)),
+		rpc.Handle(registry.List, checkAtRegistry(policy, func(r registry.ListRequest) bool { return r.Public }, c.List)),
+		rpc.Handle(registry.Get, checkAtRegistry(policy, func(r registry.GetRequest) bool { return r.Public }, c.Get)),
+		rpc.Handle(registry.Nodes, checkAtRegistry(policy, func(r registry.NodesRequest) bool { return r.Public }, c.Nodes)),
+		rpc.Handle(registry.Graph, checkAtRegistry(policy, func(r registry.GraphRequest) bool { return r.Public }, c.Graph)),
 		rpc.Handle(registry.Put, put), rpc.Handle(registry.Beat, c.Beat),
 		rpc.Handle(registry.Drop, c.Drop), rpc.Handle(registry.Changes, c.Changes), rpc.Handle(registry.Sync, c.Sync),
 		rpc.Handle(registry.Fetch, c.Fetch),

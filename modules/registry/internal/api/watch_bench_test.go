@@ -28,21 +28,21 @@ import (
 // behind them, and what memory one costs: all of the process, its client's end included.
 func BenchmarkWatchers(b *testing.B) {
 	const watchers = 2000
-	s := newSource(3000)
+	s := newFakeRegistry(3000)
 	at := serve(b, s)
-	before := memory()
+	before := memoryInUse()
 	var joined sync.WaitGroup
 	seen := make(chan time.Time, watchers)
 	for range watchers {
 		joined.Add(1)
-		watchOver(b, at, joined.Done, func(event []byte) {
+		watchOnOwnConn(b, at, joined.Done, func(event []byte) {
 			if strings.HasPrefix(string(event), "event: change") {
 				seen <- time.Now()
 			}
 		})
 	}
 	joined.Wait()
-	each := (memory() - before) / watchers
+	each := (memoryInUse() - before) / watchers
 
 	var late []float64
 	version := 1
@@ -61,8 +61,8 @@ func BenchmarkWatchers(b *testing.B) {
 	b.ReportMetric(float64(each), "B/watcher")
 }
 
-// memory is what is in use.
-func memory() int {
+// memoryInUse is what is in use.
+func memoryInUse() int {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)
@@ -73,7 +73,7 @@ func memory() int {
 func serve(t testing.TB, s registry.Service) (addr string) {
 	edge, err := web.New(web.Params{
 		Title: "test", Version: "test", Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
-		Limits: web.DefaultLimits(), Surfaces: []web.Surface{api.NewSurface(s, modules.Node{}, api.Readers{})},
+		Limits: web.DefaultLimits(), Surfaces: []web.Surface{api.NewSurface(s, modules.Node{}, api.ReadPolicy{})},
 	})
 	require.NoError(t, err)
 	l := web.DefaultLimits()
@@ -86,9 +86,9 @@ func serve(t testing.TB, s registry.Service) (addr string) {
 	return ln.Addr().String()
 }
 
-// watchOver watches on a connection of its own until the test ends; it calls begun after the first event, and saw with each line
+// watchOnOwnConn watches on a connection of its own until the test ends; it calls begun after the first event, and saw with each line
 // that begins one.
-func watchOver(t testing.TB, at string, begun func(), saw func([]byte)) {
+func watchOnOwnConn(t testing.TB, at string, begun func(), saw func([]byte)) {
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", at)
 	require.NoError(t, err)
 	ended := make(chan struct{})
@@ -114,21 +114,21 @@ func watchOver(t testing.TB, at string, begun func(), saw func([]byte)) {
 	}()
 }
 
-// source is a registry in the same process.
-type source struct {
+// fakeRegistry is a registry in the same process.
+type fakeRegistry struct {
 	registry.Service
 	catalog *catalog.Catalog
 }
 
-func newSource(instances int) *source {
-	s := &source{catalog: catalog.New()}
+func newFakeRegistry(instances int) *fakeRegistry {
+	s := &fakeRegistry{catalog: catalog.New()}
 	for i := range instances {
 		s.set(i, 1)
 	}
 	return s
 }
 
-func (s *source) set(id, version int) {
+func (s *fakeRegistry) set(id, version int) {
 	s.catalog.Set(fmt.Sprintf("service-%04d", id/3), fmt.Sprint(id), &registry.Instance{
 		ID: fmt.Sprint(id), Kind: registry.KindLease, Version: fmt.Sprint(version, ".0.0"), Address: "10.0.0.1:9000", State: "ready",
 		Dependencies: []string{"stock"}, Metadata: map[string]string{"zone": "eu-1"}, TTL: 30, Since: time.Unix(1e9, 0).UTC(),
@@ -136,16 +136,16 @@ func (s *source) set(id, version int) {
 	})
 }
 
-func (s *source) Nodes(context.Context, registry.NodesRequest) (registry.NodesReply, error) {
+func (s *fakeRegistry) Nodes(context.Context, registry.NodesRequest) (registry.NodesReply, error) {
 	return registry.NodesReply{}, nil
 }
 
-func (s *source) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
+func (s *fakeRegistry) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
 	return s.catalog.List(r), nil
 }
 
 // Changes waits for others to join the first as the module does.
-func (s *source) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
+func (s *fakeRegistry) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	for {
 		now, turned := s.catalog.Since(r.Seq, 250)
 		if now.Snapshot || len(now.List) > 0 {
@@ -160,6 +160,6 @@ func (s *source) Changes(ctx context.Context, r registry.ChangesRequest) (regist
 	}
 }
 
-func (s *source) ChangesAt(ctx context.Context, _ string, r registry.ChangesRequest) (registry.ChangesReply, error) {
+func (s *fakeRegistry) ChangesAt(ctx context.Context, _ string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return s.Changes(ctx, r)
 }

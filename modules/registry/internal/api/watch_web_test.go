@@ -80,7 +80,7 @@ func TestWatch(t *testing.T) {
 		server := httptest.NewServer(n.API)
 		defer server.Close()
 		open := func(last string) (events, context.CancelFunc) {
-			ctx, cancel := context.WithTimeout(t.Context(), settled)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, server.URL+"/registry/watch", nil)
 			require.NoError(t, err)
 			req.Header.Set("Last-Event-ID", last)
@@ -125,12 +125,12 @@ func TestWatch(t *testing.T) {
 
 // TestWatchersEndWithTheServer holds that a server that stops is rid of those who watch, and nobody follows behind them.
 func TestWatchersEndWithTheServer(t *testing.T) {
-	s := newSource(10)
+	s := newFakeRegistry(10)
 	t.Run("serving", func(t *testing.T) {
 		at := serve(t, s)
 		begun := make(chan struct{}, 3)
 		for range 3 {
-			watchOver(t, at, func() { begun <- struct{}{} }, func([]byte) {})
+			watchOnOwnConn(t, at, func() { begun <- struct{}{} }, func([]byte) {})
 		}
 		for range 3 {
 			<-begun
@@ -141,10 +141,10 @@ func TestWatchersEndWithTheServer(t *testing.T) {
 // TestWhoSeesReasons holds that why an instance is as it is, is told to those who may register instances of its service, wherever
 // it is shown, and how it is to everybody.
 func TestWhoSeesReasons(t *testing.T) {
-	outside(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
+	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		shop := key("registry:shop")
-		shop.put("shop", "1", plain)
-		key("registry:bank").put("bank", "1", plain)
+		shop.put("shop", "1", minimalRegistration)
+		key("registry:bank").put("bank", "1", minimalRegistration)
 		n.SignUp(t, "root@example.com")
 		_, err := modulestest.Client[user.Service](n, "user", contract.Node).Promote(t.Context(), user.PromoteRequest{Email: "root@example.com"})
 		require.NoError(t, err)
@@ -166,7 +166,7 @@ func TestWhoSeesReasons(t *testing.T) {
 			return string(text)
 		}
 		const reason = "has no check"
-		for who, c := range map[string]struct {
+		for principal, c := range map[string]struct {
 			token      string
 			shop, bank bool
 		}{
@@ -182,9 +182,9 @@ func TestWhoSeesReasons(t *testing.T) {
 			as := client{t, n, c.token}
 			for service, sees := range map[string]bool{"shop": c.shop, "bank": c.bank} {
 				one := as.get("/registry/services/" + service)
-				require.Equal(t, http.StatusOK, one.Status, who)
+				require.Equal(t, http.StatusOK, one.Status, principal)
 				require.Contains(t, string(one.Body), `"status":"unknown"`)
-				require.Equal(t, sees, strings.Contains(string(one.Body), reason), "%s asks for %s", who, service)
+				require.Equal(t, sees, strings.Contains(string(one.Body), reason), "%s asks for %s", principal, service)
 			}
 			sees := 0
 			for _, is := range []bool{c.shop, c.bank} {
@@ -192,10 +192,10 @@ func TestWhoSeesReasons(t *testing.T) {
 					sees++
 				}
 			}
-			require.Equal(t, sees, strings.Count(string(as.get("/registry/services").Body), reason), who)
-			require.Equal(t, sees, strings.Count(snapshot("", "Bearer "+c.token), reason), who)
-			require.Equal(t, sees, strings.Count(snapshot("?access_token="+c.token, ""), reason), "%s, from a page", who)
-			require.NotContains(t, string(as.get("/registry/prometheus").Body), reason, who)
+			require.Equal(t, sees, strings.Count(string(as.get("/registry/services").Body), reason), principal)
+			require.Equal(t, sees, strings.Count(snapshot("", "Bearer "+c.token), reason), principal)
+			require.Equal(t, sees, strings.Count(snapshot("?access_token="+c.token, ""), reason), "%s, from a page", principal)
+			require.NotContains(t, string(as.get("/registry/prometheus").Body), reason, principal)
 		}
 	})
 }

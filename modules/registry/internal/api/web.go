@@ -20,41 +20,41 @@ import (
 )
 
 // NewSurface returns the module's routes over its client, on a node.
-func NewSurface(s registry.Service, n modules.Node, readers Readers) web.Surface {
-	r := &routes{s, watch.New(s, uuid.NewString()[:8]), n.Ports, readers}
-	return web.Surface{Module: "registry", Routes: func(a *web.API) { r.read(a); r.write(a); r.stream(a) }}
+func NewSurface(s registry.Service, n modules.Node, policy ReadPolicy) web.Surface {
+	r := &routes{s, watch.New(s, uuid.NewString()[:8]), n.Ports, policy}
+	return web.Surface{Module: "registry", Routes: func(a *web.API) { r.addReadRoutes(a); r.addLeaseRoutes(a); r.addWatchRoute(a) }}
 }
 
 type routes struct {
-	s   registry.Service
-	hub *watch.Hub
+	service registry.Service
+	hub     *watch.Hub
 	// ports are the gateway's.
-	ports   *modules.Ports
-	readers Readers
+	ports  *modules.Ports
+	policy ReadPolicy
 }
 
-func (r *routes) read(a *web.API) {
-	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/services", ID: "list-services",
-		Summary: "List services and their instances", About: aboutReasons, Knows: true}), admit(r.readers, r.list))
-	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/services/{name}", ID: "get-service",
-		Summary: "Read one service", About: aboutReasons, Knows: true, Codes: []status.Code{status.NotFound}}), admit(r.readers, r.get))
-	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/nodes", ID: "list-nodes",
-		Summary: "List the nodes of the cluster"}), admit(r.readers, r.nodes))
-	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
-		Summary: "Read who depends on whom"}), admit(r.readers, r.graph))
-	web.Add(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
-		Summary: "List instances for Prometheus (http_sd)"}), admit(r.readers, r.prometheus))
+func (r *routes) addReadRoutes(a *web.API) {
+	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/services", ID: "list-services",
+		Summary: "List services and their instances", About: reasonsDoc, Knows: true}), checkAtGateway(r.policy, r.list))
+	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/services/{name}", ID: "get-service",
+		Summary: "Read one service", About: reasonsDoc, Knows: true, Codes: []status.Code{status.NotFound}}), checkAtGateway(r.policy, r.get))
+	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/nodes", ID: "list-nodes",
+		Summary: "List the nodes of the cluster"}), checkAtGateway(r.policy, r.nodes))
+	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
+		Summary: "Read who depends on whom"}), checkAtGateway(r.policy, r.graph))
+	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
+		Summary: "List instances for Prometheus (http_sd)"}), checkAtGateway(r.policy, r.prometheus))
 }
 
-// aboutReasons is for the document.
-const aboutReasons = "Why an instance is failing is told to API keys that may register instances of the service, and to admins."
+// reasonsDoc is for the document.
+const reasonsDoc = "Why an instance is failing is told to API keys that may register instances of the service, and to admins."
 
-func (r *routes) stream(a *web.API) {
-	web.AddStream(a, r.readers.route(web.Route{Method: http.MethodGet, Path: "/registry/watch", ID: "watch-services",
+func (r *routes) addWatchRoute(a *web.API) {
+	web.AddStream(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/watch", ID: "watch-services",
 		Summary: "Watch all services",
 		About: "Server-sent events: `snapshot` has all there is, each `change` behind it what is new, with numbers that have no gaps. " +
-			"Whoever is too slow, or comes back after too long, gets a snapshot again. " + aboutReasons,
-		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", admit(r.readers, r.watch))
+			"Whoever is too slow, or comes back after too long, gets a snapshot again. " + reasonsDoc,
+		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", checkAtGateway(r.policy, r.watch))
 }
 
 type listIn struct {
@@ -72,19 +72,19 @@ type Page struct {
 	NextCursor string `json:"next_cursor"`
 }
 
-func (r *routes) list(ctx context.Context, in *listIn, public bool) (*tagged[Page], error) {
-	after, limit, err := position(in.Cursor, in.Limit)
+func (r *routes) list(ctx context.Context, in *listIn, public bool) (*etagResponse[Page], error) {
+	after, limit, err := parsePage(in.Cursor, in.Limit)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := r.s.List(ctx, registry.ListRequest{Healthy: in.Healthy, Tag: in.Tag, After: after, Limit: limit, Public: public})
+	reply, err := r.service.List(ctx, registry.ListRequest{Healthy: in.Healthy, Tag: in.Tag, After: after, Limit: limit, Public: public})
 	if err != nil {
 		return nil, err
 	}
 	for i := range reply.Services {
 		hideReasons(ctx, &reply.Services[i])
 	}
-	return tag(Page{reply.Services, next(reply)}, in.IfNoneMatch)
+	return withETag(Page{reply.Services, nextCursor(reply)}, in.IfNoneMatch)
 }
 
 type getIn struct {
@@ -95,33 +95,33 @@ type getIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-func (r *routes) get(ctx context.Context, in *getIn, public bool) (*tagged[registry.Listing], error) {
-	service, err := r.s.Get(ctx, registry.GetRequest{Name: in.Name, Version: in.Version, Healthy: in.Healthy, Tag: in.Tag, Public: public})
+func (r *routes) get(ctx context.Context, in *getIn, public bool) (*etagResponse[registry.Listing], error) {
+	service, err := r.service.Get(ctx, registry.GetRequest{Name: in.Name, Version: in.Version, Healthy: in.Healthy, Tag: in.Tag, Public: public})
 	if err != nil {
 		return nil, err
 	}
 	hideReasons(ctx, &service)
-	return tag(service, in.IfNoneMatch)
+	return withETag(service, in.IfNoneMatch)
 }
 
 type matchIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-func (r *routes) nodes(ctx context.Context, in *matchIn, public bool) (*tagged[registry.NodesReply], error) {
-	reply, err := r.s.Nodes(ctx, registry.NodesRequest{Public: public})
+func (r *routes) nodes(ctx context.Context, in *matchIn, public bool) (*etagResponse[registry.NodesReply], error) {
+	reply, err := r.service.Nodes(ctx, registry.NodesRequest{Public: public})
 	if err != nil {
 		return nil, err
 	}
-	return tag(reply, in.IfNoneMatch)
+	return withETag(reply, in.IfNoneMatch)
 }
 
-func (r *routes) graph(ctx context.Context, in *matchIn, public bool) (*tagged[registry.GraphReply], error) {
-	reply, err := r.s.Graph(ctx, registry.GraphRequest{Public: public})
+func (r *routes) graph(ctx context.Context, in *matchIn, public bool) (*etagResponse[registry.GraphReply], error) {
+	reply, err := r.service.Graph(ctx, registry.GraphRequest{Public: public})
 	if err != nil {
 		return nil, err
 	}
-	return tag(reply, in.IfNoneMatch)
+	return withETag(reply, in.IfNoneMatch)
 }
 
 type watchIn struct {
@@ -129,7 +129,7 @@ type watchIn struct {
 }
 
 func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web.Stream), error) {
-	if _, err := r.s.Nodes(ctx, registry.NodesRequest{Public: public}); err != nil { // the registry may be away, or closed
+	if _, err := r.service.Nodes(ctx, registry.NodesRequest{Public: public}); err != nil { // the registry may be away, or closed
 		return nil, err
 	}
 	w, err := r.hub.Join()
@@ -137,8 +137,8 @@ func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web
 		return nil, err
 	}
 	w.Resume(strings.TrimSpace(in.LastEventID))
-	if who := contract.PrincipalOf(ctx); who.Holds(core.Scope) || who.Admin() {
-		w.Show(func(service string) bool { return core.MayLease(who, service) })
+	if principal := contract.PrincipalOf(ctx); principal.Holds(core.Scope) || principal.Admin() {
+		w.ShowReasons(func(service string) bool { return core.MayLease(principal, service) })
 	}
 	return func(s *web.Stream) {
 		defer w.Leave()
@@ -146,45 +146,45 @@ func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web
 	}, nil
 }
 
-// tagged is an answer with an ETag. One of status 304 has no body.
-type tagged[T any] struct {
+// etagResponse is an answer with an ETag. One of status 304 has no body.
+type etagResponse[T any] struct {
 	Status int
 	ETag   string `header:"ETag"`
 	Body   T
 }
 
-// tag names an answer by its content, and leaves out what the client has.
-func tag[T any](body T, known string) (*tagged[T], error) {
+// withETag names an answer by its content, and leaves out what the client has.
+func withETag[T any](body T, ifNoneMatch string) (*etagResponse[T], error) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256(text)
-	out := &tagged[T]{Status: http.StatusOK, ETag: `"` + hex.EncodeToString(sum[:12]) + `"`, Body: body}
-	for one := range strings.SplitSeq(known, ",") {
-		if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == out.ETag || one == "*" {
+	out := &etagResponse[T]{Status: http.StatusOK, ETag: `"` + hex.EncodeToString(sum[:12]) + `"`, Body: body}
+	for etag := range strings.SplitSeq(ifNoneMatch, ",") {
+		if etag = strings.TrimPrefix(strings.TrimSpace(etag), "W/"); etag == out.ETag || etag == "*" {
 			out.Status = http.StatusNotModified
 		}
 	}
 	return out, nil
 }
 
-// servicesList names the list of services in its cursors.
-const servicesList = "services"
+// servicesCursorKind names the list of services in its cursors.
+const servicesCursorKind = "services"
 
-func position(cursor string, asked int) (after string, limit int, err error) {
-	if limit, err = contract.PageLimit(asked); err != nil {
+func parsePage(cursor string, requestedLimit int) (after string, limit int, err error) {
+	if limit, err = contract.PageLimit(requestedLimit); err != nil {
 		return "", 0, status.New(status.Invalid, "", "%v", err)
 	}
-	if after, err = contract.DecodeCursor(servicesList, cursor); err != nil {
+	if after, err = contract.DecodeCursor(servicesCursorKind, cursor); err != nil {
 		return "", 0, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err)
 	}
 	return after, limit, nil
 }
 
-func next(r registry.ListReply) string {
+func nextCursor(r registry.ListReply) string {
 	if !r.More || len(r.Services) == 0 {
 		return ""
 	}
-	return contract.EncodeCursor(servicesList, r.Services[len(r.Services)-1].Name)
+	return contract.EncodeCursor(servicesCursorKind, r.Services[len(r.Services)-1].Name)
 }

@@ -40,9 +40,9 @@ func (f *follower) follow(c *catalog.Catalog, limit int) (snapshots int) {
 	return snapshots
 }
 
-// TestFollowersKnowWhatThereIs holds that whoever applies changes, in pages of any size and as late as may be, knows what
+// TestFollowersMatchCatalog holds that whoever applies changes, in pages of any size and as late as may be, knows what
 // the catalogue holds.
-func TestFollowersKnowWhatThereIs(t *testing.T) {
+func TestFollowersMatchCatalog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		c, is := catalog.New(), make(map[string]registry.Instance)
@@ -90,8 +90,8 @@ func TestGapsAreSnapshots(t *testing.T) {
 	require.Equal(t, 1, future.follow(c, 10), "a number that was never given")
 }
 
-// TestGoodbyesAreTold holds that whoever knows an instance from elsewhere learns from a snapshot too that it is gone.
-func TestGoodbyesAreTold(t *testing.T) {
+// TestSnapshotIncludesDeletions holds that whoever knows an instance from elsewhere learns from a snapshot too that it is gone.
+func TestSnapshotIncludesDeletions(t *testing.T) {
 	c := catalog.New()
 	c.Set("s", "never seen", nil)
 	c.Set("s", "seen", &registry.Instance{})
@@ -101,24 +101,24 @@ func TestGoodbyesAreTold(t *testing.T) {
 	require.Equal(t, []registry.Change{{Service: "s", ID: "never seen"}, {Service: "s", ID: "seen"}}, now.List)
 }
 
-func TestNewsWakeWhoWaits(t *testing.T) {
+func TestChangesWakeWaiters(t *testing.T) {
 	c := catalog.New()
 	i := registry.Instance{ID: "i", Tags: []string{"a"}}
 	c.Set("s", "j", nil)
-	_, turned := c.Since(0, 1)
+	_, changed := c.Since(0, 1)
 	c.Set("s", "j", nil)
 	select {
-	case <-turned:
+	case <-changed:
 		t.Fatal("nothing has changed")
 	default:
 	}
 	c.Set("s", "i", &i)
-	<-turned
-	_, turned = c.Since(0, 1)
+	<-changed
+	_, changed = c.Since(0, 1)
 	same := registry.Instance{ID: "i", Tags: []string{"a"}}
 	c.Set("s", "i", &same)
 	select {
-	case <-turned:
+	case <-changed:
 		t.Fatal("it is as before")
 	default:
 	}

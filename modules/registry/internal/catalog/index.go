@@ -9,8 +9,8 @@ import (
 	"holon/modules/registry"
 )
 
-// filed says that a service has instances of a kind, and how many: those with a tag, "" being any, the healthy ones or all.
-type filed struct {
+// indexItem says that a service has instances of a kind, and how many: those with a tag, "" being any, the healthy ones or all.
+type indexItem struct {
 	tag     string
 	healthy bool
 	service string
@@ -18,10 +18,10 @@ type filed struct {
 }
 
 // index has the services of every kind together and by name, so that a page of them costs what is on it.
-type index struct{ tree *btree.BTreeG[filed] }
+type index struct{ tree *btree.BTreeG[indexItem] }
 
 func newIndex() index {
-	return index{btree.NewG(32, func(a, b filed) bool {
+	return index{btree.NewG(32, func(a, b indexItem) bool {
 		if a.healthy != b.healthy {
 			return b.healthy
 		}
@@ -29,36 +29,36 @@ func newIndex() index {
 	})}
 }
 
-// put notes an instance of a service, or with -1 that it is no longer so.
-func (x index) put(service string, i *registry.Instance, by int) {
+// update notes an instance of a service, or with -1 that it is no longer so.
+func (x index) update(service string, i *registry.Instance, delta int) {
 	if i == nil {
 		return
 	}
-	x.add(filed{service: service}, i, by)
+	x.updateTag(indexItem{service: service}, i, delta)
 	for _, tag := range i.Tags {
-		x.add(filed{service: service, tag: tag}, i, by)
+		x.updateTag(indexItem{service: service, tag: tag}, i, delta)
 	}
 }
 
-func (x index) add(f filed, i *registry.Instance, by int) {
-	x.count(f, by)
-	if f.healthy = true; i.Healthy() {
-		x.count(f, by)
+func (x index) updateTag(item indexItem, i *registry.Instance, delta int) {
+	x.addCount(item, delta)
+	if item.healthy = true; i.Healthy() {
+		x.addCount(item, delta)
 	}
 }
 
-func (x index) count(f filed, by int) {
-	was, _ := x.tree.Get(f)
-	if f.count = was.count + by; f.count == 0 {
-		x.tree.Delete(f)
+func (x index) addCount(item indexItem, delta int) {
+	was, _ := x.tree.Get(item)
+	if item.count = was.count + delta; item.count == 0 {
+		x.tree.Delete(item)
 		return
 	}
-	x.tree.ReplaceOrInsert(f)
+	x.tree.ReplaceOrInsert(item)
 }
 
-// beyond calls next with the services of a kind behind a name, in their order, until it returns false.
-func (x index) beyond(after, tag string, healthy bool, next func(service string) bool) {
-	x.tree.AscendGreaterOrEqual(filed{tag: tag, healthy: healthy, service: after}, func(f filed) bool {
-		return f.tag == tag && f.healthy == healthy && (f.service == after || next(f.service))
+// forEachAfter calls next with the services of a kind behind a name, in their order, until it returns false.
+func (x index) forEachAfter(after, tag string, healthy bool, yield func(service string) bool) {
+	x.tree.AscendGreaterOrEqual(indexItem{tag: tag, healthy: healthy, service: after}, func(item indexItem) bool {
+		return item.tag == tag && item.healthy == healthy && (item.service == after || yield(item.service))
 	})
 }

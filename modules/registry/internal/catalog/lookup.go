@@ -13,8 +13,8 @@ import (
 	"holon/transport/versions"
 )
 
-// maxNamed is how many versions an answer names that there are.
-const maxNamed = 10
+// maxVersionsInError is how many versions an answer names that there are.
+const maxVersionsInError = 10
 
 // List returns a page of the services by name: as many as are asked for, or fewer where these are large.
 func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
@@ -27,12 +27,12 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 		}
 		return reply
 	}
-	c.index.beyond(r.After, r.Tag, r.Healthy, func(name string) bool {
+	c.index.forEachAfter(r.After, r.Tag, r.Healthy, func(name string) bool {
 		if reply.More = r.Limit > 0 && len(reply.Services) == r.Limit; reply.More {
 			return false
 		}
 		instances := filter(c.instances(name), r.Healthy, r.Tag)
-		if bytes += weight(instances); len(reply.Services) > 0 && bytes > maxBytes {
+		if bytes += estimateSize(instances); len(reply.Services) > 0 && bytes > maxPageBytes {
 			reply.More = true
 			return false
 		}
@@ -42,11 +42,11 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 	return reply
 }
 
-// maxBytes is about how much a page has at the most, beyond its first service: a reply holds 4 MiB.
-const maxBytes = 2 << 20
+// maxPageBytes is about how much a page has at the most, beyond its first service: a reply holds 4 MiB.
+const maxPageBytes = 2 << 20
 
-// weight is about what instances come to in a reply.
-func weight(all []registry.Instance) (bytes int) {
+// estimateSize is about what instances come to in a reply.
+func estimateSize(all []registry.Instance) (bytes int) {
 	for i := range all {
 		in := &all[i]
 		bytes += 300 + len(in.ID) + len(in.Node) + len(in.Version) + len(in.Address) + len(in.Health.Reason)
@@ -75,21 +75,21 @@ func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 		return registry.Listing{}, status.New(status.NotFound, "service_not_found", "unknown service %.80q", r.Name).
 			With(status.DetailHint, "GET /registry/services lists all services")
 	}
-	like := filter(slices.Clone(all), r.Healthy, r.Tag)
-	chosen := of(choice, like)
+	filtered := filter(slices.Clone(all), r.Healthy, r.Tag)
+	chosen := filterByVersion(choice, filtered)
 	if len(chosen) > 0 {
 		return registry.Listing{Name: r.Name, Instances: chosen}, nil
 	}
-	there := versionsOf(all)
-	if len(there) > maxNamed {
-		there = append(there[:maxNamed], "…")
+	available := sortedVersions(all)
+	if len(available) > maxVersionsInError {
+		available = append(available[:maxVersionsInError], "…")
 	}
-	if len(of(choice, all)) > 0 || r.Version == "" {
+	if len(filterByVersion(choice, all)) > 0 || r.Version == "" {
 		return registry.Listing{}, status.New(status.NotFound, "no_such_instance", "no instance of %s matches the filters (healthy, tag)", r.Name).
 			With(status.DetailHint, "leave healthy and tag out to see all of them")
 	}
 	return registry.Listing{}, status.New(status.NotFound, "no_such_version", "no instance of %s has a version %.80q; there are %s", r.Name, r.Version,
-		cmp.Or(strings.Join(there, ", "), "none with a version")).
+		cmp.Or(strings.Join(available, ", "), "none with a version")).
 		With(status.DetailHint, "ask for one of those, or for latest")
 }
 
@@ -129,9 +129,9 @@ func (c *Catalog) Graph() registry.GraphReply {
 			if e.instance.Healthy() {
 				v.Healthy++
 			}
-			for _, on := range e.instance.Dependencies {
-				v.DependsOn = append(v.DependsOn, on)
-				needed := vertex(on)
+			for _, dependency := range e.instance.Dependencies {
+				v.DependsOn = append(v.DependsOn, dependency)
+				needed := vertex(dependency)
 				needed.NeededBy = append(needed.NeededBy, name)
 			}
 		}
@@ -147,22 +147,22 @@ func (c *Catalog) Graph() registry.GraphReply {
 	return reply
 }
 
-// maxVersion bounds the text of a choice.
-const maxVersion = 128
+// maxVersionBytes bounds the text of a choice.
+const maxVersionBytes = 128
 
 func parseChoice(text string) (versions.Choice, error) {
 	choice, err := versions.Parse(text)
 	switch {
-	case err == nil && len(text) > maxVersion:
-		return choice, status.New(status.Invalid, "bad_version", "version may have %d bytes", maxVersion)
+	case err == nil && len(text) > maxVersionBytes:
+		return choice, status.New(status.Invalid, "bad_version", "version may have %d bytes", maxVersionBytes)
 	case err != nil:
 		return choice, status.New(status.Invalid, "bad_version", "version %s", err.Error())
 	}
 	return choice, nil
 }
 
-// of returns the instances whose version is chosen.
-func of(choice versions.Choice, all []registry.Instance) (chosen []registry.Instance) {
+// filterByVersion returns the instances whose version is chosen.
+func filterByVersion(choice versions.Choice, all []registry.Instance) (chosen []registry.Instance) {
 	texts := make([]string, len(all))
 	for i := range all {
 		texts[i] = all[i].Version
@@ -173,8 +173,8 @@ func of(choice versions.Choice, all []registry.Instance) (chosen []registry.Inst
 	return chosen
 }
 
-// versionsOf are those there are, the greatest first; what is no version comes last.
-func versionsOf(all []registry.Instance) (texts []string) {
+// sortedVersions are those there are, the greatest first; what is no version comes last.
+func sortedVersions(all []registry.Instance) (texts []string) {
 	var good []*semver.Version
 	var other []string
 	for _, i := range all {

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// page is how many changes go in one reply: an instance has 10 KB at the most, a reply 4 MiB.
-	page = 250
-	// gather is how long others may join the first change that somebody waits for.
-	gather = 50 * time.Millisecond
+	// changesPageSize is how many changes go in one reply: an instance has 10 KB at the most, a reply 4 MiB.
+	changesPageSize = 250
+	// batchDelay is how long others may join the first change that somebody waits for.
+	batchDelay = 50 * time.Millisecond
 )
 
 // Changes returns what has changed beyond a mark, and waits for something.
@@ -26,47 +26,47 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	if r.Boot != c.params.Boot {
 		seq = 0
 	}
-	until := time.NewTimer(time.Duration(min(max(r.Wait, 0), registry.MaxWait)) * time.Millisecond)
-	defer until.Stop()
+	timeout := time.NewTimer(time.Duration(min(max(r.Wait, 0), registry.MaxWait)) * time.Millisecond)
+	defer timeout.Stop()
 	var withdrawn <-chan struct{}
 	if c.params.Withdrawn != nil {
 		withdrawn = c.params.Withdrawn()
 	}
 	for {
-		now, turned := c.catalog.Since(seq, page)
-		if len(now.List) > 0 || now.Snapshot || r.Wait <= 0 {
-			return c.reply(now), nil
+		changes, changed := c.catalog.Since(seq, changesPageSize)
+		if len(changes.List) > 0 || changes.Snapshot || r.Wait <= 0 {
+			return c.changesReply(changes), nil
 		}
 		select {
-		case <-turned:
-		case <-until.C:
-			return c.reply(catalog.Changes{Seq: now.Seq}), nil
+		case <-changed:
+		case <-timeout.C:
+			return c.changesReply(catalog.Changes{Seq: changes.Seq}), nil
 		case <-c.stopping:
-			return c.reply(catalog.Changes{Seq: now.Seq}), nil
+			return c.changesReply(catalog.Changes{Seq: changes.Seq}), nil
 		case <-withdrawn:
-			return c.reply(catalog.Changes{Seq: now.Seq}), nil
+			return c.changesReply(catalog.Changes{Seq: changes.Seq}), nil
 		case <-ctx.Done():
 			return registry.ChangesReply{}, ctx.Err()
 		}
-		_ = wake.Sleep(ctx, gather) // the next round checks ctx
+		_ = wake.Sleep(ctx, batchDelay) // the next round checks ctx
 	}
 }
 
 // recall takes the leases that this node cannot have heard of yet, so that all readers see the instances that a gateway still routes to.
 // A gateway that comes after the node has learnt was cut off for a while, so it may know leases that were deleted in that time.
 func (c *Core) recall(records []registry.Record) {
-	if !c.hearing.isLearning() {
+	if !c.coverage.isLearning() {
 		return
 	}
 	records = slices.DeleteFunc(slices.Clone(records), func(r registry.Record) bool {
-		return c.catalog.Gone(r.Service, r.ID) || c.params.View.Module(r.Service)
+		return c.catalog.IsDeleted(r.Service, r.ID) || c.params.View.IsModule(r.Service)
 	})
-	c.table.Recall(records, time.Duration(c.hearing.hears())*time.Second)
+	c.table.Recall(records, time.Duration(c.coverage.seconds())*time.Second)
 }
 
-func (c *Core) reply(changes catalog.Changes) registry.ChangesReply {
+func (c *Core) changesReply(changes catalog.Changes) registry.ChangesReply {
 	return registry.ChangesReply{
 		Node: c.params.Node, Boot: c.params.Boot, Seq: changes.Seq, Snapshot: changes.Snapshot, More: changes.More, Changes: changes.List,
-		Recalled: c.table.Recalled(changes.List), Learning: c.hearing.isLearning(), Hears: c.hearing.hears(),
+		Recalled: c.table.Recalled(changes.List), Learning: c.coverage.isLearning(), Hears: c.coverage.seconds(),
 	}
 }

@@ -48,15 +48,15 @@ func TestChangesWait(t *testing.T) {
 	})
 }
 
-// TestGoodbyesOfTheUnknownAreTold holds that a service which leaves is forgotten also where its lease is known from before the registry's
+// TestDropOfUnknownLeaseIsReported holds that a service which leaves is forgotten also where its lease is known from before the registry's
 // restart only, and that nobody says goodbye for a module.
-func TestGoodbyesOfTheUnknownAreTold(t *testing.T) {
+func TestDropOfUnknownLeaseIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		a, b := f.start("a", "1"), f.start("b", "1")
 		f.set("user", registry.Instance{ID: "n~1", Kind: registry.KindModule})
-		pass(time.Second)
+		advanceTime(time.Second)
 		atA, _ := poll(t, a, registry.ChangesRequest{})
 		atB, _ := poll(t, b, registry.ChangesRequest{})
 		for _, name := range []registry.DropRequest{{Service: "shop", ID: "1"}, {Service: "user", ID: "n~1"}} {
@@ -88,9 +88,9 @@ func TestChangesWake(t *testing.T) {
 				require.InDelta(t, 5, took.Seconds(), .1)
 			})
 		}
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		put(t, a, 1)
-		pass(20 * time.Millisecond)
+		advanceTime(20 * time.Millisecond)
 		put(t, a, 2)
 		group.Wait()
 	})

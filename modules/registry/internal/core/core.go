@@ -12,19 +12,19 @@ import (
 	"holon/modules/registry"
 	"holon/modules/registry/internal/catalog"
 	"holon/modules/registry/internal/lease"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 	"holon/modules/user"
 	"holon/transport/check"
 	"holon/transport/wake"
 )
 
 const (
-	// patience is how long a start may take in which others are looked for and asked for all they know.
-	patience = 2 * time.Second
-	// learnAgain is the time between two attempts at that.
-	learnAgain = 20 * time.Millisecond
-	// sweepEvery is the time between two looks for leases whose time is over.
-	sweepEvery = time.Second
+	// learnTimeout is how long a start may take in which others are looked for and asked for all they know.
+	learnTimeout = 2 * time.Second
+	// learnRetryDelay is the time between two attempts at that.
+	learnRetryDelay = 20 * time.Millisecond
+	// sweepInterval is the time between two looks for leases whose time is over.
+	sweepInterval = time.Second
 )
 
 // View is what this node knows of modules and nodes.
@@ -33,12 +33,12 @@ type View interface {
 	Services() map[string][]registry.Instance
 	// Nodes are all nodes, sorted by name.
 	Nodes() []registry.Node
-	// Module reports whether a name is a module's.
-	Module(name string) bool
+	// IsModule reports whether a name is a module's.
+	IsModule(name string) bool
 	// Peers are the other registry nodes that take calls.
-	Peers() []spread.Peer
-	// Seeking reports whether this node may yet meet another one that can tell it something. One goroutine asks.
-	Seeking() bool
+	Peers() []replication.Peer
+	// ExpectsPeers reports whether this node may yet meet another one that can tell it something. One goroutine asks.
+	ExpectsPeers() bool
 	// Watch returns a channel that has something whenever the view may be another one, and a function that ends it.
 	Watch() (<-chan struct{}, func())
 }
@@ -50,8 +50,8 @@ type Params struct {
 	View       View
 	Sync       func(ctx context.Context, node string, r registry.SyncRequest) (registry.SyncReply, error)
 	Fetch      func(ctx context.Context, node string, r registry.FetchRequest) (registry.FetchReply, error)
-	// Gone tells which API keys and accounts are there no more; nil where nobody can.
-	Gone func(ctx context.Context, r user.GoneRequest) (user.GoneReply, error)
+	// FindRevoked tells which API keys and accounts are there no more; nil where nobody can.
+	FindRevoked func(ctx context.Context, r user.GoneRequest) (user.GoneReply, error)
 	// Withdrawn returns a channel that is closed when the module takes no more calls, so that long polls end. It may be nil.
 	Withdrawn func() <-chan struct{}
 	// MaxLeases is how many there may be, GuardMin how many must be silent for the guard to hold.
@@ -65,13 +65,13 @@ type Params struct {
 
 // Core is the module.
 type Core struct {
-	params   Params
-	catalog  *catalog.Catalog
-	table    *lease.Table
-	checker  *check.Checker[lease.Key, registry.Stamp]
-	spreader *spread.Spreader
-	mirror   *viewMirror
-	hearing  coverage
+	params     Params
+	catalog    *catalog.Catalog
+	table      *lease.Table
+	checker    *check.Checker[lease.Key, registry.Stamp]
+	replicator *replication.Replicator
+	mirror     *viewMirror
+	coverage   coverage
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
@@ -84,29 +84,29 @@ func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
 	c.mirror = &viewMirror{node: p.Node, view: p.View, catalog: c.catalog}
 	c.table = lease.New(lease.Params{
-		Node: p.Node + "~" + p.Boot, Now: p.Now, Max: p.MaxLeases, GuardMin: p.GuardMin, Changed: c.changed, Told: c.told, Ended: c.ended,
+		Node: p.Node + "~" + p.Boot, Now: p.Now, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logGuardChange, OnExpire: c.logExpired,
 	})
 	c.checker = check.New(check.Params[lease.Key, registry.Stamp]{
-		Mine: c.mirror.mine, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, of registry.Stamp, h check.Health) {
-			c.table.SetHealth(k, of, registry.Health(h))
+		Mine: c.mirror.isAssignedHere, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, stamp registry.Stamp, h check.Health) {
+			c.table.SetHealth(k, stamp, registry.Health(h))
 		},
 	})
-	c.spreader = spread.New(spread.Params{Table: c.table, Peers: p.View.Peers, Sync: p.Sync, Fetch: p.Fetch, Log: p.Log})
+	c.replicator = replication.New(replication.Params{Table: c.table, Peers: p.View.Peers, Sync: p.Sync, Fetch: p.Fetch, Log: p.Log})
 	c.mirror.refresh()
 	return c
 }
 
 // Start learns what the others know, as far as there are any, and begins to follow gossip, to check and to tell.
 func (c *Core) Start(ctx context.Context) error {
-	c.hearing.hearFor(0)
-	c.learn(ctx)
+	c.coverage.set(0)
+	c.loadFromPeers(ctx)
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.checker.Start(ctx)
-	c.spreader.Start(ctx)
-	c.group.Go(func() { c.mirror.follow(ctx) })
-	c.group.Go(func() { wake.Every(ctx, sweepEvery, func(context.Context) { c.table.Sweep() }) })
-	if c.params.Gone != nil {
-		c.group.Go(func() { wake.Every(ctx, askEvery, c.dismissGone) })
+	c.replicator.Start(ctx)
+	c.group.Go(func() { c.mirror.run(ctx) })
+	c.group.Go(func() { wake.Every(ctx, sweepInterval, func(context.Context) { c.table.Sweep() }) })
+	if c.params.FindRevoked != nil {
+		c.group.Go(func() { wake.Every(ctx, revocationInterval, c.removeRevokedLeases) })
 	}
 	return nil
 }
@@ -117,23 +117,23 @@ func (c *Core) Stop() {
 	c.cancel()
 	c.group.Wait()
 	c.checker.Stop()
-	c.spreader.Stop()
+	c.replicator.Stop()
 }
 
-// learn asks the others for all they know. A node that is alone, or meets nobody in time, knows nothing but what it is told
+// loadFromPeers asks the others for all they know. A node that is alone, or meets nobody in time, knows nothing but what it is told
 // from then on, and says so (see isLearning).
-func (c *Core) learn(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (c *Core) loadFromPeers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
-	for ctx.Err() == nil && (c.params.View.Seeking() || len(c.params.View.Peers()) > 0) {
-		hears, learnt, again := c.spreader.Learn(ctx)
-		if learnt {
-			c.hearing.adopt(hears)
+	for ctx.Err() == nil && (c.params.View.ExpectsPeers() || len(c.params.View.Peers()) > 0) {
+		coverageSeconds, loaded, retry := c.replicator.Load(ctx)
+		if loaded {
+			c.coverage.adopt(coverageSeconds)
 		}
-		if !again {
+		if !retry {
 			return
 		}
-		_ = wake.Sleep(ctx, learnAgain) // the loop checks ctx
+		_ = wake.Sleep(ctx, learnRetryDelay) // the loop checks ctx
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *Core) learn(ctx context.Context) {
 func (c *Core) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
 	c.mirror.refresh()
 	reply := c.catalog.List(r)
-	reply.Learning = c.hearing.isLearning()
+	reply.Learning = c.coverage.isLearning()
 	return reply, nil
 }
 
@@ -166,7 +166,7 @@ func (c *Core) Graph(context.Context, registry.GraphRequest) (registry.GraphRepl
 func (c *Core) State() registry.State {
 	g := c.table.Guard()
 	s := registry.State{
-		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.hearing.isLearning(), Peers: c.spreader.States(),
+		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.coverage.isLearning(), Peers: c.replicator.States(),
 	}
 	if g.Holding {
 		s.Since = g.Since.Format(time.RFC3339)

@@ -12,7 +12,7 @@ import (
 	"holon/modules/modulestest"
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -22,22 +22,22 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // view is what gossip tells one registry.
 type view struct {
 	services map[string][]registry.Instance
-	peers    func() []spread.Peer
+	peers    func() []replication.Peer
 }
 
 func (v *view) Services() map[string][]registry.Instance { return v.services }
 func (v *view) Nodes() []registry.Node                   { return []registry.Node{{Name: "n1"}} }
-func (v *view) Module(name string) bool                  { return name == "user" || name == "order" }
-func (v *view) Seeking() bool                            { return false }
+func (v *view) IsModule(name string) bool                { return name == "user" || name == "order" }
+func (v *view) ExpectsPeers() bool                       { return false }
 func (v *view) Watch() (<-chan struct{}, func())         { return nil, func() {} }
-func (v *view) Peers() []spread.Peer {
+func (v *view) Peers() []replication.Peer {
 	if v.peers == nil {
 		return nil
 	}
 	return v.peers()
 }
 
-func alone(v *view) *core.Core {
+func newSingleCore(v *view) *core.Core {
 	return core.New(core.Params{Node: "n1", Boot: "b1", View: v, Log: slog.New(slog.DiscardHandler), Now: time.Now})
 }
 
@@ -50,7 +50,7 @@ func TestListings(t *testing.T) {
 	instances := []registry.Instance{module("b~2"), module("a~9"), module("b~1")}
 	given := slices.Clone(instances)
 	v := &view{services: map[string][]registry.Instance{"user": instances, "order": {module("c~1")}, "ghost": nil}}
-	c := alone(v)
+	c := newSingleCore(v)
 
 	reply, err := c.List(t.Context(), registry.ListRequest{})
 	require.NoError(t, err)
@@ -73,9 +73,9 @@ func TestListings(t *testing.T) {
 	require.Equal(t, []registry.Listing{{Name: "order", Instances: []registry.Instance{module("c~2")}}}, reply.Services)
 }
 
-func TestNothingKnownIsAnEmptyList(t *testing.T) {
+func TestEmptyRegistryGivesEmptyList(t *testing.T) {
 	t.Parallel()
-	reply, err := alone(&view{}).List(t.Context(), registry.ListRequest{})
+	reply, err := newSingleCore(&view{}).List(t.Context(), registry.ListRequest{})
 	require.NoError(t, err)
 	require.Equal(t, []registry.Listing{}, reply.Services)
 }
@@ -83,7 +83,7 @@ func TestNothingKnownIsAnEmptyList(t *testing.T) {
 // TestWhoMayLease holds that names are leased by API keys that were issued for them and by admins, and by nobody else.
 func TestWhoMayLease(t *testing.T) {
 	t.Parallel()
-	c := alone(&view{})
+	c := newSingleCore(&view{})
 	put := registry.PutRequest{Service: "shop", ID: "1", Registration: registry.Registration{Address: "10.0.0.1:80"}}
 	for what, row := range map[string]struct {
 		who contract.Principal

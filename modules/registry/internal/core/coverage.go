@@ -18,30 +18,30 @@ func (c *coverage) adopt(seconds int) {
 		c.since.Store(0)
 		return
 	}
-	c.hearFor(seconds)
+	c.set(seconds)
 }
 
-// hearFor notes that this node knows the leases that were renewed within so many seconds.
-func (c *coverage) hearFor(seconds int) {
+// set notes that this node knows the leases that were renewed within so many seconds.
+func (c *coverage) set(seconds int) {
 	c.since.Store(time.Now().Add(-time.Duration(seconds) * time.Second).UnixNano())
 }
 
-// hears is for how many seconds this node has been told of leases, 0 where it knows all: no lease is longer than MaxTTL.
-func (c *coverage) hears() int {
+// seconds is for how many seconds this node has been told of leases, 0 where it knows all: no lease is longer than MaxTTL.
+func (c *coverage) seconds() int {
 	since := c.since.Load()
 	if since == 0 {
 		return 0
 	}
-	seconds := int(time.Since(time.Unix(0, since)) / time.Second)
-	if seconds >= registry.MaxTTL {
+	elapsed := int(time.Since(time.Unix(0, since)) / time.Second)
+	if elapsed >= registry.MaxTTL {
 		c.since.CompareAndSwap(since, 0)
 		return 0
 	}
-	return max(seconds, 1)
+	return max(elapsed, 1)
 }
 
 // isLearning reports whether there may be leases of the usual length that this node has not heard of.
 func (c *coverage) isLearning() bool {
-	seconds := c.hears()
+	seconds := c.seconds()
 	return 0 < seconds && seconds < registry.DefaultTTL
 }

@@ -14,7 +14,7 @@ import (
 	"holon/transport/contract"
 )
 
-func pass(d time.Duration) { <-time.After(d) }
+func advanceTime(d time.Duration) { <-time.After(d) }
 
 // TestStartLearns holds that a node knows what the others do before it is ready, and does not say that it is unsure.
 func TestStartLearns(t *testing.T) {
@@ -24,51 +24,51 @@ func TestStartLearns(t *testing.T) {
 		a := f.start("a", "1")
 		require.True(t, a.State().Learning, "nobody was there")
 		put(t, a, numbers(600)...)
-		pass(31 * time.Second / 2)
+		advanceTime(31 * time.Second / 2)
 		put(t, a, numbers(600)...)
-		pass(31 * time.Second / 2)
+		advanceTime(31 * time.Second / 2)
 		require.False(t, a.State().Learning, "after a TTL it has heard of everybody")
 
 		began := time.Now()
 		b := f.start("b", "1")
 		require.Zero(t, time.Since(began))
-		require.Equal(t, map[string]int{"ready": 600}, leased(t, b))
+		require.Equal(t, map[string]int{"ready": 600}, countByState(t, b))
 		require.False(t, b.State().Learning)
 		reply, err := b.Changes(t.Context(), registry.ChangesRequest{})
 		require.NoError(t, err)
 		require.Equal(t, 31, reply.Hears, "what a knows of longer leases, it does not know better")
 		c := f.start("c", "1")
 		put(t, c, 1000)
-		pass(time.Second)
+		advanceTime(time.Second)
 		f.stop("c")
-		require.Equal(t, 601, leased(t, f.start("c", "2"))["ready"])
+		require.Equal(t, 601, countByState(t, f.start("c", "2"))["ready"])
 		for _, name := range []string{"a", "b", "c"} {
-			require.Equal(t, 601, leased(t, f.core(name))["ready"], name)
+			require.Equal(t, 601, countByState(t, f.core(name))["ready"], name)
 		}
 	})
 }
 
-// TestHearingOfAllLeases holds that a node is sure of all leases once the longest would have been renewed.
-func TestHearingOfAllLeases(t *testing.T) {
+// TestCoverageBecomesComplete holds that a node is sure of all leases once the longest would have been renewed.
+func TestCoverageBecomesComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		a := f.start("a", "1")
-		hears := func() int {
+		coverageSeconds := func() int {
 			reply, err := a.Changes(t.Context(), registry.ChangesRequest{})
 			require.NoError(t, err)
 			return reply.Hears
 		}
-		require.Equal(t, 1, hears())
-		pass((registry.MaxTTL - 1) * time.Second)
-		require.Equal(t, registry.MaxTTL-1, hears())
-		pass(time.Second)
-		require.Zero(t, hears())
+		require.Equal(t, 1, coverageSeconds())
+		advanceTime((registry.MaxTTL - 1) * time.Second)
+		require.Equal(t, registry.MaxTTL-1, coverageSeconds())
+		advanceTime(time.Second)
+		require.Zero(t, coverageSeconds())
 	})
 }
 
-// TestLearningOfWhoIsLearning holds that a node that knows little does not make another one sure.
-func TestLearningOfWhoIsLearning(t *testing.T) {
+// TestLearningFromLearningNode holds that a node that knows little does not make another one sure.
+func TestLearningFromLearningNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
@@ -78,13 +78,13 @@ func TestLearningOfWhoIsLearning(t *testing.T) {
 		b := f.start("b", "1")
 		require.Less(t, time.Since(began), 100*time.Millisecond, "there is nothing to wait for")
 		require.True(t, b.State().Learning)
-		pass(time.Second)
-		require.Equal(t, map[string]int{"ready": 1}, leased(t, b), "what there is to know, it is told")
+		advanceTime(time.Second)
+		require.Equal(t, map[string]int{"ready": 1}, countByState(t, b), "what there is to know, it is told")
 		reply, err := b.Changes(t.Context(), registry.ChangesRequest{})
 		require.NoError(t, err)
 		require.True(t, reply.Learning)
 		require.Len(t, reply.Changes, 1)
-		pass(31 * time.Second)
+		advanceTime(31 * time.Second)
 		require.False(t, b.State().Learning)
 	})
 }
@@ -111,15 +111,15 @@ func TestGuardHolds(t *testing.T) {
 		b := f.start("b", "1")
 		for i := range 1000 {
 			put(t, a, i)
-			pass(10 * time.Millisecond)
+			advanceTime(10 * time.Millisecond)
 		}
 		for range 100 {
-			pass(time.Second)
-			for _, c := range []map[string]int{leased(t, a), leased(t, b)} {
+			advanceTime(time.Second)
+			for _, c := range []map[string]int{countByState(t, a), countByState(t, b)} {
 				require.Equal(t, 1000, c["ready"]+c["overdue"])
 			}
 		}
-		require.Equal(t, map[string]int{"overdue": 1000}, leased(t, a))
+		require.Equal(t, map[string]int{"overdue": 1000}, countByState(t, a))
 		require.True(t, a.State().Guard)
 		require.Contains(t, f.logged(), "level=ERROR")
 		require.Contains(t, f.logged(), "REGISTRY GUARD HOLDS")
@@ -128,13 +128,13 @@ func TestGuardHolds(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, mark.More)
 		put(t, a, 7)
-		pass(time.Second)
-		require.Equal(t, map[string]int{"overdue": 999, "ready": 1}, leased(t, b))
+		advanceTime(time.Second)
+		require.Equal(t, map[string]int{"overdue": 999, "ready": 1}, countByState(t, b))
 		require.Equal(t, registry.Released{Ended: map[string]int{"a": 999, "b": 999}, Unasked: map[string]string{}}, a.Release(t.Context()))
 		require.Contains(t, f.logged(), "registry guard has ended")
-		pass(time.Second)
+		advanceTime(time.Second)
 		for _, at := range []*core.Core{a, b} {
-			require.Equal(t, map[string]int{"ready": 1}, leased(t, at))
+			require.Equal(t, map[string]int{"ready": 1}, countByState(t, at))
 			require.False(t, at.State().Guard)
 		}
 	})
@@ -173,18 +173,18 @@ func TestModulesComeAndGo(t *testing.T) {
 	})
 }
 
-// TestGoodbyeToAnother has a lease taken at one node and given back at another, which has not heard of it yet.
-func TestGoodbyeToAnother(t *testing.T) {
+// TestDropAtAnotherNode has a lease taken at one node and given back at another, which has not heard of it yet.
+func TestDropAtAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		a, b, c := f.start("a", "1"), f.start("b", "1"), f.start("c", "1")
-		pass(time.Second)
+		advanceTime(time.Second)
 		put(t, a, 7)
 		reply, err := b.Drop(admin(t), registry.DropRequest{Service: "shop", ID: "0007"})
 		require.NoError(t, err)
 		require.True(t, reply.Was)
-		pass(time.Second)
+		advanceTime(time.Second)
 		for _, at := range []*core.Core{a, b, c} {
 			require.Zero(t, at.State().Leases)
 		}
@@ -198,13 +198,13 @@ func TestGoodbyeToAnother(t *testing.T) {
 	})
 }
 
-// TestAnothersGoodbye has somebody say goodbye to what another owner has just registered at another node.
-func TestAnothersGoodbye(t *testing.T) {
+// TestDropByAnotherOwner has somebody say goodbye to what another owner has just registered at another node.
+func TestDropByAnotherOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		a, b := f.start("a", "1"), f.start("b", "1")
-		pass(time.Second)
+		advanceTime(time.Second)
 		as := func(owner string) context.Context {
 			return contract.WithPrincipal(t.Context(), contract.Principal{Subject: owner, Key: "key of " + owner, Scopes: []string{"registry:shop"}})
 		}
@@ -215,7 +215,7 @@ func TestAnothersGoodbye(t *testing.T) {
 		}
 		register()
 		_, err := b.Drop(as("eve"), registry.DropRequest(name))
-		require.ErrorIs(t, err, lease.ErrAnothers)
+		require.ErrorIs(t, err, lease.ErrOtherOwner)
 		require.Equal(t, 1, a.State().Leases)
 		for what, drop := range map[string]func() (registry.Dropped, error){
 			"its owner": func() (registry.Dropped, error) { return b.Drop(as("ada"), registry.DropRequest(name)) },
@@ -229,18 +229,18 @@ func TestAnothersGoodbye(t *testing.T) {
 			reply, err := drop()
 			require.NoError(t, err, what)
 			require.True(t, reply.Was, what)
-			pass(time.Second)
+			advanceTime(time.Second)
 		}
 	})
 }
 
-// TestEndedIsSaid holds that the log names who fell silent.
-func TestEndedIsSaid(t *testing.T) {
+// TestExpiryIsLogged holds that the log names who fell silent.
+func TestExpiryIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		put(t, f.start("a", "1"), 1, 2)
-		pass(40 * time.Second)
+		advanceTime(40 * time.Second)
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		require.Contains(t, f.log.String(), `msg="removed instances whose leases were not renewed" instances="[shop/0001 shop/0002]" all=2`)

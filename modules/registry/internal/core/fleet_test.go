@@ -15,7 +15,7 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/core"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -35,7 +35,7 @@ type fleet struct {
 	log     bytes.Buffer
 }
 
-var errAway = errors.New("nobody is there")
+var errUnreachable = errors.New("nobody is there")
 
 func newFleet(t *testing.T) *fleet {
 	return &fleet{t: t, cores: make(map[string]*core.Core), boots: make(map[string]string), watchers: make(map[chan struct{}]bool)}
@@ -44,37 +44,37 @@ func newFleet(t *testing.T) *fleet {
 // start runs a node; the test stops it.
 func (f *fleet) start(name, boot string) *core.Core {
 	c := core.New(core.Params{
-		Node: name, Boot: boot, View: &member{f, name}, Now: time.Now, Log: slog.New(slog.NewTextHandler(f, nil)),
+		Node: name, Boot: boot, View: &memberView{f, name}, Now: time.Now, Log: slog.New(slog.NewTextHandler(f, nil)),
 		Sync: func(ctx context.Context, to string, r registry.SyncRequest) (registry.SyncReply, error) {
 			at := f.core(to)
 			if at == nil {
-				return registry.SyncReply{}, errAway
+				return registry.SyncReply{}, errUnreachable
 			}
 			return at.Sync(ctx, r)
 		},
 		Fetch: func(ctx context.Context, to string, r registry.FetchRequest) (registry.FetchReply, error) {
 			at := f.core(to)
 			if at == nil {
-				return registry.FetchReply{}, errAway
+				return registry.FetchReply{}, errUnreachable
 			}
 			return at.Fetch(ctx, r)
 		},
-		Gone: f.gone,
+		FindRevoked: f.findRevoked,
 	})
 	require.NoError(f.t, c.Start(f.t.Context()))
 	f.mu.Lock()
 	f.cores[name], f.boots[name] = c, boot
 	f.mu.Unlock()
-	f.turn()
+	f.notifyWatchers()
 	return c
 }
 
-// gone is what the user module says.
-func (f *fleet) gone(_ context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
+// findRevoked is what the user module says.
+func (f *fleet) findRevoked(_ context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.revoked == nil {
-		return reply, errAway
+		return reply, errUnreachable
 	}
 	there := func(id string) bool { return !f.revoked[id] }
 	return user.GoneReply{APIKeys: slices.DeleteFunc(r.APIKeys, there), Users: slices.DeleteFunc(r.Users, there)}, nil
@@ -96,7 +96,7 @@ func (f *fleet) stop(name string) {
 	delete(f.cores, name)
 	f.mu.Unlock()
 	c.Stop()
-	f.turn()
+	f.notifyWatchers()
 }
 
 func (f *fleet) stopAll() {
@@ -124,10 +124,10 @@ func (f *fleet) set(service string, instances ...registry.Instance) {
 	}
 	f.services = now
 	f.mu.Unlock()
-	f.turn()
+	f.notifyWatchers()
 }
 
-func (f *fleet) turn() {
+func (f *fleet) notifyWatchers() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for w := range f.watchers {
@@ -151,42 +151,42 @@ func (f *fleet) logged() string {
 	return f.log.String()
 }
 
-// member is what gossip tells one of them.
-type member struct {
+// memberView is what gossip tells one of them.
+type memberView struct {
 	*fleet
 	name string
 }
 
-func (m *member) Services() map[string][]registry.Instance {
+func (m *memberView) Services() map[string][]registry.Instance {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.services
 }
 
-func (m *member) Nodes() []registry.Node  { return nil }
-func (m *member) Module(name string) bool { return name == "user" }
-func (m *member) Seeking() bool           { m.mu.Lock(); defer m.mu.Unlock(); return m.seeking }
-func (m *member) Peers() (p []spread.Peer) {
+func (m *memberView) Nodes() []registry.Node    { return nil }
+func (m *memberView) IsModule(name string) bool { return name == "user" }
+func (m *memberView) ExpectsPeers() bool        { m.mu.Lock(); defer m.mu.Unlock(); return m.seeking }
+func (m *memberView) Peers() (p []replication.Peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name := range m.cores {
 		if name != m.name {
-			p = append(p, spread.Peer{Node: name, Boot: m.boots[name]})
+			p = append(p, replication.Peer{Node: name, Boot: m.boots[name]})
 		}
 	}
-	slices.SortFunc(p, func(a, b spread.Peer) int { return slices.Compare([]byte(a.Node), []byte(b.Node)) })
+	slices.SortFunc(p, func(a, b replication.Peer) int { return slices.Compare([]byte(a.Node), []byte(b.Node)) })
 	return p
 }
 
-func (m *member) Watch() (<-chan struct{}, func()) {
-	turned := make(chan struct{}, 1)
+func (m *memberView) Watch() (<-chan struct{}, func()) {
+	changed := make(chan struct{}, 1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.watchers[turned] = true
-	return turned, func() {
+	m.watchers[changed] = true
+	return changed, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.watchers, turned)
+		delete(m.watchers, changed)
 	}
 }
 
@@ -203,8 +203,8 @@ func put(t *testing.T, c *core.Core, ids ...int) {
 	}
 }
 
-// leased is how many instances of the shop there are, by state.
-func leased(t *testing.T, c *core.Core) map[string]int {
+// countByState is how many instances of the shop there are, by state.
+func countByState(t *testing.T, c *core.Core) map[string]int {
 	states := make(map[string]int)
 	reply, err := c.List(t.Context(), registry.ListRequest{})
 	require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 	"holon/modules/user"
 	"holon/transport/check"
 	"holon/transport/contract"
@@ -22,9 +22,9 @@ func MayLease(who contract.Principal, service string) bool {
 	return who.Holds(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
 }
 
-// may says whether the principal may lease a name: an API key that was issued for it, or an admin. A key for everything that its owner may
+// authorize says whether the principal may lease a name: an API key that was issued for it, or an admin. A key for everything that its owner may
 // do is none: who leases a name gets its traffic.
-func (c *Core) may(ctx context.Context, service string) error {
+func (c *Core) authorize(ctx context.Context, service string) error {
 	if MayLease(contract.PrincipalOf(ctx), service) {
 		return nil
 	}
@@ -32,73 +32,73 @@ func (c *Core) may(ctx context.Context, service string) error {
 		With(status.DetailHint, "holon apikey create --scope registry:NAME makes one")
 }
 
-// lessee is the principal as the table knows it.
-func lessee(ctx context.Context) lease.Lessee {
+// callerFrom is the principal as the table knows it.
+func callerFrom(ctx context.Context) lease.Caller {
 	who := contract.PrincipalOf(ctx)
-	return lease.Lessee{Owner: who.Subject, Key: who.Key, Admin: who.Key == "" && who.Admin()}
+	return lease.Caller{Owner: who.Subject, APIKey: who.Key, Admin: who.Key == "" && who.Admin()}
 }
 
 // Put takes or renews a lease.
 func (c *Core) Put(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
-	if err := c.may(ctx, r.Service); err != nil {
+	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Lease{}, err
 	}
-	if c.params.View.Module(r.Service) {
+	if c.params.View.IsModule(r.Service) {
 		return registry.Lease{}, status.New(status.Conflict, "is_a_module", "%s is a module of this cluster, whose instances register themselves", r.Service).
 			With(status.DetailHint, "give the service another name")
 	}
-	return c.table.Put(lessee(ctx), r.Service, r.ID, r.Registration)
+	return c.table.Put(callerFrom(ctx), r.Service, r.ID, r.Registration)
 }
 
 // Beat renews a lease.
 func (c *Core) Beat(ctx context.Context, r registry.BeatRequest) (registry.Lease, error) {
-	if err := c.may(ctx, r.Service); err != nil {
+	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Lease{}, err
 	}
-	return c.table.Beat(lessee(ctx), r.Service, r.ID, r.Revision)
+	return c.table.Beat(callerFrom(ctx), r.Service, r.ID, r.Revision)
 }
 
 // Drop ends a lease.
 func (c *Core) Drop(ctx context.Context, r registry.DropRequest) (registry.Dropped, error) {
-	if err := c.may(ctx, r.Service); err != nil {
+	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Dropped{}, err
 	}
-	who := lessee(ctx)
-	if was, err := c.drop(who, r.Service, r.ID); was || err != nil {
-		return registry.Dropped{Was: was}, err
+	caller := callerFrom(ctx)
+	if dropped, err := c.dropLocal(caller, r.Service, r.ID); dropped || err != nil {
+		return registry.Dropped{Was: dropped}, err
 	}
 	// Whoever took it has perhaps not told yet. Where one cannot be asked, the lease lives on until its time is over.
-	ask := registry.SyncRequest{Drop: &registry.LeaseName{Service: r.Service, ID: r.ID}}
-	if !who.Admin {
-		ask.For = who.Owner
+	req := registry.SyncRequest{Drop: &registry.LeaseName{Service: r.Service, ID: r.ID}}
+	if !caller.Admin {
+		req.For = caller.Owner
 	}
 	var out registry.Dropped
-	anothers := false
-	for _, a := range c.spreader.Ask(ctx, ask) {
-		out.Was = out.Was || a.Reply.Dropped
-		anothers = anothers || a.Reply.Anothers
+	otherOwner := false
+	for _, result := range c.replicator.Broadcast(ctx, req) {
+		out.Was = out.Was || result.Reply.Dropped
+		otherOwner = otherOwner || result.Reply.Anothers
 	}
-	if anothers && !out.Was {
-		return out, lease.ErrAnothers
+	if otherOwner && !out.Was {
+		return out, lease.ErrOtherOwner
 	}
 	return out, nil
 }
 
-// drop ends a lease that this node knows of, and reports whether it did. Instances of modules are nobody's to end.
-func (c *Core) drop(by lease.Lessee, service, id string) (bool, error) {
-	if c.params.View.Module(service) {
+// dropLocal ends a lease that this node knows of, and reports whether it did. Instances of modules are nobody's to end.
+func (c *Core) dropLocal(caller lease.Caller, service, id string) (bool, error) {
+	if c.params.View.IsModule(service) {
 		return false, nil
 	}
-	return c.table.Drop(by, service, id)
+	return c.table.Drop(caller, service, id)
 }
 
 // Sync takes what another registry node tells.
 func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncReply, error) {
 	c.table.Merge(r.Records)
-	reply := registry.SyncReply{Wanted: c.table.Hear(r.Pulses)}
+	reply := registry.SyncReply{Wanted: c.table.MergeHeartbeats(r.Pulses)}
 	if r.Drop != nil {
 		var err error
-		reply.Dropped, err = c.drop(lease.Lessee{Owner: r.For, Admin: r.For == ""}, r.Drop.Service, r.Drop.ID)
+		reply.Dropped, err = c.dropLocal(lease.Caller{Owner: r.For, Admin: r.For == ""}, r.Drop.Service, r.Drop.ID)
 		reply.Anothers = err != nil
 	}
 	if r.Release {
@@ -110,27 +110,27 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 // Fetch tells another registry node all there is. One that is learning does not know that: whoever took its word would have
 // those who follow forget the rest. What it does know, it tells the other unasked.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
-	reply := spread.Fetch(c.table, r)
-	reply.Learning, reply.Hears = c.hearing.isLearning(), c.hearing.hears()
+	reply := replication.ServeFetch(c.table, r)
+	reply.Learning, reply.Hears = c.coverage.isLearning(), c.coverage.seconds()
 	return reply, nil
 }
 
-// changed shows what has become of a lease.
-func (c *Core) changed(k lease.Key, now *lease.State) {
-	if now == nil {
+// onLeaseChange shows what has become of a lease.
+func (c *Core) onLeaseChange(k lease.Key, state *lease.State) {
+	if state == nil {
 		c.catalog.Set(k.Service, k.ID, nil)
 		c.checker.Forget(k)
 		return
 	}
-	r := now.Registration
+	r := state.Registration
 	i := &registry.Instance{
-		ID: k.ID, Kind: registry.KindLease, Version: r.Version, Address: r.Address, State: "ready", Health: now.Health,
-		Dependencies: r.Dependencies, Metadata: r.Metadata, Tags: r.Tags, TTL: r.TTL, Since: now.Since,
+		ID: k.ID, Kind: registry.KindLease, Version: r.Version, Address: r.Address, State: "ready", Health: state.Health,
+		Dependencies: r.Dependencies, Metadata: r.Metadata, Tags: r.Tags, TTL: r.TTL, Since: state.Since,
 	}
 	if i.Dependencies == nil {
 		i.Dependencies = []string{}
 	}
-	if now.Overdue {
+	if state.Overdue {
 		i.State = "overdue"
 	}
 	c.catalog.Set(k.Service, k.ID, i)
@@ -138,95 +138,95 @@ func (c *Core) changed(k lease.Key, now *lease.State) {
 		c.checker.Forget(k)
 		return
 	}
-	c.checker.Watch(k, now.Stamp, target(r), check.Health(now.Health))
+	c.checker.Watch(k, state.Stamp, checkTarget(r), check.Health(state.Health))
 }
 
-// target is how an instance is asked that has a check.
-func target(r registry.Registration) check.Target {
+// checkTarget is how an instance is asked that has a check.
+func checkTarget(r registry.Registration) check.Target {
 	return check.Target{
 		Address: r.Address, TLS: registry.Secure(r.Metadata), HTTP: r.Check.HTTP, GRPC: r.Check.GRPC, GRPCService: r.Check.GRPCService,
 		Every: time.Duration(r.Check.Every) * time.Second, Rise: r.Check.Rise, Fall: r.Check.Fall,
 	}
 }
 
-// told says loudly what the guard does.
-func (c *Core) told(g lease.GuardState) {
+// logGuardChange says loudly what the guard does.
+func (c *Core) logGuardChange(g lease.GuardState) {
 	if g.Holding {
 		c.params.Log.Error("REGISTRY GUARD HOLDS: most instances of these owners have stopped sending heartbeats. The registry keeps them until the heartbeats are back; "+
-			"to remove those that are really gone: holon registry release", "owners", g.Owners[:min(len(g.Owners), maxNamed)], "overdue", g.Overdue, "leases", g.Total)
+			"to remove those that are really gone: holon registry release", "owners", g.Owners[:min(len(g.Owners), maxLoggedNames)], "overdue", g.Overdue, "leases", g.Total)
 		return
 	}
 	c.params.Log.Warn("registry guard has ended: overdue instances are removed again", "overdue", g.Overdue, "leases", g.Total)
 }
 
-// ended says which leases have ended because nobody renewed them.
-func (c *Core) ended(keys []lease.Key) {
-	c.params.Log.Warn("removed instances whose leases were not renewed", "instances", named(keys), "all", len(keys))
+// logExpired says which leases have ended because nobody renewed them.
+func (c *Core) logExpired(keys []lease.Key) {
+	c.params.Log.Warn("removed instances whose leases were not renewed", "instances", loggedNames(keys), "all", len(keys))
 }
 
-// named are instances as a line of the log has them.
-func named(keys []lease.Key) (names []string) {
-	for _, k := range keys[:min(len(keys), maxNamed)] {
+// loggedNames are instances as a line of the log has them.
+func loggedNames(keys []lease.Key) (names []string) {
+	for _, k := range keys[:min(len(keys), maxLoggedNames)] {
 		names = append(names, k.Service+"/"+k.ID)
 	}
 	slices.Sort(names) // those that end together come in any order
 	return names
 }
 
-// maxNamed is how many instances or owners a line of the log names.
-const maxNamed = 10
+// maxLoggedNames is how many instances or owners a line of the log names.
+const maxLoggedNames = 10
 
 // Release ends the leases that the guards keep, on all registry nodes.
 func (c *Core) Release(ctx context.Context) registry.Released {
 	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
-	for _, a := range c.spreader.Ask(ctx, registry.SyncRequest{Release: true}) {
-		if a.Err != nil {
-			out.Unasked[a.Node] = a.Err.Error()
+	for _, result := range c.replicator.Broadcast(ctx, registry.SyncRequest{Release: true}) {
+		if result.Err != nil {
+			out.Unasked[result.Node] = result.Err.Error()
 			continue
 		}
-		out.Ended[a.Node] = a.Reply.Released
+		out.Ended[result.Node] = result.Reply.Released
 	}
 	return out
 }
 
 const (
-	// askEvery is the time between two questions whether those who have leases may still have them.
-	askEvery = 2 * time.Second
-	// askPatience bounds such a question.
-	askPatience = 3 * time.Second
+	// revocationInterval is the time between two questions whether those who have leases may still have them.
+	revocationInterval = 2 * time.Second
+	// revocationTimeout bounds such a question.
+	revocationTimeout = 3 * time.Second
 )
 
-// dismissGone ends the leases of API keys and accounts that are there no more. Each registry node asks for itself, so none depends
+// removeRevokedLeases ends the leases of API keys and accounts that are there no more. Each registry node asks for itself, so none depends
 // on being told by another.
-func (c *Core) dismissGone(ctx context.Context) {
-	for some := range slices.Chunk(c.table.Lessees(), user.MaxGone) {
-		var ask user.GoneRequest
-		for _, l := range some {
+func (c *Core) removeRevokedLeases(ctx context.Context) {
+	for batch := range slices.Chunk(c.table.Holders(), user.MaxGone) {
+		var req user.GoneRequest
+		for _, l := range batch {
 			switch {
-			case l.Key != "":
-				ask.APIKeys = append(ask.APIKeys, l.Key)
+			case l.APIKey != "":
+				req.APIKeys = append(req.APIKeys, l.APIKey)
 			case l.Owner != "" && !(contract.Principal{Subject: l.Owner}).External():
-				ask.Users = append(ask.Users, l.Owner)
+				req.Users = append(req.Users, l.Owner)
 			}
 		}
-		if len(ask.APIKeys)+len(ask.Users) == 0 {
+		if len(req.APIKeys)+len(req.Users) == 0 {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, askPatience)
-		reply, err := c.params.Gone(call, ask)
+		callCtx, cancel := context.WithTimeout(ctx, revocationTimeout)
+		reply, err := c.params.FindRevoked(callCtx, req)
 		cancel()
 		if err != nil { // while nobody can tell, what was so is so
 			c.params.Log.Debug("API keys of leases not checked", "err", err)
 			return
 		}
-		gone := make(map[lease.Lessee]bool)
-		for _, l := range some {
-			if l.Key != "" && slices.Contains(reply.APIKeys, l.Key) || l.Key == "" && slices.Contains(reply.Users, l.Owner) {
-				gone[l] = true
+		revoked := make(map[lease.Caller]bool)
+		for _, l := range batch {
+			if l.APIKey != "" && slices.Contains(reply.APIKeys, l.APIKey) || l.APIKey == "" && slices.Contains(reply.Users, l.Owner) {
+				revoked[l] = true
 			}
 		}
-		if ended := c.table.Dismiss(gone); len(ended) > 0 {
-			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", named(ended), "all", len(ended))
+		if ended := c.table.DropRevoked(revoked); len(ended) > 0 {
+			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", loggedNames(ended), "all", len(ended))
 		}
 	}
 }

@@ -18,26 +18,26 @@ type viewMirror struct {
 	view    View
 	catalog *catalog.Catalog
 
-	mu         sync.Mutex
-	modules    map[string][]registry.Instance
-	registries atomic.Pointer[[]string]
+	mu            sync.Mutex
+	modules       map[string][]registry.Instance
+	registryNodes atomic.Pointer[[]string]
 }
 
-// mine reports whether this node checks an instance.
-func (m *viewMirror) mine(k lease.Key) bool {
-	return rendezvous.Owner(k.Service, k.ID, *m.registries.Load()) == m.node
+// isAssignedHere reports whether this node checks an instance.
+func (m *viewMirror) isAssignedHere(k lease.Key) bool {
+	return rendezvous.Owner(k.Service, k.ID, *m.registryNodes.Load()) == m.node
 }
 
-// follow keeps the catalogue as gossip has the modules.
-func (m *viewMirror) follow(ctx context.Context) {
-	turned, stop := m.view.Watch()
+// run keeps the catalogue as gossip has the modules.
+func (m *viewMirror) run(ctx context.Context) {
+	changed, stop := m.view.Watch()
 	defer stop()
 	for {
 		m.refresh() // the first time for what turned before anybody watched
 		select {
 		case <-ctx.Done():
 			return
-		case <-turned:
+		case <-changed:
 		}
 	}
 }
@@ -47,23 +47,23 @@ func (m *viewMirror) follow(ctx context.Context) {
 func (m *viewMirror) refresh() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := m.view.Services()
+	current := m.view.Services()
 	for name, instances := range m.modules {
 		for _, i := range instances {
-			if !slices.ContainsFunc(now[name], func(n registry.Instance) bool { return n.ID == i.ID }) {
+			if !slices.ContainsFunc(current[name], func(n registry.Instance) bool { return n.ID == i.ID }) {
 				m.catalog.Set(name, i.ID, nil)
 			}
 		}
 	}
-	for name, instances := range now {
+	for name, instances := range current {
 		for _, i := range instances {
 			m.catalog.Set(name, i.ID, &i)
 		}
 	}
-	m.modules = now
+	m.modules = current
 	registries := []string{m.node}
 	for _, p := range m.view.Peers() {
 		registries = append(registries, p.Node)
 	}
-	m.registries.Store(&registries)
+	m.registryNodes.Store(&registries)
 }

@@ -30,7 +30,7 @@ type gateway struct {
 func (f *fleet) follow() *gateway {
 	g := &gateway{fleet: f, ids: map[string]bool{}}
 	var group sync.WaitGroup
-	group.Go(func() { (&registry.Follower{Service: g, Told: g.told}).Run(f.t.Context()) })
+	group.Go(func() { (&registry.Follower{Service: g, Told: g.applyChanges}).Run(f.t.Context()) })
 	f.t.Cleanup(group.Wait)
 	return g
 }
@@ -46,14 +46,14 @@ func (g *gateway) Changes(ctx context.Context, r registry.ChangesRequest) (regis
 	if c := g.fleet.core("a"); c != nil && !g.cut.Load() {
 		return c.Changes(ctx, r)
 	}
-	return registry.ChangesReply{}, errAway
+	return registry.ChangesReply{}, errUnreachable
 }
 
 func (g *gateway) ChangesAt(ctx context.Context, _ string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return g.Changes(ctx, r)
 }
 
-func (g *gateway) told(changes []registry.Change, _ bool) {
+func (g *gateway) applyChanges(changes []registry.Change, _ bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range changes {
@@ -63,8 +63,8 @@ func (g *gateway) told(changes []registry.Change, _ bool) {
 	}
 }
 
-// agree waits, and requires that the gateway and the registry nodes then have the same instances.
-func (g *gateway) agree(t *testing.T, after time.Duration, want int, nodes ...string) {
+// requireAgreement waits, and requires that the gateway and the registry nodes then have the same instances.
+func (g *gateway) requireAgreement(t *testing.T, after time.Duration, want int, nodes ...string) {
 	t.Helper()
 	<-time.After(after)
 	g.mu.Lock()
@@ -94,27 +94,27 @@ func TestReadersAgreeAfterARestart(t *testing.T) {
 			f.lease("a", fmt.Sprint(i), 900)
 		}
 		g := f.follow()
-		g.agree(t, time.Second, leases, "a")
+		g.requireAgreement(t, time.Second, leases, "a")
 
 		f.stopAll()
 		f.start("a", "2")
 		f.start("b", "2")
-		g.agree(t, 3*time.Second, leases, "a", "b")
-		g.agree(t, 57*time.Second, leases, "a", "b")
+		g.requireAgreement(t, 3*time.Second, leases, "a", "b")
+		g.requireAgreement(t, 57*time.Second, leases, "a", "b")
 		f.start("c", "2")
 		_, err := f.core("c").Drop(admin(t), registry.DropRequest{Service: "shop", ID: "0"})
 		require.NoError(t, err)
-		g.agree(t, 540*time.Second, leases-1, "a", "b", "c")
+		g.requireAgreement(t, 540*time.Second, leases-1, "a", "b", "c")
 
 		f.stopAll() // at 600 s: another start makes no lease longer
 		f.start("a", "3")
 		f.start("b", "3")
-		g.agree(t, 100*time.Second, leases-1, "a", "b")
+		g.requireAgreement(t, 100*time.Second, leases-1, "a", "b")
 		_, err = f.core("b").Beat(admin(t), registry.BeatRequest{Service: "shop", ID: "1"})
 		modulestest.Refused(t, err, status.NotFound, "unknown_lease") // or its check and its owner would stay lost
 		require.True(t, f.lease("b", "1", 900).Created)
-		g.agree(t, 190*time.Second, leases-1, "a", "b")
-		g.agree(t, 15*time.Second, 1, "a", "b")
+		g.requireAgreement(t, 190*time.Second, leases-1, "a", "b")
+		g.requireAgreement(t, 15*time.Second, 1, "a", "b")
 		require.NotContains(t, f.logged(), "GUARD")
 	})
 }
@@ -127,17 +127,17 @@ func TestGatewayThatWasCutOffBringsNothingBack(t *testing.T) {
 		f.start("a", "1")
 		f.lease("a", "1", 900)
 		g, late := f.follow(), f.follow()
-		late.agree(t, time.Second, 1, "a")
+		late.requireAgreement(t, time.Second, 1, "a")
 		late.cut.Store(true)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		_, err := f.core("a").Drop(admin(t), registry.DropRequest{Service: "shop", ID: "1"})
 		require.NoError(t, err)
-		g.agree(t, time.Second, 0, "a")
+		g.requireAgreement(t, time.Second, 0, "a")
 		f.stopAll()
 		f.start("a", "2")
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		late.cut.Store(false)
-		g.agree(t, 10*time.Second, 0, "a")
+		g.requireAgreement(t, 10*time.Second, 0, "a")
 	})
 }
 
@@ -149,34 +149,34 @@ func TestGatewaysDoNotKeepALeaseAliveInTurns(t *testing.T) {
 		f.start("a", "1")
 		f.lease("a", "1", 900)
 		first := f.follow()
-		first.agree(t, time.Second, 1, "a")
+		first.requireAgreement(t, time.Second, 1, "a")
 		f.stopAll()
 		f.start("a", "2")
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		second := f.follow() // it knows the lease only as one that was given back
-		second.agree(t, 590*time.Second, 1, "a")
+		second.requireAgreement(t, 590*time.Second, 1, "a")
 		first.cut.Store(true)
 		f.stopAll()
 		f.start("a", "3")
-		second.agree(t, 290*time.Second, 1, "a")
-		second.agree(t, 15*time.Second, 0, "a")
+		second.requireAgreement(t, 290*time.Second, 1, "a")
+		second.requireAgreement(t, 15*time.Second, 0, "a")
 	})
 }
 
 // A node that starts without meeting the others is given leases that they still have.
-func TestGivingBackIsNoHeartbeat(t *testing.T) {
+func TestRecallDoesNotRenew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		defer f.stopAll()
 		a := f.start("a", "1")
 		f.lease("a", "1", 900)
-		pass(800 * time.Second)
+		advanceTime(800 * time.Second)
 		copied := registry.Record{Service: "shop", ID: "1", Left: 900 * time.Second, Registration: registry.Registration{Address: "127.0.0.1:1", TTL: 900}}
 		_, err := a.Sync(t.Context(), registry.SyncRequest{Records: []registry.Record{copied}})
 		require.NoError(t, err)
-		pass(105 * time.Second)
-		require.Empty(t, leased(t, a))
+		advanceTime(105 * time.Second)
+		require.Empty(t, countByState(t, a))
 	})
 }
 
@@ -188,10 +188,10 @@ func TestShortLeasesStayWhileTheRegistryLearns(t *testing.T) {
 		f.start("a", "1")
 		f.lease("a", "1", 10)
 		g := f.follow()
-		g.agree(t, time.Second, 1, "a")
+		g.requireAgreement(t, time.Second, 1, "a")
 		f.stopAll()
 		f.start("a", "2")
-		g.agree(t, 28*time.Second, 1)
-		g.agree(t, 5*time.Second, 0, "a")
+		g.requireAgreement(t, 28*time.Second, 1)
+		g.requireAgreement(t, 5*time.Second, 0, "a")
 	})
 }

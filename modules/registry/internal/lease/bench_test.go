@@ -10,8 +10,8 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// filled returns a table with so many leases of three services, each with the usual things to say.
-func filled(b *testing.B, n int) (*lease.Table, []lease.Key) {
+// filledTable returns a table with so many leases of three services, each with the usual things to say.
+func filledTable(b *testing.B, n int) (*lease.Table, []lease.Key) {
 	table := lease.New(lease.Params{Node: "a"})
 	all := make([]lease.Key, n)
 	for i := range all {
@@ -20,7 +20,7 @@ func filled(b *testing.B, n int) (*lease.Table, []lease.Key) {
 			Address: "10.0.0.1:" + strconv.Itoa(1+i%60_000), Version: "1.2.0", Tags: []string{"eu-" + strconv.Itoa(i%7)}, TTL: 3600,
 		})
 	}
-	table.Dirty()
+	table.TakeChanges()
 	return table, all
 }
 
@@ -31,23 +31,23 @@ func BenchmarkTable(b *testing.B) {
 		for b.Loop() {
 			runtime.GC()
 			runtime.ReadMemStats(&before)
-			table, _ := filled(b, n)
+			table, _ := filledTable(b, n)
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 			runtime.KeepAlive(table)
 		}
 		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/n, "B/lease")
 	})
-	table, all := filled(b, n)
+	table, all := filledTable(b, n)
 	b.Run("beat", func(b *testing.B) {
 		b.ReportAllocs()
 		for i := 0; b.Loop(); i++ {
 			k := all[i%n]
-			if _, err := table.Beat(nobody, k.Service, k.ID, ""); err != nil {
+			if _, err := table.Beat(anonymous, k.Service, k.ID, ""); err != nil {
 				b.Fatal(err)
 			}
 			if i%n == n-1 {
-				table.Dirty()
+				table.TakeChanges()
 			}
 		}
 	})
@@ -81,7 +81,7 @@ func BenchmarkTable(b *testing.B) {
 		for i := 0; b.Loop(); i++ {
 			r := &records[i%n]
 			one[0] = registry.Pulse{Service: r.Service, ID: r.ID, Stamp: r.Stamp, Left: time.Hour}
-			table.Hear(one)
+			table.MergeHeartbeats(one)
 		}
 	})
 	b.Run("sweep, none due", func(b *testing.B) {
@@ -93,7 +93,7 @@ func BenchmarkTable(b *testing.B) {
 		c := newClock()
 		held, _ := newTable("a", c)
 		held.Merge(records)
-		c.pass(2 * time.Hour)
+		c.advance(2 * time.Hour)
 		for b.Loop() {
 			held.Sweep()
 		}

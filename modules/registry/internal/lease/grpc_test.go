@@ -14,23 +14,23 @@ import (
 // the same revision, and that its copy does not replace the whole record.
 func TestGRPCCheckBesideAnEarlierRelease(t *testing.T) {
 	t.Parallel()
-	r := registry.Registration{Address: checked.Address, Check: registry.Check{GRPC: true, GRPCService: "a.B"}}
+	r := registry.Registration{Address: checkedRegistration.Address, Check: registry.Check{GRPC: true, GRPCService: "a.B"}}
 	table, _ := newTable("new", newClock())
-	earlier := put(t, table, one, checked)
-	require.Equal(t, earlier.Revision, put(t, table, one, r).Revision)
+	earlier := put(t, table, firstKey, checkedRegistration)
+	require.Equal(t, earlier.Revision, put(t, table, firstKey, r).Revision)
 	whole := table.All()[0]
 	require.Equal(t, registry.Check{TCP: true, GRPC: true, GRPCService: "a.B", Every: 10, Rise: 2, Fall: 3}, whole.Registration.Check)
 
 	record := func(r registry.Registration) []registry.Record {
-		return []registry.Record{{Service: one.Service, ID: one.ID, Stamp: whole.Stamp, Left: time.Second, Registration: r}}
+		return []registry.Record{{Service: firstKey.Service, ID: firstKey.ID, Stamp: whole.Stamp, Left: time.Second, Registration: r}}
 	}
 	newcomer, _ := newTable("newcomer", newClock())
-	for _, sent := range []registry.Registration{checked, r, checked} {
+	for _, sent := range []registry.Registration{checkedRegistration, r, checkedRegistration} {
 		newcomer.Merge(record(sent))
 	}
 	require.Equal(t, whole.Registration, newcomer.All()[0].Registration)
 
-	found := record(checked)
+	found := record(checkedRegistration)
 	found[0].Health, found[0].Checked = registry.Health{Status: "passing"}, registry.Stamp{Count: 1, Node: "earlier"}
 	table.Merge(found)
 	require.Equal(t, "passing", table.All()[0].Health.Status, "what the earlier registry finds counts")
@@ -41,7 +41,7 @@ func TestGRPCCheckBesideAnEarlierRelease(t *testing.T) {
 		"needs check.grpc":         {TCP: true, GRPCService: "a.B"},
 		"grpc_service must be 256": {GRPC: true, GRPCService: "a\n"},
 	} {
-		_, err := lease.Validate(one.Service, one.ID, registry.Registration{Address: r.Address, Check: check})
+		_, err := lease.Validate(firstKey.Service, firstKey.ID, registry.Registration{Address: r.Address, Check: check})
 		require.ErrorContains(t, err, want)
 	}
 }

@@ -36,28 +36,28 @@ type GuardState struct {
 // half an hour: where they are the most, those of ten seconds are without a guard.
 type guard struct {
 	holding bool
-	// well says that things look well while it holds, resumed since when they did, or did at its last end.
-	well    bool
-	resumed time.Duration
+	// recovering says that things look well while it holds, resumed since when they did, or did at its last end.
+	recovering  bool
+	recoveredAt time.Duration
 }
 
-// judge begins or ends to hold, by whether things are alarming and something is due.
-func (g *guard) judge(alarming, due bool, now, window time.Duration) {
+// update begins or ends to hold, by whether things are alarming and something is due.
+func (g *guard) update(alarming, due bool, now, window time.Duration) {
 	switch {
 	case !g.holding:
-		g.holding, g.well = alarming && due, false
+		g.holding, g.recovering = alarming && due, false
 	case alarming:
-		g.well = false
-	case !g.well:
-		g.well, g.resumed = true, now
-	case now-g.resumed >= window:
+		g.recovering = false
+	case !g.recovering:
+		g.recovering, g.recoveredAt = true, now
+	case now-g.recoveredAt >= window:
 		g.holding = false
 	}
 }
 
-// ends reports whether a lease that is due ends.
-func (g *guard) ends(l *lease, now time.Duration) bool {
-	return !g.holding && now >= g.resumed+l.ttl()/2
+// allowsExpiry reports whether a lease that is due ends.
+func (g *guard) allowsExpiry(e *entry, now time.Duration) bool {
+	return !g.holding && now >= g.recoveredAt+e.ttl()/2
 }
 
 // guardSet runs the guards of all owners.
@@ -69,17 +69,17 @@ type guardSet struct {
 	since     time.Time
 }
 
-// judge has every guard look at its owner's leases, and reports whether one has begun to hold, or the last one has ended to. The
+// update has every guard look at its owner's leases, and reports whether one has begun to hold, or the last one has ended to. The
 // caller holds mu.
-func (gs *guardSet) judge(now time.Duration) (changed bool) {
-	before, cut := gs.holding, gs.cut()
+func (gs *guardSet) update(now time.Duration) (changed bool) {
+	before, outage := gs.holding, gs.isGeneralOutage()
 	gs.holding = 0
 	for _, o := range gs.owners.byName {
-		held := o.guard.holding
-		o.guard.judge(o.now.most() && (o.now.lost() >= gs.minSilent || cut), o.now.due > 0, now, guardWindow)
+		wasHolding := o.guard.holding
+		o.guard.update(o.counts.mostAreLost() && (o.counts.lost() >= gs.minSilent || outage), o.counts.due > 0, now, guardWindow)
 		if o.guard.holding {
 			gs.holding++
-			changed = changed || !held
+			changed = changed || !wasHolding
 		}
 	}
 	switch {
@@ -92,19 +92,19 @@ func (gs *guardSet) judge(now time.Duration) (changed bool) {
 	return changed
 }
 
-// cut reports whether heartbeats fail to come from most, and not only from one owner: whoever is left out, more than half of the
+// isGeneralOutage reports whether heartbeats fail to come from most, and not only from one owner: whoever is left out, more than half of the
 // others are silent as well, and those are at least the minimum or all there are.
-func (gs *guardSet) cut() bool {
-	var all tally
+func (gs *guardSet) isGeneralOutage() bool {
+	var all leaseCounts
 	for _, o := range gs.owners.byName {
-		all = all.add(o.now)
+		all = all.add(o.counts)
 	}
-	if !all.most() || all.lost() < gs.minSilent {
+	if !all.mostAreLost() || all.lost() < gs.minSilent {
 		return false
 	}
 	for _, o := range gs.owners.byName {
-		others := all.without(o.now)
-		if !others.most() || others.lost() < gs.minSilent && others.silent < others.total {
+		others := all.subtract(o.counts)
+		if !others.mostAreLost() || others.lost() < gs.minSilent && others.silent < others.total {
 			return false
 		}
 	}
@@ -121,18 +121,18 @@ func (gs *guardSet) releaseAll() (wasHolding bool) {
 	return wasHolding
 }
 
-// tally counts leases: all, those that are silent and those of them that are due, and beside all these what ended within the window.
-type tally struct{ total, silent, due, ended int }
+// leaseCounts counts leases: all, those that are silent and those of them that are due, and beside all these what ended within the window.
+type leaseCounts struct{ total, silent, due, expired int }
 
-func (a tally) lost() int { return a.silent + a.ended }
+func (a leaseCounts) lost() int { return a.silent + a.expired }
 
-// most reports whether more than half are lost.
-func (a tally) most() bool { return 2*a.lost() > a.total+a.ended }
+// mostAreLost reports whether more than half are lost.
+func (a leaseCounts) mostAreLost() bool { return 2*a.lost() > a.total+a.expired }
 
-func (a tally) add(b tally) tally {
-	return tally{a.total + b.total, a.silent + b.silent, a.due + b.due, a.ended + b.ended}
+func (a leaseCounts) add(b leaseCounts) leaseCounts {
+	return leaseCounts{a.total + b.total, a.silent + b.silent, a.due + b.due, a.expired + b.expired}
 }
 
-func (a tally) without(b tally) tally {
-	return tally{a.total - b.total, a.silent - b.silent, a.due - b.due, a.ended - b.ended}
+func (a leaseCounts) subtract(b leaseCounts) leaseCounts {
+	return leaseCounts{a.total - b.total, a.silent - b.silent, a.due - b.due, a.expired - b.expired}
 }

@@ -11,8 +11,8 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// crowd are instances that beat every third of 30 s, evenly spread, at one table that is swept every second.
-type crowd struct {
+// simulatedService are instances that beat every third of 30 s, evenly spread, at one table that is swept every second.
+type simulatedService struct {
 	*clock
 	table *lease.Table
 	told  []lease.GuardState
@@ -22,11 +22,11 @@ type crowd struct {
 	step  int
 }
 
-func newCrowd(t *testing.T, size int) *crowd {
-	c := &crowd{clock: newClock(), size: size, beats: func(int) bool { return true }}
-	c.table = lease.New(lease.Params{Node: "a", Now: c.now, Told: func(s lease.GuardState) { c.told = append(c.told, s) }})
+func newSimulatedService(t *testing.T, size int) *simulatedService {
+	c := &simulatedService{clock: newClock(), size: size, beats: func(int) bool { return true }}
+	c.table = lease.New(lease.Params{Node: "a", Now: c.now, OnGuardChange: func(s lease.GuardState) { c.told = append(c.told, s) }})
 	for i := range size {
-		put(t, c.table, c.key(i), plain)
+		put(t, c.table, c.key(i), plainRegistration)
 	}
 	c.run(time.Minute)
 	require.Equal(t, size, c.table.Len())
@@ -34,16 +34,18 @@ func newCrowd(t *testing.T, size int) *crowd {
 	return c
 }
 
-func (c *crowd) key(i int) lease.Key { return lease.Key{Service: "svc", ID: strconv.Itoa(i)} }
+func (c *simulatedService) key(i int) lease.Key {
+	return lease.Key{Service: "svc", ID: strconv.Itoa(i)}
+}
 
-func (c *crowd) run(lasts time.Duration) {
+func (c *simulatedService) run(lasts time.Duration) {
 	const tenth = 100 * time.Millisecond
 	for range lasts / tenth {
-		c.pass(tenth)
+		c.advance(tenth)
 		c.step++
 		for i := range c.size {
 			if i%100 == c.step%100 && c.beats(i) {
-				_, _ = c.table.Beat(nobody, "svc", strconv.Itoa(i), "") // an instance that is gone stays so
+				_, _ = c.table.Beat(anonymous, "svc", strconv.Itoa(i), "") // an instance that is gone stays so
 			}
 		}
 		if c.step%10 == 0 {
@@ -52,7 +54,7 @@ func (c *crowd) run(lasts time.Duration) {
 	}
 }
 
-func (c *crowd) overdue() (n int) {
+func (c *simulatedService) overdue() (n int) {
 	for _, s := range c.table.All() {
 		if s.Overdue {
 			n++
@@ -63,7 +65,7 @@ func (c *crowd) overdue() (n int) {
 
 func TestGuardHoldsWhenAllFallSilent(t *testing.T) {
 	t.Parallel()
-	c := newCrowd(t, 1000)
+	c := newSimulatedService(t, 1000)
 	c.beats = func(int) bool { return false }
 	c.run(22 * time.Second)
 	require.Equal(t, 1000, c.table.Len(), "not one is lost before the guard holds")
@@ -96,12 +98,12 @@ func TestGuardHoldsWhenAllFallSilent(t *testing.T) {
 	require.Len(t, c.told, 2, "it holds no more")
 }
 
-func TestGuardLetsTheDeadGo(t *testing.T) {
+func TestGuardLetsMinorityExpire(t *testing.T) {
 	t.Parallel()
 	for what, part := range map[string]int{"a third": 3, "a half": 2} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			c := newCrowd(t, 1000)
+			c := newSimulatedService(t, 1000)
 			// By hundreds, so that the dead have beaten at all times.
 			c.beats = func(i int) bool { return i/100%part != 0 }
 			want := 0
@@ -118,9 +120,9 @@ func TestGuardLetsTheDeadGo(t *testing.T) {
 }
 
 // They fail one after the other for a minute: slower than any number of leases that are silent at the same time could tell.
-func TestGuardSeesASlowBleed(t *testing.T) {
+func TestGuardDetectsGradualFailure(t *testing.T) {
 	t.Parallel()
-	c := newCrowd(t, 1000)
+	c := newSimulatedService(t, 1000)
 	began := c.step
 	c.beats = func(i int) bool { return i >= (c.step-began)*1000/600 }
 	c.run(3 * time.Minute)
@@ -133,8 +135,8 @@ func TestGuardSeesASlowBleed(t *testing.T) {
 // A process that was stopped for a while sees all as due at once when it goes on.
 func TestGuardAfterAPause(t *testing.T) {
 	t.Parallel()
-	c := newCrowd(t, 1000)
-	c.pass(5 * time.Minute)
+	c := newSimulatedService(t, 1000)
+	c.advance(5 * time.Minute)
 	c.table.Sweep()
 	require.Equal(t, 1000, c.overdue())
 	c.run(30 * time.Second)
@@ -145,7 +147,7 @@ func TestGuardAfterAPause(t *testing.T) {
 
 func TestRelease(t *testing.T) {
 	t.Parallel()
-	c := newCrowd(t, 1000)
+	c := newSimulatedService(t, 1000)
 	require.Zero(t, c.table.Release())
 	c.beats = func(i int) bool { return i >= 600 }
 	c.run(35 * time.Second)
@@ -165,7 +167,7 @@ func TestGuardMinimum(t *testing.T) {
 	t.Parallel()
 	for size, holds := range map[int]bool{9: false, 10: true} {
 		table, _ := newTable("a", newClock())
-		c := newCrowd(t, size)
+		c := newSimulatedService(t, size)
 		c.beats = func(int) bool { return false }
 		c.run(time.Minute)
 		require.Equal(t, holds, c.table.Guard().Holding)
@@ -175,42 +177,42 @@ func TestGuardMinimum(t *testing.T) {
 }
 
 // What is overdue, and no longer, and gone, is told each time.
-func TestOverdueIsTold(t *testing.T) {
+func TestOverdueIsReported(t *testing.T) {
 	t.Parallel()
 	c := newClock()
-	s := &seen{}
-	table := lease.New(lease.Params{Node: "a", Now: c.now, GuardMin: 1, Changed: s.changed})
-	put(t, table, one, plain)
-	c.pass(30 * time.Second)
+	s := &changeRecorder{}
+	table := lease.New(lease.Params{Node: "a", Now: c.now, GuardMin: 1, OnChange: s.changed})
+	put(t, table, firstKey, plainRegistration)
+	c.advance(30 * time.Second)
 	table.Sweep()
 	table.Sweep()
 	require.Equal(t, 2, s.calls)
-	require.True(t, s.last[one].Overdue)
-	require.Zero(t, s.last[one].Left)
-	stamp := s.last[one].Stamp
-	require.Empty(t, table.Hear([]registry.Pulse{{Service: "svc", ID: "one", Stamp: stamp, Left: time.Hour}}))
+	require.True(t, s.last[firstKey].Overdue)
+	require.Zero(t, s.last[firstKey].Left)
+	stamp := s.last[firstKey].Stamp
+	require.Empty(t, table.MergeHeartbeats([]registry.Pulse{{Service: "svc", ID: "one", Stamp: stamp, Left: time.Hour}}))
 	require.Equal(t, 3, s.calls)
-	require.False(t, s.last[one].Overdue)
-	require.Equal(t, 30*time.Second, s.last[one].Left)
+	require.False(t, s.last[firstKey].Overdue)
+	require.Equal(t, 30*time.Second, s.last[firstKey].Left)
 	require.True(t, table.Guard().Holding)
-	c.pass(30 * time.Second)
+	c.advance(30 * time.Second)
 	table.Sweep()
 	require.Equal(t, 1, table.Release())
-	require.Nil(t, s.last[one])
+	require.Nil(t, s.last[firstKey])
 	require.Equal(t, 5, s.calls)
 	require.Equal(t, lease.GuardState{}, table.Guard())
 }
 
 // Another node may be later, and tell of a lease that has ended here. That does not make two of it.
-func TestWhoEndsTwiceCountsOnce(t *testing.T) {
+func TestRepeatedExpiryCountsOnce(t *testing.T) {
 	t.Parallel()
 	c := newClock()
 	table := lease.New(lease.Params{Node: "a", Now: c.now, GuardMin: 5})
 	for i := range 4 {
-		put(t, table, lease.Key{Service: "svc", ID: strconv.Itoa(i)}, plain)
+		put(t, table, lease.Key{Service: "svc", ID: strconv.Itoa(i)}, plainRegistration)
 	}
-	records, _ := table.Dirty()
-	c.pass(30 * time.Second)
+	records, _ := table.TakeChanges()
+	c.advance(30 * time.Second)
 	table.Sweep()
 	require.Zero(t, table.Len())
 	for range 3 {
@@ -219,7 +221,7 @@ func TestWhoEndsTwiceCountsOnce(t *testing.T) {
 		}
 		table.Merge(records)
 		require.Equal(t, 4, table.Len())
-		c.pass(time.Second)
+		c.advance(time.Second)
 		table.Sweep()
 		require.Zero(t, table.Len())
 	}

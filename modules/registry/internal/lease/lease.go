@@ -40,34 +40,34 @@ type State struct {
 	Left time.Duration
 }
 
-// Lessee is who wants something of a lease.
-type Lessee struct {
+// Caller is who wants something of a lease.
+type Caller struct {
 	// Owner is the user who asks, or whose API key does; "" is nobody.
 	Owner string
-	// Key is the API key's id, "" for who asks without one.
-	Key string
+	// APIKey is the API key's id, "" for who asks without one.
+	APIKey string
 	// Admin may renew, replace and end what belongs to others. It stays theirs.
 	Admin bool
 }
 
 // holder is whose a lease is, and the API key by which it was renewed last. Nobody's is anybody's: nodes of earlier releases do not
 // tell.
-type holder struct{ owner, key string }
+type holder struct{ owner, apiKey string }
 
 // compare is an order in which who is known comes after nobody.
 func (h holder) compare(other holder) int {
-	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.key, other.key))
+	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.apiKey, other.apiKey))
 }
 
-// ErrAnothers is the answer to who wants to renew, replace or end what belongs to another owner.
-var ErrAnothers = status.New(status.PermissionDenied, "anothers_instance", "this instance was registered by another owner").
+// ErrOtherOwner is the answer to who wants to renew, replace or end what belongs to another owner.
+var ErrOtherOwner = status.New(status.PermissionDenied, "anothers_instance", "this instance was registered by another owner").
 	With(status.DetailHint, "register yours under another id, or use an API key of the same owner; an admin can end the other's lease")
 
-// lease is what is known of a key: a lease, or a goodbye. Times are those since the table's start.
-type lease struct {
-	key   Key
-	stamp registry.Stamp
-	held  holder
+// entry is what is known of a key: a lease, or a goodbye. Times are those since the table's start.
+type entry struct {
+	key    Key
+	stamp  registry.Stamp
+	holder holder
 	// owner is who that is, once the lease is in the table.
 	owner *owner
 	// registration is nil for a goodbye, revision its hash.
@@ -75,90 +75,90 @@ type lease struct {
 	revision     uint64
 	since        time.Time
 	health       registry.Health
-	checked      registry.Stamp
+	healthStamp  registry.Stamp
 	deadline     time.Duration
-	// lived is when somebody was last heard, by this record or one whose place it took.
-	lived time.Duration
-	// heard says that the deadline is by a heartbeat which came to this node, not by what another told.
-	heard   bool
-	overdue bool
-	news    news
+	// lastRenewal is when somebody was last heard, by this record or one whose place it took.
+	lastRenewal time.Duration
+	// renewedLocally says that the deadline is by a heartbeat which came to this node, not by what another told.
+	renewedLocally bool
+	overdue        bool
+	pending        pendingUpdate
 }
 
-// news is what others have to be told of a lease.
-type news uint8
+// pendingUpdate is what others have to be told of a lease.
+type pendingUpdate uint8
 
 const (
-	nothing news = iota
-	pulse
-	record
+	noUpdate pendingUpdate = iota
+	pulseUpdate
+	recordUpdate
 )
 
-func (l *lease) gone() bool { return l.registration == nil }
+func (e *entry) isTombstone() bool { return e.registration == nil }
 
-func (l *lease) recalled() bool { return l.stamp.Count == 0 }
+func (e *entry) isRecalled() bool { return e.stamp.Count == 0 }
 
 // ttl is how long a renewed lease is good for. It is not asked of a goodbye.
-func (l *lease) ttl() time.Duration { return time.Duration(l.registration.TTL) * time.Second }
+func (e *entry) ttl() time.Duration { return time.Duration(e.registration.TTL) * time.Second }
 
-// silent reports whether a lease has missed a heartbeat.
-func (l *lease) silent(now time.Duration) bool { return l.deadline-now < l.ttl()/2 }
+// isSilent reports whether a lease has missed a heartbeat.
+func (e *entry) isSilent(now time.Duration) bool { return e.deadline-now < e.ttl()/2 }
 
-func (l *lease) is(revision string) bool {
+func (e *entry) hasRevision(revision string) bool {
 	n, err := strconv.ParseUint(revision, 16, 64)
-	return err == nil && len(revision) == 16 && n == l.revision
+	return err == nil && len(revision) == 16 && n == e.revision
 }
 
-// holder returns whose a lease is once somebody has written or renewed it.
-func (l *lease) holder(by Lessee) holder {
-	if by.Admin && l.held.owner != by.Owner {
-		return l.held
+// holderAfter returns whose a lease is once somebody has written or renewed it.
+func (e *entry) holderAfter(caller Caller) holder {
+	if caller.Admin && e.holder.owner != caller.Owner {
+		return e.holder
 	}
-	return holder{by.Owner, by.Key}
+	return holder{caller.Owner, caller.APIKey}
 }
 
-// refuse says no to who is neither the owner of a lease nor an admin.
-func (l *lease) refuse(by Lessee) error {
-	if l.held.owner == "" || l.held.owner == by.Owner || by.Admin {
+// checkOwner says no to who is neither the owner of a lease nor an admin.
+func (e *entry) checkOwner(caller Caller) error {
+	if e.holder.owner == "" || e.holder.owner == caller.Owner || caller.Admin {
 		return nil
 	}
-	return ErrAnothers
+	return ErrOtherOwner
 }
 
-func (l *lease) lease() registry.Lease {
-	ttl := l.registration.TTL
-	return registry.Lease{Revision: fmt.Sprintf("%016x", l.revision), TTL: ttl, Beat: max(ttl/3, 1)}
+func (e *entry) reply() registry.Lease {
+	ttl := e.registration.TTL
+	return registry.Lease{Revision: fmt.Sprintf("%016x", e.revision), TTL: ttl, Beat: max(ttl/3, 1)}
 }
 
-func (l *lease) state(now time.Duration) *State {
+func (e *entry) state(now time.Duration) *State {
 	return &State{
-		Key: l.key, Registration: *l.registration, Owner: l.held.owner, Stamp: l.stamp, Since: l.since, Health: l.health, Overdue: l.overdue,
-		Left: max(l.deadline-now, 0),
+		Key: e.key, Registration: *e.registration, Owner: e.holder.owner, Stamp: e.stamp, Since: e.since, Health: e.health, Overdue: e.overdue,
+		Left: max(e.deadline-now, 0),
 	}
 }
 
-func (l *lease) record(now time.Duration) registry.Record {
-	r := registry.Record{Service: l.key.Service, ID: l.key.ID, Stamp: l.stamp, Left: l.left(now), Owner: l.held.owner, Gone: l.gone()}
-	if !l.gone() {
-		r.APIKey = l.held.key
-		r.Registration, r.Since, r.Health, r.Checked = *l.registration, l.since, l.health, l.checked
+func (e *entry) record(now time.Duration) registry.Record {
+	r := registry.Record{Service: e.key.Service, ID: e.key.ID, Stamp: e.stamp, Left: e.timeLeft(now), Owner: e.holder.owner, Gone: e.isTombstone()}
+	if !e.isTombstone() {
+		r.APIKey = e.holder.apiKey
+		r.Registration, r.Since, r.Health, r.Checked = *e.registration, e.since, e.health, e.healthStamp
 	}
 	return r
 }
 
-// left is what others are told that a lease has left.
-func (l *lease) left(now time.Duration) time.Duration {
-	left := l.deadline - now
-	if !l.heard {
-		left -= hop
+// timeLeft is what others are told that a lease has left.
+func (e *entry) timeLeft(now time.Duration) time.Duration {
+	left := e.deadline - now
+	if !e.renewedLocally {
+		left -= transitAllowance
 	}
 	return max(left, 0)
 }
 
-// revisionOf is a hash of a registration that Validate returned. Its JSON is the same on every node: fields are in the
+// computeRevision is a hash of a registration that Validate returned. Its JSON is the same on every node: fields are in the
 // order of the contract, keys of maps sorted, and what a version does not know is left out. So is a gRPC check, which earlier releases
 // drop: a heartbeat must find its revision on their nodes too.
-func revisionOf(r *registry.Registration) uint64 {
+func computeRevision(r *registry.Registration) uint64 {
 	common := *r
 	common.Check.GRPC, common.Check.GRPCService = false, ""
 	text, err := json.Marshal(&common)
@@ -169,11 +169,11 @@ func revisionOf(r *registry.Registration) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// maxReason bounds the reason of a health, in bytes.
-const maxReason = 256
+// maxReasonBytes bounds the reason of a health, in bytes.
+const maxReasonBytes = 256
 
-// unchecked is the health of what was registered then.
-func unchecked(r *registry.Registration, since time.Time) registry.Health {
+// initialHealth is the health of what was registered then.
+func initialHealth(r *registry.Registration, since time.Time) registry.Health {
 	reason := "not checked yet"
 	if r.Check == (registry.Check{}) {
 		reason = "has no check"
@@ -181,20 +181,20 @@ func unchecked(r *registry.Registration, since time.Time) registry.Health {
 	return registry.Health{Status: registry.Unknown, Reason: reason, Since: since}
 }
 
-func known(h registry.Health) bool {
+func validStatus(h registry.Health) bool {
 	return h.Status == registry.Passing || h.Status == registry.Failing || h.Status == registry.Unknown
 }
 
-// shorten bounds what is said, and makes a time of the wire one of this house.
-func shorten(h registry.Health) registry.Health {
-	h.Reason = strings.ToValidUTF8(h.Reason[:min(len(h.Reason), maxReason)], "")
-	h.Since = moment(h.Since)
+// normalizeHealth bounds what is said, and makes a time of the wire one of this house.
+func normalizeHealth(h registry.Health) registry.Health {
+	h.Reason = strings.ToValidUTF8(h.Reason[:min(len(h.Reason), maxReasonBytes)], "")
+	h.Since = normalizeTime(h.Since)
 	return h
 }
 
-// moment returns a time that can be told: in UTC, without what only this process knows of it, and none that JSON does not
+// normalizeTime returns a time that can be told: in UTC, without what only this process knows of it, and none that JSON does not
 // have.
-func moment(at time.Time) time.Time {
+func normalizeTime(at time.Time) time.Time {
 	at = at.UTC().Round(0)
 	if at.Year() < 1 || at.Year() > 9999 {
 		return time.Time{}

@@ -21,7 +21,7 @@ func stamps() *rapid.Generator[registry.Stamp] {
 }
 
 func registrations() *rapid.Generator[registry.Registration] {
-	return rapid.SampledFrom([]registry.Registration{plain, other, checked, {Address: "h:1", TTL: 10}})
+	return rapid.SampledFrom([]registry.Registration{plainRegistration, otherRegistration, checkedRegistration, {Address: "h:1", TTL: 10}})
 }
 
 // records are those that nodes could have written, and those that a fault could: others with the same stamp.
@@ -44,7 +44,7 @@ func records() *rapid.Generator[registry.Record] {
 }
 
 // However records come, in whatever order, by how many ways and how often: what is known at the end is the same.
-func TestMergeIsAJoin(t *testing.T) {
+func TestMergeIsOrderIndependent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -53,7 +53,7 @@ func TestMergeIsAJoin(t *testing.T) {
 		a, _ := newTable("a", c)
 		a.Merge(all)
 		again := append(rapid.Permutation(all).Draw(t, "order"), rapid.SliceOf(rapid.SampledFrom(all)).Draw(t, "twice")...)
-		b, told := newTable("b", c)
+		b, reported := newTable("b", c)
 		for len(again) > 0 {
 			n := rapid.IntRange(1, len(again)).Draw(t, "some")
 			b.Merge(again[:n])
@@ -66,13 +66,13 @@ func TestMergeIsAJoin(t *testing.T) {
 
 		// What people were told last is what is so.
 		for _, s := range b.All() {
-			last := told.last[s.Key]
+			last := reported.last[s.Key]
 			require.NotNil(t, last)
 			last.Left = s.Left
 			require.Equal(t, s, *last)
-			delete(told.last, s.Key)
+			delete(reported.last, s.Key)
 		}
-		for _, last := range told.last {
+		for _, last := range reported.last {
 			require.Nil(t, last)
 		}
 

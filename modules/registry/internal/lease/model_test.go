@@ -40,7 +40,7 @@ func newFleet(t *rapid.T) *fleet {
 
 // send puts on the way what a node has to tell. Who is cut off loses what it sends.
 func (f *fleet) send(from int) {
-	records, pulses := f.tables[from].Dirty()
+	records, pulses := f.tables[from].TakeChanges()
 	for to := range f.tables {
 		if to != from && len(records)+len(pulses) > 0 && !f.cut[from] && !f.cut[to] {
 			f.way = append(f.way, message{from, to, records, pulses, f.at})
@@ -57,13 +57,13 @@ func (f *fleet) fetch(from, to int) {
 	f.way = append(f.way, message{from, to, records, nil, f.at})
 }
 
-// arrive delivers a message, and what is wanted of it comes at once.
-func (f *fleet) arrive(m message) {
+// deliver delivers a message, and what is wanted of it comes at once.
+func (f *fleet) deliver(m message) {
 	if f.cut[m.from] || f.cut[m.to] {
 		return
 	}
 	f.tables[m.to].Merge(m.records)
-	f.tables[m.to].Merge(f.tables[m.from].Records(f.tables[m.to].Hear(m.pulses)))
+	f.tables[m.to].Merge(f.tables[m.from].Records(f.tables[m.to].MergeHeartbeats(m.pulses)))
 }
 
 // take takes the i-th message off the way.
@@ -73,11 +73,11 @@ func (f *fleet) take(i int) message {
 	return m
 }
 
-// late delivers what has been on its way for a second, so that nothing takes longer.
-func (f *fleet) late() {
+// deliverDelayed delivers what has been on its way for a second, so that nothing takes longer.
+func (f *fleet) deliverDelayed() {
 	for i := 0; i < len(f.way); {
 		if f.at.Sub(f.way[i].at) >= time.Second {
-			f.arrive(f.take(i))
+			f.deliver(f.take(i))
 		} else {
 			i++
 		}
@@ -90,9 +90,9 @@ func (f *fleet) sweep() {
 	}
 }
 
-// agree lets each fetch from each, and requires that all know the same, but for what ends before it would be there by way of
+// requireAgreement lets each fetch from each, and requires that all know the same, but for what ends before it would be there by way of
 // two nodes.
-func (f *fleet) agree(t *rapid.T) {
+func (f *fleet) requireAgreement(t *rapid.T) {
 	for range 2 {
 		for i := range f.tables {
 			for j := range i {
@@ -135,20 +135,20 @@ func TestTablesAgree(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"put": func(t *rapid.T) {
 				at, k, r := table(t), key.Draw(t, "key"), registrations().Draw(t, "registration")
-				asks(t, at, k, func(by lease.Lessee) error { _, err := at.Put(by, k.Service, k.ID, r); return err })
+				checkOwnership(t, at, k, func(by lease.Caller) error { _, err := at.Put(by, k.Service, k.ID, r); return err })
 			},
 			"beat": func(t *rapid.T) {
 				at, k := table(t), key.Draw(t, "key")
-				asks(t, at, k, func(by lease.Lessee) error { _, err := at.Beat(by, k.Service, k.ID, ""); return err })
+				checkOwnership(t, at, k, func(by lease.Caller) error { _, err := at.Beat(by, k.Service, k.ID, ""); return err })
 			},
 			"drop": func(t *rapid.T) {
 				at, k := table(t), key.Draw(t, "key")
-				asks(t, at, k, func(by lease.Lessee) error { _, err := at.Drop(by, k.Service, k.ID); return err })
+				checkOwnership(t, at, k, func(by lease.Caller) error { _, err := at.Drop(by, k.Service, k.ID); return err })
 			},
 			"dismiss": func(t *rapid.T) {
-				at, gone := table(t), lessees(t)
-				at.Dismiss(map[lease.Lessee]bool{{Owner: gone.Owner, Key: gone.Key}: true})
-				require.NotContains(t, at.Lessees(), lease.Lessee{Owner: gone.Owner, Key: gone.Key})
+				at, gone := table(t), drawCaller(t)
+				at.DropRevoked(map[lease.Caller]bool{{Owner: gone.Owner, APIKey: gone.APIKey}: true})
+				require.NotContains(t, at.Holders(), lease.Caller{Owner: gone.Owner, APIKey: gone.APIKey})
 			},
 			"check": func(t *rapid.T) {
 				h := registry.Health{Status: rapid.SampledFrom([]string{registry.Passing, registry.Failing}).Draw(t, "status")}
@@ -158,46 +158,46 @@ func TestTablesAgree(t *testing.T) {
 				}
 			},
 			"pass": func(t *rapid.T) {
-				f.pass(time.Duration(rapid.IntRange(1, 20_000).Draw(t, "ms")) * time.Millisecond)
+				f.advance(time.Duration(rapid.IntRange(1, 20_000).Draw(t, "ms")) * time.Millisecond)
 				f.sweep()
 			},
 			"send":    func(t *rapid.T) { f.send(node.Draw(t, "node")) },
 			"fetch":   func(t *rapid.T) { f.fetch(node.Draw(t, "from"), node.Draw(t, "to")) },
 			"cut":     func(t *rapid.T) { f.cut[node.Draw(t, "node")] = rapid.Bool().Draw(t, "off") },
-			"deliver": func(t *rapid.T) { f.some(t, true, true) },
-			"repeat":  func(t *rapid.T) { f.some(t, true, false) },
-			"lose":    func(t *rapid.T) { f.some(t, false, true) },
+			"deliver": func(t *rapid.T) { f.deliverOrDrop(t, true, true) },
+			"repeat":  func(t *rapid.T) { f.deliverOrDrop(t, true, false) },
+			"lose":    func(t *rapid.T) { f.deliverOrDrop(t, false, true) },
 			"": func(t *rapid.T) {
 				for _, at := range f.tables {
 					owners, counted := make(map[string]bool), make(map[string]bool)
 					for _, s := range at.All() {
 						owners[s.Owner] = true
 					}
-					for _, l := range at.Lessees() {
-						counted[l.Owner] = true
+					for _, e := range at.Holders() {
+						counted[e.Owner] = true
 					}
 					require.Equal(t, owners, counted)
 				}
 			},
 		})
-		f.agree(t)
+		f.requireAgreement(t)
 	})
 }
 
-// asks has somebody ask for something of a lease, and holds that it is refused where it is another's and nowhere else, and whose it
+// checkOwnership has somebody ask for something of a lease, and holds that it is refused where it is another's and nowhere else, and whose it
 // is afterwards.
-func asks(t *rapid.T, at *lease.Table, k lease.Key, ask func(lease.Lessee) error) {
-	by := lessees(t)
+func checkOwnership(t *rapid.T, at *lease.Table, k lease.Key, request func(lease.Caller) error) {
+	by := drawCaller(t)
 	by.Admin = rapid.IntRange(0, 3).Draw(t, "admin") == 0
 	before, was := find(at, k)
-	err := ask(by)
+	err := request(by)
 	now, is := find(at, k)
 	if was && before.Owner != "" && before.Owner != by.Owner && !by.Admin {
-		require.ErrorIs(t, err, lease.ErrAnothers)
+		require.ErrorIs(t, err, lease.ErrOtherOwner)
 		require.Equal(t, before, now)
 		return
 	}
-	require.NotErrorIs(t, err, lease.ErrAnothers)
+	require.NotErrorIs(t, err, lease.ErrOtherOwner)
 	switch {
 	case !is: // it is gone, or was never there
 	case was && by.Admin:
@@ -207,8 +207,8 @@ func asks(t *rapid.T, at *lease.Table, k lease.Key, ask func(lease.Lessee) error
 	}
 }
 
-func lessees(t *rapid.T) lease.Lessee {
-	return rapid.SampledFrom([]lease.Lessee{{Owner: "ada", Key: "1"}, {Owner: "ada", Key: "2"}, {Owner: "eve", Key: "3"}}).Draw(t, "who")
+func drawCaller(t *rapid.T) lease.Caller {
+	return rapid.SampledFrom([]lease.Caller{{Owner: "ada", APIKey: "1"}, {Owner: "ada", APIKey: "2"}, {Owner: "eve", APIKey: "3"}}).Draw(t, "who")
 }
 
 func find(at *lease.Table, k lease.Key) (lease.State, bool) {
@@ -220,8 +220,8 @@ func find(at *lease.Table, k lease.Key) (lease.State, bool) {
 	return lease.State{}, false
 }
 
-// some delivers one of the messages, takes it off the way, or both.
-func (f *fleet) some(t *rapid.T, deliver, take bool) {
+// deliverOrDrop delivers one of the messages, takes it off the way, or both.
+func (f *fleet) deliverOrDrop(t *rapid.T, deliver, take bool) {
 	if len(f.way) == 0 {
 		t.Skip()
 	}
@@ -231,7 +231,7 @@ func (f *fleet) some(t *rapid.T, deliver, take bool) {
 		f.take(i)
 	}
 	if deliver {
-		f.arrive(m)
+		f.deliver(m)
 	}
 }
 
@@ -244,7 +244,7 @@ type instance struct {
 }
 
 // Who beats in time is known where it beats, and who died is known nowhere when its time and five seconds are over.
-func TestTheLivingAndTheDead(t *testing.T) {
+func TestRenewedLeasesStayAndOthersExpire(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -257,7 +257,7 @@ func TestTheLivingAndTheDead(t *testing.T) {
 		}
 		const tick = 250 * time.Millisecond
 		for range rapid.IntRange(1, 60).Draw(t, "seconds") * 4 {
-			f.pass(tick)
+			f.advance(tick)
 			for i := range f.tables {
 				f.send(i)
 			}
@@ -265,9 +265,9 @@ func TestTheLivingAndTheDead(t *testing.T) {
 				f.fetch(node.Draw(t, "from"), node.Draw(t, "to"))
 			}
 			for len(f.way) > 0 && rapid.Bool().Draw(t, "early") {
-				f.some(t, true, true)
+				f.deliverOrDrop(t, true, true)
 			}
-			f.late()
+			f.deliverDelayed()
 			f.sweep()
 			for i := range all {
 				all[i].live(t, f, node)
@@ -291,7 +291,7 @@ func (i *instance) live(t *rapid.T, f *fleet, node *rapid.Generator[int]) {
 		return
 	}
 	at := f.tables[node.Draw(t, "at")]
-	_, err := at.Beat(nobody, i.key.Service, i.key.ID, "")
+	_, err := at.Beat(anonymous, i.key.Service, i.key.ID, "")
 	require.NoError(t, err)
 	require.Contains(t, keys(at), i.key)
 	i.next = f.at.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "pause")) * time.Millisecond)

@@ -4,13 +4,13 @@ package lease
 type owner struct {
 	name string
 	// live are its leases, and keys how many of them each API key has renewed last.
-	live int
-	keys map[string]int
-	// all are its leases and goodbyes, past those that ended and are remembered.
-	all, past int
-	guard     guard
-	// now is how its leases were at the last look.
-	now tally
+	live           int
+	leasesByAPIKey map[string]int
+	// entries are its leases and goodbyes, past those that ended and are remembered.
+	entries, expired int
+	guard            guard
+	// counts is how its leases were at the last look.
+	counts leaseCounts
 }
 
 // ownerIndex counts the entries of each owner.
@@ -19,46 +19,46 @@ type ownerIndex struct {
 	live   int
 }
 
-// most is how many times as much an owner may have as there is room left. So one that takes all it can get leaves a sixteenth, of
+// quotaFactor is how many times as much an owner may have as there is room left. So one that takes all it can get leaves a sixteenth, of
 // which the next one leaves a part again, and a newcomer finds room.
-const most = 15
+const quotaFactor = 15
 
-// room reports whether an owner who has so many of some places may take another, where so many of all are taken.
-func room(has, taken, places int) bool { return has < most*(places-taken) }
+// withinQuota reports whether an owner who has so many of some places may take another, where so many of all are taken.
+func withinQuota(own, taken, capacity int) bool { return own < quotaFactor*(capacity-taken) }
 
-// enter counts a lease as its owner's. The caller holds mu.
-func (x *ownerIndex) enter(l *lease) {
-	o := x.byName[l.held.owner]
+// add counts a lease as its owner's. The caller holds mu.
+func (x *ownerIndex) add(e *entry) {
+	o := x.byName[e.holder.owner]
 	if o == nil {
-		o = &owner{name: l.held.owner, keys: make(map[string]int), guard: guard{resumed: -longest}}
+		o = &owner{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: guard{recoveredAt: -maxLifetime}}
 		x.byName[o.name] = o
 	}
-	l.owner, l.held.owner = o, o.name // one text for all
-	o.all++
-	if !l.gone() {
+	e.owner, e.holder.owner = o, o.name // one text for all
+	o.entries++
+	if !e.isTombstone() {
 		o.live++
-		o.keys[l.held.key]++
+		o.leasesByAPIKey[e.holder.apiKey]++
 		x.live++
 	}
 }
 
-// leave takes it off again. The caller holds mu.
-func (x *ownerIndex) leave(l *lease) {
-	o := l.owner
-	o.all--
-	if !l.gone() {
+// remove takes it off again. The caller holds mu.
+func (x *ownerIndex) remove(e *entry) {
+	o := e.owner
+	o.entries--
+	if !e.isTombstone() {
 		o.live--
 		x.live--
-		if o.keys[l.held.key]--; o.keys[l.held.key] == 0 {
-			delete(o.keys, l.held.key)
+		if o.leasesByAPIKey[e.holder.apiKey]--; o.leasesByAPIKey[e.holder.apiKey] == 0 {
+			delete(o.leasesByAPIKey, e.holder.apiKey)
 		}
 	}
-	x.forget(o)
+	x.deleteIfEmpty(o)
 }
 
-// forget forgets an owner of whom nothing is known any more. The caller holds mu.
-func (x *ownerIndex) forget(o *owner) {
-	if o.all+o.past == 0 {
+// deleteIfEmpty forgets an owner of whom nothing is known any more. The caller holds mu.
+func (x *ownerIndex) deleteIfEmpty(o *owner) {
+	if o.entries+o.expired == 0 {
 		delete(x.byName, o.name)
 	}
 }

@@ -17,13 +17,13 @@ import (
 )
 
 // Whatever one owner does to fill a table, others find room.
-func TestNobodyTakesAllTheRoom(t *testing.T) {
+func TestOneOwnerCannotFillTable(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newClock()
 		limit := rapid.IntRange(16, 100).Draw(t, "limit")
-		table := lease.New(lease.Params{Node: "a", Now: c.now, Max: limit, GuardMin: 1 + rapid.IntRange(0, 1000).Draw(t, "guard")})
+		table := lease.New(lease.Params{Node: "a", Now: c.now, MaxLeases: limit, GuardMin: 1 + rapid.IntRange(0, 1000).Draw(t, "guard")})
 		refused := 0
 		for i := range 5 * limit {
 			id := strconv.Itoa(i)
@@ -37,34 +37,34 @@ func TestNobodyTakesAllTheRoom(t *testing.T) {
 				_, err := table.Drop(eve, "s", id)
 				require.NoError(t, err)
 			case "fall silent":
-				c.pass(time.Duration(rapid.IntRange(0, 600).Draw(t, "seconds")) * time.Second)
+				c.advance(time.Duration(rapid.IntRange(0, 600).Draw(t, "seconds")) * time.Second)
 				table.Sweep()
 			}
 		}
 		before := table.Len()
-		_, err := table.Put(ada, "s", "hers", plain)
+		_, err := table.Put(ada, "s", "hers", plainRegistration)
 		require.NoError(t, err, "%d leases of %d, %d refused", before, limit, refused)
 	})
 }
 
-func TestRoomForOthers(t *testing.T) {
+func TestCapacityIsLeftForOtherOwners(t *testing.T) {
 	t.Parallel()
-	table := lease.New(lease.Params{Node: "a", Now: newClock().now, Max: 4096})
+	table := lease.New(lease.Params{Node: "a", Now: newClock().now, MaxLeases: 4096})
 	fill := func(owner string) (n int) {
 		for ; ; n++ {
-			if _, err := table.Put(lease.Lessee{Owner: owner}, "s", owner+strconv.Itoa(n), plain); err != nil {
+			if _, err := table.Put(lease.Caller{Owner: owner}, "s", owner+strconv.Itoa(n), plainRegistration); err != nil {
 				require.Contains(t, modulestest.Refused(t, err, status.Unavailable, "too_many_leases").Message, fmt.Sprintf("%d of them of this owner", n))
 				return n
 			}
 		}
 	}
 	require.Equal(t, []int{3840, 240, 15}, []int{fill("eve"), fill("mallory"), fill("ada")})
-	_, err := table.Put(eve, "s", "eve1", other)
+	_, err := table.Put(eve, "s", "eve1", otherRegistration)
 	require.NoError(t, err, "what is there may change")
 }
 
-// town are the leases of some owners, who beat every third of 30 s, evenly spread.
-type town struct {
+// simulatedOwners are the leases of some owners, who beat every third of 30 s, evenly spread.
+type simulatedOwners struct {
 	*clock
 	table *lease.Table
 	sizes []int
@@ -72,12 +72,12 @@ type town struct {
 	dead []int
 }
 
-func newTown(t require.TestingT, sizes ...int) *town {
-	c := &town{clock: newClock(), sizes: sizes, dead: make([]int, len(sizes))}
+func newSimulatedOwners(t require.TestingT, sizes ...int) *simulatedOwners {
+	c := &simulatedOwners{clock: newClock(), sizes: sizes, dead: make([]int, len(sizes))}
 	c.table = lease.New(lease.Params{Node: "a", Now: c.now})
 	for o, size := range sizes {
 		for i := range size {
-			_, err := c.table.Put(c.owner(o), "s", c.id(o, i), plain)
+			_, err := c.table.Put(c.owner(o), "s", c.id(o, i), plainRegistration)
 			require.NoError(t, err)
 		}
 	}
@@ -85,12 +85,12 @@ func newTown(t require.TestingT, sizes ...int) *town {
 	return c
 }
 
-func (c *town) owner(o int) lease.Lessee { return lease.Lessee{Owner: strconv.Itoa(o)} }
-func (c *town) id(o, i int) string       { return fmt.Sprint(o, "-", i) }
+func (c *simulatedOwners) owner(o int) lease.Caller { return lease.Caller{Owner: strconv.Itoa(o)} }
+func (c *simulatedOwners) id(o, i int) string       { return fmt.Sprint(o, "-", i) }
 
-func (c *town) run(seconds int) {
+func (c *simulatedOwners) run(seconds int) {
 	for range seconds {
-		c.pass(time.Second)
+		c.advance(time.Second)
 		for o, size := range c.sizes {
 			for i := c.dead[o]; i < size; i++ {
 				if (int(c.at.Unix())+i)%10 == 0 {
@@ -102,8 +102,8 @@ func (c *town) run(seconds int) {
 	}
 }
 
-// left is how many leases each owner has.
-func (c *town) left() []int {
+// leaseCounts is how many leases each owner has.
+func (c *simulatedOwners) leaseCounts() []int {
 	left := make([]int, len(c.sizes))
 	for _, s := range c.table.All() {
 		o, _ := strconv.Atoi(s.Owner)
@@ -126,28 +126,28 @@ func TestGuardJudgesEachOwner(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			c := newTown(t, row.sizes...)
+			c := newSimulatedOwners(t, row.sizes...)
 			c.dead = row.dead
 			c.run(300)
-			require.Equal(t, row.left, c.left())
+			require.Equal(t, row.left, c.leaseCounts())
 		})
 	}
 }
 
 // Whoever has most of its instances beat loses the others in time, and nobody loses any while nobody is heard.
-func TestGuardWhateverOthersDo(t *testing.T) {
+func TestGuardIsIndependentOfOtherOwners(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		sizes := rapid.SliceOfN(rapid.IntRange(1, 30), 1, 6).Draw(t, "sizes")
-		c := newTown(t, sizes...)
+		c := newSimulatedOwners(t, sizes...)
 		all, silent := 0, 0
 		for o, size := range sizes {
 			c.dead[o] = rapid.SampledFrom([]int{0, size, size, rapid.IntRange(0, size).Draw(t, "some")}).Draw(t, "dead")
 			all, silent = all+size, silent+c.dead[o]
 		}
 		c.run(45)
-		for o, left := range c.left() {
+		for o, left := range c.leaseCounts() {
 			switch dead := c.dead[o]; {
 			case 2*dead <= sizes[o]:
 				require.Equal(t, sizes[o]-dead, left, "owner %d", o)
@@ -161,7 +161,7 @@ func TestGuardWhateverOthersDo(t *testing.T) {
 // What an owner's guard does is told with the owner's name, and a release ends it.
 func TestGuardNamesOwners(t *testing.T) {
 	t.Parallel()
-	c := newTown(t, 20, 20, 20)
+	c := newSimulatedOwners(t, 20, 20, 20)
 	c.dead = []int{20, 0, 20}
 	c.run(60)
 	g := c.table.Guard()

@@ -9,23 +9,23 @@ import (
 	"holon/modules/registry"
 )
 
-// Dirty returns what others have to be told: what was done here since it was last asked, each key once. Records are of
+// TakeChanges returns what others have to be told: what was done here since it was last asked, each key once. Records are of
 // leases that are new, other than before, gone or found to be in another health, pulses of those that were only renewed. It
 // is told once: a record that gets lost is asked for when the next heartbeat comes, a goodbye or a finding is not. Whoever
 // sends them keeps them until they have arrived. It is asked where there are no others too: what is dirty is kept until then.
-func (t *Table) Dirty() (records []registry.Record, pulses []registry.Pulse) {
+func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	for _, l := range t.store.dirty {
-		switch l.news {
-		case record:
-			records = append(records, l.record(now))
-		case pulse:
-			pulses = append(pulses, registry.Pulse{Service: l.key.Service, ID: l.key.ID, Stamp: l.stamp, Left: l.left(now)})
-		case nothing:
+	for _, e := range t.store.dirty {
+		switch e.pending {
+		case recordUpdate:
+			records = append(records, e.record(now))
+		case pulseUpdate:
+			pulses = append(pulses, registry.Pulse{Service: e.key.Service, ID: e.key.ID, Stamp: e.stamp, Left: e.timeLeft(now)})
+		case noUpdate:
 		}
-		l.news = nothing
+		e.pending = noUpdate
 	}
 	clear(t.store.dirty)
 	t.store.dirty = t.store.dirty[:0]
@@ -39,8 +39,8 @@ func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 	now := t.now()
 	records := make([]registry.Record, 0, len(wanted))
 	for _, p := range wanted {
-		if l := t.store.leases[Key{p.Service, p.ID}]; l != nil {
-			records = append(records, l.record(now))
+		if e := t.store.entries[Key{p.Service, p.ID}]; e != nil {
+			records = append(records, e.record(now))
 		}
 	}
 	return records
@@ -52,7 +52,7 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now, all := t.now(), t.store.sorted()
-	at, found := slices.BinarySearchFunc(all, Key{afterService, afterID}, func(l *lease, k Key) int { return l.key.compare(k) })
+	at, found := slices.BinarySearchFunc(all, Key{afterService, afterID}, func(e *entry, k Key) int { return e.key.compare(k) })
 	if found {
 		at++
 	}
@@ -61,8 +61,8 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 		all, more = all[:limit], true
 	}
 	records = make([]registry.Record, len(all))
-	for i, l := range all {
-		records[i] = l.record(now)
+	for i, e := range all {
+		records[i] = e.record(now)
 	}
 	return records, more
 }
@@ -71,16 +71,16 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 // and the greater finding. What breaks a rule is passed over: it may come from another version.
 func (t *Table) Merge(records []registry.Record) {
 	for i := range records {
-		if l := read(&records[i]); l != nil {
-			t.merge(l)
+		if e := entryFromRecord(&records[i]); e != nil {
+			t.mergeEntry(e)
 		}
 	}
 }
 
-// Hear takes the heartbeats that came to another node, and returns those whose records are wanted here: of leases that are
+// MergeHeartbeats takes the heartbeats that came to another node, and returns those whose records are wanted here: of leases that are
 // not known, or not that version of them. One of an older version says that somebody lives and that the other node has
 // missed something, which it is told then; a goodbye of ours is among that.
-func (t *Table) Hear(pulses []registry.Pulse) (wanted []registry.Pulse) {
+func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
@@ -89,23 +89,23 @@ func (t *Table) Hear(pulses []registry.Pulse) (wanted []registry.Pulse) {
 		if p.Left <= 0 || p.Stamp.Count == 0 || !validStamp(p.Stamp) {
 			continue
 		}
-		l := t.store.leases[k]
+		e := t.store.entries[k]
 		switch {
-		case l == nil:
+		case e == nil:
 			if k.valid() {
 				wanted = append(wanted, p)
 			}
-		case compareStamps(p.Stamp, l.stamp) > 0:
+		case compareStamps(p.Stamp, e.stamp) > 0:
 			wanted = append(wanted, p)
-		case p.Stamp == l.stamp && !l.gone():
-			t.store.hear(l, now+min(p.Left, l.ttl()), now)
+		case p.Stamp == e.stamp && !e.isTombstone():
+			t.store.extendIfLater(e, now+min(p.Left, e.ttl()), now)
 		default: // an older one, or one that Dismiss has ended
-			until := now + keptOn // as in outlive
-			if !l.gone() {
-				until = now + min(p.Left, l.ttl())
+			until := now + tombstoneGrace // as in outlive
+			if !e.isTombstone() {
+				until = now + min(p.Left, e.ttl())
 			}
-			t.store.hear(l, until, now)
-			t.store.note(l, record)
+			t.store.extendIfLater(e, until, now)
+			t.store.markDirty(e, recordUpdate)
 		}
 	}
 	return wanted
@@ -116,20 +116,20 @@ func (t *Table) Hear(pulses []registry.Pulse) (wanted []registry.Pulse) {
 //
 // A recalled lease has the zero stamp, so every record that a node wrote replaces it, and nodes of earlier releases pass over it. Its
 // owner and its check are unknown. So it cannot be renewed, only registered again, and no guard keeps it.
-func (t *Table) Recall(records []registry.Record, heard time.Duration) {
+func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
 	for _, r := range records {
 		r.Stamp, r.Checked, r.Owner, r.APIKey, r.Registration.Check = registry.Stamp{}, registry.Stamp{}, "", "", registry.Check{}
-		r.Left = min(r.Left, time.Duration(r.Registration.TTL)*time.Second-heard)
-		l := read(&r)
-		if l == nil || l.deadline == 0 || t.store.leases[l.key] != nil || t.expired.count(l.key) > 0 || t.owners.live >= t.params.Max {
+		r.Left = min(r.Left, time.Duration(r.Registration.TTL)*time.Second-coverage)
+		e := entryFromRecord(&r)
+		if e == nil || e.deadline == 0 || t.store.entries[e.key] != nil || t.expired.count(e.key) > 0 || t.owners.live >= t.params.MaxLeases {
 			continue
 		}
-		l.deadline, l.lived, l.heard = l.deadline+now, l.lived+now, true
-		t.store.set(nil, l, now)
-		t.store.note(l, record)
+		e.deadline, e.lastRenewal, e.renewedLocally = e.deadline+now, e.lastRenewal+now, true
+		t.store.set(nil, e, now)
+		t.store.markDirty(e, recordUpdate)
 	}
 }
 
@@ -139,124 +139,126 @@ func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) 
 	defer t.mu.Unlock()
 	now := t.now()
 	for _, c := range changes {
-		if l := t.store.find(Key{c.Service, c.ID}); l != nil && l.recalled() && c.Instance != nil {
-			recalled = append(recalled, registry.Pulse{Service: c.Service, ID: c.ID, Left: l.deadline - now})
+		if e := t.store.findLease(Key{c.Service, c.ID}); e != nil && e.isRecalled() && c.Instance != nil {
+			recalled = append(recalled, registry.Pulse{Service: c.Service, ID: c.ID, Left: e.deadline - now})
 		}
 	}
 	return recalled
 }
 
-// read returns a record with its times counted from now, nil where it is not valid.
-func read(r *registry.Record) *lease {
-	l := &lease{key: Key{r.Service, r.ID}, stamp: r.Stamp, held: holder{owner: r.Owner}, deadline: min(max(r.Left, 0), longest), lived: -longest}
-	if !l.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
+// entryFromRecord returns a record with its times counted from now, nil where it is not valid.
+func entryFromRecord(r *registry.Record) *entry {
+	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: holder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
+	if !e.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
 		return nil
 	}
 	if r.Gone {
-		return l
+		return e
 	}
 	content, err := Validate(r.Service, r.ID, r.Registration)
 	if err != nil || !validStamp(r.Checked) {
 		return nil
 	}
-	l.held.key = r.APIKey
-	l.registration, l.revision, l.since = &content, revisionOf(&content), moment(r.Since)
-	if l.deadline = min(l.deadline, l.ttl()); l.deadline > 0 {
-		l.lived = l.deadline - l.ttl()
+	e.holder.apiKey = r.APIKey
+	e.registration, e.revision, e.since = &content, computeRevision(&content), normalizeTime(r.Since)
+	if e.deadline = min(e.deadline, e.ttl()); e.deadline > 0 {
+		e.lastRenewal = e.deadline - e.ttl()
 	}
-	if known(r.Health) {
-		l.health, l.checked = shorten(r.Health), r.Checked
+	if validStatus(r.Health) {
+		e.health, e.healthStamp = normalizeHealth(r.Health), r.Checked
 	} else {
-		l.health = unchecked(&content, l.since)
+		e.health = initialHealth(&content, e.since)
 	}
-	return l
+	return e
 }
 
-// maxNode bounds the name of a writer, in bytes.
-const maxNode = 256
+// maxNodeBytes bounds the name of a writer, in bytes.
+const maxNodeBytes = 256
 
-func validStamp(s registry.Stamp) bool { return s.Count <= maxCount && len(s.Node) <= maxNode }
+func validStamp(s registry.Stamp) bool {
+	return s.Count <= maxStampCount && len(s.Node) <= maxNodeBytes
+}
 
-// merge takes a lease whose times are counted from now.
-func (t *Table) merge(l *lease) {
+// mergeEntry takes a lease whose times are counted from now.
+func (t *Table) mergeEntry(e *entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	over := l.deadline == 0
-	l.deadline, l.lived = l.deadline+now, l.lived+now
-	was := t.store.leases[l.key]
-	if was == nil {
+	isExpired := e.deadline == 0
+	e.deadline, e.lastRenewal = e.deadline+now, e.lastRenewal+now
+	old := t.store.entries[e.key]
+	if old == nil {
 		// Others may have taken more than this node would, but not without end. What is over is for a newcomer, whose guard will
 		// know what to do with it; here it has ended once, and would again.
-		ended := t.expired.count(l.key)
-		if len(t.store.leases) < 4*t.params.Max && (!over || l.stamp.Count > ended) && (!l.recalled() || ended == 0) {
-			t.store.set(nil, l, now)
+		expiredCount := t.expired.count(e.key)
+		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRecalled() || expiredCount == 0) {
+			t.store.set(nil, e, now)
 		}
 		return
 	}
-	switch c := compareContent(l, was); {
+	switch c := compareContent(e, old); {
 	case c == 0:
-		t.store.join(was, l, now)
+		t.store.mergeEqual(old, e, now)
 	case c > 0:
-		t.store.set(was, l, now)
-		if t.store.outlive(l, was, now) {
-			t.store.note(l, record)
+		t.store.set(old, e, now)
+		if t.store.inheritDeadline(e, old, now) {
+			t.store.markDirty(e, recordUpdate)
 		}
 	default: // whoever sent it has missed something
-		t.store.outlive(was, l, now)
-		t.store.note(was, record)
+		t.store.inheritDeadline(old, e, now)
+		t.store.markDirty(old, recordUpdate)
 	}
 }
 
-// outlive makes a record last for as long as the one whose place it takes says that somebody lives, and reports whether that is
+// inheritDeadline makes a record last for as long as the one whose place it takes says that somebody lives, and reports whether that is
 // longer. Two nodes that did not know of each other may have written both: without this the greater could end just after
 // the other was given up for it, and a living instance with them. A goodbye lasts for long enough to reach who has not heard
 // it. The caller holds mu.
-func (s *store) outlive(l, other *lease, now time.Duration) (longer bool) {
-	if !other.recalled() { // nobody has heard its instance
-		l.lived = max(l.lived, other.lived)
+func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
+	if !other.isRecalled() { // nobody has heard its instance
+		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
 	}
-	until := now + keptOn
-	if !l.gone() {
-		until = l.lived + l.ttl()
+	until := now + tombstoneGrace
+	if !e.isTombstone() {
+		until = e.lastRenewal + e.ttl()
 	}
-	if until <= l.deadline {
+	if until <= e.deadline {
 		return false
 	}
-	s.extend(l, until, other.heard, now)
+	s.extend(e, until, other.renewedLocally, now)
 	return true
 }
 
-// join takes the later deadline and the greater finding of the same content, and its owner and gRPC check from who knows them. The caller holds mu.
-func (s *store) join(l, other *lease, now time.Duration) {
-	if other.deadline > l.deadline {
-		s.extend(l, other.deadline, false, now)
+// mergeEqual takes the later deadline and the greater finding of the same content, and its owner and gRPC check from who knows them. The caller holds mu.
+func (s *store) mergeEqual(e, other *entry, now time.Duration) {
+	if other.deadline > e.deadline {
+		s.extend(e, other.deadline, false, now)
 	}
-	if grpcCheck(other) > grpcCheck(l) {
-		l.registration = other.registration
-		s.tell(l, now)
+	if grpcCheckKey(other) > grpcCheckKey(e) {
+		e.registration = other.registration
+		s.notifyChange(e, now)
 	}
-	if other.held.compare(l.held) > 0 {
-		s.owners.leave(l)
-		l.held = other.held
-		s.owners.enter(l)
-		if !l.gone() {
-			s.tell(l, now)
+	if other.holder.compare(e.holder) > 0 {
+		s.owners.remove(e)
+		e.holder = other.holder
+		s.owners.add(e)
+		if !e.isTombstone() {
+			s.notifyChange(e, now)
 		}
 	}
-	if !l.gone() && compareHealth(other, l) > 0 {
-		seen := l.health != other.health
-		l.health, l.checked = other.health, other.checked
-		if seen {
-			s.tell(l, now)
+	if !e.isTombstone() && compareHealth(other, e) > 0 {
+		differs := e.health != other.health
+		e.health, e.healthStamp = other.health, other.healthStamp
+		if differs {
+			s.notifyChange(e, now)
 		}
 	}
 }
 
-// hear makes a lease last until then, if that is later. The caller holds mu.
-func (s *store) hear(l *lease, until, now time.Duration) {
-	if until > l.deadline {
-		s.extend(l, until, false, now)
+// extendIfLater makes a lease last until then, if that is later. The caller holds mu.
+func (s *store) extendIfLater(e *entry, until, now time.Duration) {
+	if until > e.deadline {
+		s.extend(e, until, false, now)
 	}
 }
 
@@ -268,29 +270,29 @@ func compareStamps(a, b registry.Stamp) int {
 // compareContent is the order of two records of a key without their deadlines and health; the greater is right. With the same stamp
 // that is a goodbye (see Dismiss), and then the greater revision, which nobody should write. What is different is never equal, so
 // all nodes choose alike.
-func compareContent(a, b *lease) int {
-	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.revision, b.revision))
+func compareContent(a, b *entry) int {
+	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(tombstoneRank(a), tombstoneRank(b)), cmp.Compare(a.revision, b.revision))
 }
 
-// grpcCheck is what the revision leaves out, and what a record lacks that comes back from a registry of an earlier release.
-func grpcCheck(l *lease) string {
-	if l.gone() || !l.registration.Check.GRPC {
+// grpcCheckKey is what the revision leaves out, and what a record lacks that comes back from a registry of an earlier release.
+func grpcCheckKey(e *entry) string {
+	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""
 	}
-	return "/" + l.registration.Check.GRPCService
+	return "/" + e.registration.Check.GRPCService
 }
 
-func rank(l *lease) int {
-	if l.gone() {
+func tombstoneRank(e *entry) int {
+	if e.isTombstone() {
 		return 1
 	}
 	return 0
 }
 
 // compareHealth is the order of two findings on the same content.
-func compareHealth(a, b *lease) int {
+func compareHealth(a, b *entry) int {
 	return cmp.Or(
-		compareStamps(a.checked, b.checked),
+		compareStamps(a.healthStamp, b.healthStamp),
 		strings.Compare(a.health.Status, b.health.Status),
 		strings.Compare(a.health.Reason, b.health.Reason),
 		a.health.Since.Compare(b.health.Since),

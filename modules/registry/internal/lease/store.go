@@ -12,65 +12,65 @@ type store struct {
 	owners   *ownerIndex
 	onChange func(Key, *State)
 
-	leases  map[Key]*lease
-	overdue int
-	next    time.Duration
-	order   []*lease
-	dirty   []*lease
+	entries     map[Key]*entry
+	overdue     int
+	nextSweep   time.Duration
+	sortedCache []*entry
+	dirty       []*entry
 }
 
-// find returns the lease of a key, nil where there is none or a goodbye. The caller holds mu.
-func (s *store) find(k Key) *lease {
-	if l := s.leases[k]; l != nil && !l.gone() {
-		return l
+// findLease returns the lease of a key, nil where there is none or a goodbye. The caller holds mu.
+func (s *store) findLease(k Key) *entry {
+	if e := s.entries[k]; e != nil && !e.isTombstone() {
+		return e
 	}
 	return nil
 }
 
 // set makes l what is known of its key, instead of was, which may be nil. The caller holds mu.
-func (s *store) set(was, l *lease, now time.Duration) {
-	s.order = nil
-	s.owners.enter(l)
-	if was != nil {
-		s.late(was, false)
-		s.owners.leave(was)
-		was.news = nothing // what there was to tell is no longer so
+func (s *store) set(old, e *entry, now time.Duration) {
+	s.sortedCache = nil
+	s.owners.add(e)
+	if old != nil {
+		s.setOverdue(old, false)
+		s.owners.remove(old)
+		old.pending = noUpdate // what there was to tell is no longer so
 	}
-	s.leases[l.key] = l
-	s.next = min(s.next, l.deadline)
-	s.tell(l, now)
+	s.entries[e.key] = e
+	s.nextSweep = min(s.nextSweep, e.deadline)
+	s.notifyChange(e, now)
 }
 
 // remove forgets a key. The caller holds mu.
-func (s *store) remove(l *lease) {
-	delete(s.leases, l.key)
-	s.order = nil
-	l.news = nothing
-	s.owners.leave(l)
-	if l.gone() {
+func (s *store) remove(e *entry) {
+	delete(s.entries, e.key)
+	s.sortedCache = nil
+	e.pending = noUpdate
+	s.owners.remove(e)
+	if e.isTombstone() {
 		return
 	}
-	s.late(l, false)
-	s.onChange(l.key, nil)
+	s.setOverdue(e, false)
+	s.onChange(e.key, nil)
 }
 
 // extend makes a lease last until then. The caller holds mu.
-func (s *store) extend(l *lease, until time.Duration, heard bool, now time.Duration) {
-	l.deadline, l.heard = until, heard
-	if !l.gone() {
-		l.lived = until - l.ttl()
+func (s *store) extend(e *entry, until time.Duration, renewedLocally bool, now time.Duration) {
+	e.deadline, e.renewedLocally = until, renewedLocally
+	if !e.isTombstone() {
+		e.lastRenewal = until - e.ttl()
 	}
-	if until > now && s.late(l, false) {
-		s.tell(l, now)
+	if until > now && s.setOverdue(e, false) {
+		s.notifyChange(e, now)
 	}
 }
 
-// late says whether a lease is overdue, and reports whether that is another answer than before. The caller holds mu.
-func (s *store) late(l *lease, overdue bool) (changed bool) {
-	if l.overdue == overdue {
+// setOverdue says whether a lease is overdue, and reports whether that is another answer than before. The caller holds mu.
+func (s *store) setOverdue(e *entry, overdue bool) (changed bool) {
+	if e.overdue == overdue {
 		return false
 	}
-	l.overdue = overdue
+	e.overdue = overdue
 	if overdue {
 		s.overdue++
 	} else {
@@ -79,58 +79,58 @@ func (s *store) late(l *lease, overdue bool) (changed bool) {
 	return true
 }
 
-// tell calls Changed. The caller holds mu.
-func (s *store) tell(l *lease, now time.Duration) {
-	if l.gone() {
-		s.onChange(l.key, nil)
+// notifyChange calls Changed. The caller holds mu.
+func (s *store) notifyChange(e *entry, now time.Duration) {
+	if e.isTombstone() {
+		s.onChange(e.key, nil)
 		return
 	}
-	s.onChange(l.key, l.state(now))
+	s.onChange(e.key, e.state(now))
 }
 
-// note remembers that others have to be told. The caller holds mu.
-func (s *store) note(l *lease, n news) {
-	if l.news == nothing {
-		s.dirty = append(s.dirty, l)
+// markDirty remembers that others have to be told. The caller holds mu.
+func (s *store) markDirty(e *entry, update pendingUpdate) {
+	if e.pending == noUpdate {
+		s.dirty = append(s.dirty, e)
 	}
-	l.news = max(l.news, n)
+	e.pending = max(e.pending, update)
 }
 
 // sorted returns all leases and goodbyes in order. It is kept until a key comes or goes: a newcomer asks page by page. The
 // caller holds mu.
-func (s *store) sorted() []*lease {
-	if s.order == nil {
-		s.order = slices.SortedFunc(maps.Values(s.leases), func(a, b *lease) int { return a.key.compare(b.key) })
+func (s *store) sorted() []*entry {
+	if s.sortedCache == nil {
+		s.sortedCache = slices.SortedFunc(maps.Values(s.entries), func(a, b *entry) int { return a.key.compare(b.key) })
 	}
-	return s.order
+	return s.sortedCache
 }
 
-// look returns the leases whose time is over, counts those of each owner that are silent, and forgets goodbyes that are old. The
+// scan returns the leases whose time is over, counts those of each owner that are silent, and forgets goodbyes that are old. The
 // caller holds mu.
-func (s *store) look(now time.Duration) (due []*lease) {
-	s.next = math.MaxInt64
+func (s *store) scan(now time.Duration) (due []*entry) {
+	s.nextSweep = math.MaxInt64
 	for _, o := range s.owners.byName {
-		o.now = tally{total: o.live}
+		o.counts = leaseCounts{total: o.live}
 	}
-	for _, l := range s.leases {
-		if l.gone() && now >= l.deadline {
-			s.remove(l)
+	for _, e := range s.entries {
+		if e.isTombstone() && now >= e.deadline {
+			s.remove(e)
 			continue
 		}
-		s.next = min(s.next, l.deadline)
+		s.nextSweep = min(s.nextSweep, e.deadline)
 		switch {
-		case l.gone():
-		case l.recalled(): // its silence says nothing of the network
-			l.owner.now.total--
-			if now >= l.deadline {
-				due = append(due, l)
+		case e.isTombstone():
+		case e.isRecalled(): // its silence says nothing of the network
+			e.owner.counts.total--
+			if now >= e.deadline {
+				due = append(due, e)
 			}
-		case now >= l.deadline:
-			due = append(due, l)
-			l.owner.now.due++
-			l.owner.now.silent++
-		case l.silent(now):
-			l.owner.now.silent++
+		case now >= e.deadline:
+			due = append(due, e)
+			e.owner.counts.due++
+			e.owner.counts.silent++
+		case e.isSilent(now):
+			e.owner.counts.silent++
 		}
 	}
 	return due

@@ -13,26 +13,26 @@ func (t *Table) Sweep() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	if now < t.store.next && t.guards.holding == 0 {
+	if now < t.store.nextSweep && t.guards.holding == 0 {
 		return
 	}
-	due := t.store.look(now)
-	t.store.next = min(t.store.next, t.expired.scan(now, t.store.find))
-	changed := t.guards.judge(now)
-	var over []Key
-	for _, l := range due {
-		if l.recalled() || l.owner.guard.ends(l, now) {
-			t.end(l, now, now)
-			over = append(over, l.key)
-		} else if t.store.late(l, true) {
-			t.store.tell(l, now)
+	due := t.store.scan(now)
+	t.store.nextSweep = min(t.store.nextSweep, t.expired.scan(now, t.store.findLease))
+	changed := t.guards.update(now)
+	var expired []Key
+	for _, e := range due {
+		if e.isRecalled() || e.owner.guard.allowsExpiry(e, now) {
+			t.expire(e, now, now)
+			expired = append(expired, e.key)
+		} else if t.store.setOverdue(e, true) {
+			t.store.notifyChange(e, now)
 		}
 	}
-	if len(over) > 0 {
-		t.params.Ended(over)
+	if len(expired) > 0 {
+		t.params.OnExpire(expired)
 	}
 	if changed {
-		t.params.Told(t.guardState())
+		t.params.OnGuardChange(t.guardState())
 	}
 }
 
@@ -42,13 +42,13 @@ func (t *Table) Release() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	due := t.store.look(now)
+	due := t.store.scan(now)
 	longAgo := now - guardWindow // what somebody knows is no reason to hold
-	for _, l := range due {
-		t.end(l, longAgo, now)
+	for _, e := range due {
+		t.expire(e, longAgo, now)
 	}
 	if t.guards.releaseAll() {
-		t.params.Told(t.guardState())
+		t.params.OnGuardChange(t.guardState())
 	}
 	return len(due)
 }
@@ -71,57 +71,57 @@ func (t *Table) guardState() GuardState {
 	return g
 }
 
-// end removes a lease, and remembers its count for as long as a goodbye, and when it ended. The caller holds mu.
-func (t *Table) end(l *lease, at, now time.Duration) {
-	t.expired.add(l, at, now)
-	t.store.remove(l)
+// expire removes a lease, and remembers its count for as long as a goodbye, and when it ended. The caller holds mu.
+func (t *Table) expire(e *entry, at, now time.Duration) {
+	t.expired.add(e, at, now)
+	t.store.remove(e)
 }
 
 // expiryHistory remembers leases that expired.
 type expiryHistory struct {
 	owners   *ownerIndex
 	capacity int
-	past     map[Key]past
+	byKey    map[Key]expiry
 }
 
-// past is a lease that ended at a time, and is remembered until another.
-type past struct {
-	count     uint64
-	at, until time.Duration
-	owner     *owner
+// expiry is a lease that ended at a time, and is remembered until another.
+type expiry struct {
+	count               uint64
+	expiredAt, forgetAt time.Duration
+	owner               *owner
 }
 
 // ended counts the leases of each owner that ended within the guard's window and are not back, and forgets those of long ago. Each
 // key counts once: another node may tell of a lease that then ends once more. The caller holds mu.
-func (h *expiryHistory) scan(now time.Duration, find func(Key) *lease) (next time.Duration) {
+func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next time.Duration) {
 	next = math.MaxInt64
-	for k, p := range h.past {
-		if now >= p.until {
-			delete(h.past, k)
-			p.owner.past--
-			h.owners.forget(p.owner)
+	for k, p := range h.byKey {
+		if now >= p.forgetAt {
+			delete(h.byKey, k)
+			p.owner.expired--
+			h.owners.deleteIfEmpty(p.owner)
 			continue
 		}
-		next = min(next, p.until)
-		if now-p.at < guardWindow && find(k) == nil {
-			p.owner.now.ended++
+		next = min(next, p.forgetAt)
+		if now-p.expiredAt < guardWindow && find(k) == nil {
+			p.owner.counts.expired++
 		}
 	}
 	return next
 }
 
 // add remembers an expired lease.
-func (h *expiryHistory) add(l *lease, at, now time.Duration) {
-	before, known := h.past[l.key]
-	if known || !l.recalled() && room(l.owner.past, len(h.past), h.capacity) {
-		h.past[l.key] = past{max(before.count, l.stamp.Count), at, now + l.ttl() + keptOn, l.owner}
-		l.owner.past++
+func (h *expiryHistory) add(e *entry, at, now time.Duration) {
+	before, known := h.byKey[e.key]
+	if known || !e.isRecalled() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
+		h.byKey[e.key] = expiry{max(before.count, e.stamp.Count), at, now + e.ttl() + tombstoneGrace, e.owner}
+		e.owner.expired++
 	}
 	if known {
-		before.owner.past--
-		h.owners.forget(before.owner)
+		before.owner.expired--
+		h.owners.deleteIfEmpty(before.owner)
 	}
 }
 
 // count returns the count of an expired lease.
-func (h *expiryHistory) count(k Key) uint64 { return h.past[k].count }
+func (h *expiryHistory) count(k Key) uint64 { return h.byKey[k].count }

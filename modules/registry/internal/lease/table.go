@@ -16,52 +16,52 @@ type Params struct {
 	Node string
 	// Now is the clock, time.Now where nil. Only what passes between two readings counts.
 	Now func() time.Time
-	// Max is how many leases there may be for another to be taken; 65,536.
-	Max int
+	// MaxLeases is how many leases there may be for another to be taken; 65,536.
+	MaxLeases int
 	// GuardMin is how many leases must be silent for the guard to hold; 10. A handful of dead instances is no catastrophe.
 	GuardMin int
-	// Changed is called whenever a lease has changed: it is new, has other content, another owner or another health, is overdue
+	// OnChange is called whenever a lease has changed: it is new, has other content, another owner or another health, is overdue
 	// or no longer, or is gone (nil). A heartbeat is no change. It is called under the table's lock, so that of each key the last
 	// call says how it is: it must not block and not call the table. It may be nil.
-	Changed func(key Key, now *State)
-	// Told is called when the guard begins to hold and when it ends, as Changed is. It may be nil.
-	Told func(GuardState)
-	// Ended is called with the leases that have ended because nobody renewed them, as Changed is. It may be nil.
-	Ended func([]Key)
+	OnChange func(key Key, now *State)
+	// OnGuardChange is called when the guard begins to hold and when it ends, as Changed is. It may be nil.
+	OnGuardChange func(GuardState)
+	// OnExpire is called with the leases that have ended because nobody renewed them, as Changed is. It may be nil.
+	OnExpire func([]Key)
 }
 
-// defaults fills in what is zero.
-func (p Params) defaults() Params {
+// withDefaults fills in what is zero.
+func (p Params) withDefaults() Params {
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	p.Max, p.GuardMin = cmp.Or(p.Max, defaultMax), cmp.Or(p.GuardMin, defaultGuardMin)
-	if p.Changed == nil {
-		p.Changed = func(Key, *State) {}
+	p.MaxLeases, p.GuardMin = cmp.Or(p.MaxLeases, defaultMaxLeases), cmp.Or(p.GuardMin, defaultGuardMin)
+	if p.OnChange == nil {
+		p.OnChange = func(Key, *State) {}
 	}
-	if p.Told == nil {
-		p.Told = func(GuardState) {}
+	if p.OnGuardChange == nil {
+		p.OnGuardChange = func(GuardState) {}
 	}
-	if p.Ended == nil {
-		p.Ended = func([]Key) {}
+	if p.OnExpire == nil {
+		p.OnExpire = func([]Key) {}
 	}
 	return p
 }
 
 const (
-	defaultMax = 65_536
+	defaultMaxLeases = 65_536
 	// guardWindow is how long the guard remembers what ended.
 	guardWindow     = 10 * time.Second
 	defaultGuardMin = 10
-	// keptOn is how much longer than a lease a goodbye lasts: time for a copy to be on its way.
-	keptOn = time.Minute
-	// hop is what is taken off what a lease has left when it is told by a node that was told itself.
-	hop = time.Second
-	// longest is the most that anything lasts.
-	longest = registry.MaxTTL*time.Second + keptOn
-	// maxCount is the highest count taken from others: one that a fault made greater must not keep all others from
+	// tombstoneGrace is how much longer than a lease a goodbye lasts: time for a copy to be on its way.
+	tombstoneGrace = time.Minute
+	// transitAllowance is what is taken off what a lease has left when it is told by a node that was told itself.
+	transitAllowance = time.Second
+	// maxLifetime is the most that anything lasts.
+	maxLifetime = registry.MaxTTL*time.Second + tombstoneGrace
+	// maxStampCount is the highest count taken from others: one that a fault made greater must not keep all others from
 	// ever being right.
-	maxCount = 1 << 62
+	maxStampCount = 1 << 62
 )
 
 // Table is the leases that one node knows of. It is safe for concurrent use.
@@ -79,120 +79,120 @@ type Table struct {
 
 // New returns an empty table.
 func New(p Params) *Table {
-	p = p.defaults()
+	p = p.withDefaults()
 	owners := &ownerIndex{byName: make(map[string]*owner)}
 	return &Table{
 		params: p, start: p.Now(), owners: owners,
-		store:   &store{owners: owners, onChange: p.Changed, leases: make(map[Key]*lease)},
-		expired: &expiryHistory{owners: owners, capacity: 2 * p.Max, past: make(map[Key]past)},
+		store:   &store{owners: owners, onChange: p.OnChange, entries: make(map[Key]*entry)},
+		expired: &expiryHistory{owners: owners, capacity: 2 * p.MaxLeases, byKey: make(map[Key]expiry)},
 		guards:  guardSet{owners: owners, minSilent: p.GuardMin, wallClock: p.Now},
 	}
 }
 
 // Put registers an instance, or renews its lease where this is what is registered already. Its errors are those of Validate,
-// ErrAnothers, and Unavailable "too_many_leases" where there is no room, or none for this owner.
-func (t *Table) Put(by Lessee, service, id string, r registry.Registration) (registry.Lease, error) {
+// ErrOtherOwner, and Unavailable "too_many_leases" where there is no room, or none for this owner.
+func (t *Table) Put(caller Caller, service, id string, r registry.Registration) (registry.Lease, error) {
 	r, err := Validate(service, id, r)
 	if err != nil {
 		return registry.Lease{}, err
 	}
-	k, revision := Key{service, id}, revisionOf(&r)
+	k, revision := Key{service, id}, computeRevision(&r)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	was := t.store.leases[k]
-	recalled := was != nil && was.recalled()
-	created := was == nil || was.gone() || recalled
-	held := holder{by.Owner, by.Key}
+	old := t.store.entries[k]
+	recalled := old != nil && old.isRecalled()
+	created := old == nil || old.isTombstone() || recalled
+	held := holder{caller.Owner, caller.APIKey}
 	if !created {
-		if err := was.refuse(by); err != nil {
+		if err := old.checkOwner(caller); err != nil {
 			return registry.Lease{}, err
 		}
-		if was.revision == revision && was.registration.Check == r.Check {
-			t.renew(was, by, now)
-			return was.lease(), nil
+		if old.revision == revision && old.registration.Check == r.Check {
+			t.renew(old, caller, now)
+			return old.reply(), nil
 		}
-		held = was.holder(by)
+		held = old.holderAfter(caller)
 	}
 	if created && !recalled { // that one has its place already
-		if err := t.full(held.owner, was != nil); err != nil {
+		if err := t.checkQuota(held.owner, old != nil); err != nil {
 			return registry.Lease{}, err
 		}
 	}
-	l := &lease{
-		key: k, stamp: t.stamp(k), held: held, registration: &r, revision: revision, since: t.params.Now().UTC().Round(0),
-		deadline: now + time.Duration(r.TTL)*time.Second, lived: now, heard: true,
+	e := &entry{
+		key: k, stamp: t.nextStamp(k), holder: held, registration: &r, revision: revision, since: t.params.Now().UTC().Round(0),
+		deadline: now + time.Duration(r.TTL)*time.Second, lastRenewal: now, renewedLocally: true,
 	}
-	l.health = unchecked(&r, l.since)
-	t.store.set(was, l, now)
-	t.store.note(l, record)
-	told := l.lease()
-	told.Created = created
-	return told, nil
+	e.health = initialHealth(&r, e.since)
+	t.store.set(old, e, now)
+	t.store.markDirty(e, recordUpdate)
+	reply := e.reply()
+	reply.Created = created
+	return reply, nil
 }
 
 // Beat renews a lease. NotFound "unknown_lease" says that there is none, or none of that revision, "" being any: it ended,
-// somebody said goodbye, or this node has not heard of it. The instance then has to register again. ErrAnothers.
-func (t *Table) Beat(by Lessee, service, id, revision string) (registry.Lease, error) {
+// somebody said goodbye, or this node has not heard of it. The instance then has to register again. ErrOtherOwner.
+func (t *Table) Beat(caller Caller, service, id, revision string) (registry.Lease, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := t.store.find(Key{service, id})
-	if l == nil || l.recalled() || revision != "" && !l.is(revision) {
+	e := t.store.findLease(Key{service, id})
+	if e == nil || e.isRecalled() || revision != "" && !e.hasRevision(revision) {
 		return registry.Lease{}, status.New(status.NotFound, "unknown_lease", "unknown instance of %.64q", service).
 			With(status.DetailHint, "register again, with all that there is to say")
 	}
-	if err := l.refuse(by); err != nil {
+	if err := e.checkOwner(caller); err != nil {
 		return registry.Lease{}, err
 	}
-	t.renew(l, by, t.now())
-	return l.lease(), nil
+	t.renew(e, caller, t.now())
+	return e.reply(), nil
 }
 
 // Drop ends a lease, and reports whether there was one. One that only others know of is theirs to end; those who follow are told in any
-// case, because they may know it from before this node was started. ErrAnothers.
-func (t *Table) Drop(by Lessee, service, id string) (was bool, err error) {
+// case, because they may know it from before this node was started. ErrOtherOwner.
+func (t *Table) Drop(caller Caller, service, id string) (existed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k := Key{service, id}
-	l := t.store.find(k)
-	if l == nil {
-		t.params.Changed(k, nil)
+	e := t.store.findLease(k)
+	if e == nil {
+		t.params.OnChange(k, nil)
 		return false, nil
 	}
-	if err := l.refuse(by); err != nil {
+	if err := e.checkOwner(caller); err != nil {
 		return false, err
 	}
-	t.bye(l, t.stamp(l.key), t.now())
+	t.writeTombstone(e, t.nextStamp(e.key), t.now())
 	return true, nil
 }
 
-// Lessees are all who have leases, each with the API key by which it has renewed one last.
-func (t *Table) Lessees() (all []Lessee) {
+// Holders are all who have leases, each with the API key by which it has renewed one last.
+func (t *Table) Holders() (all []Caller) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.owners.byName {
-		for key := range o.keys {
-			all = append(all, Lessee{Owner: o.name, Key: key})
+		for key := range o.leasesByAPIKey {
+			all = append(all, Caller{Owner: o.name, APIKey: key})
 		}
 	}
 	return all
 }
 
-// Dismiss ends the leases of those who may have none any more, and returns their keys.
+// DropRevoked ends the leases of those who may have none any more, and returns their keys.
 //
 // Such a goodbye has the stamp of what it ends, and is the greater of the two. So all nodes may write it, and it ends nothing that
 // somebody else has renewed at another node meanwhile.
-func (t *Table) Dismiss(gone map[Lessee]bool) (ended []Key) {
-	if len(gone) == 0 {
+func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
+	if len(revoked) == 0 {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	for _, l := range t.store.leases {
-		if !l.gone() && gone[Lessee{Owner: l.held.owner, Key: l.held.key}] {
-			t.bye(l, l.stamp, now)
-			ended = append(ended, l.key)
+	for _, e := range t.store.entries {
+		if !e.isTombstone() && revoked[Caller{Owner: e.holder.owner, APIKey: e.holder.apiKey}] {
+			t.writeTombstone(e, e.stamp, now)
+			ended = append(ended, e.key)
 		}
 	}
 	return ended
@@ -201,20 +201,20 @@ func (t *Table) Dismiss(gone map[Lessee]bool) (ended []Key) {
 // SetHealth takes what a check of this node found of the registration with that stamp, and reports whether it is news. It
 // is not where that registration has been replaced meanwhile, is gone or has no check, nor where the status and the reason
 // are what is known already: then Since stays too.
-func (t *Table) SetHealth(k Key, of registry.Stamp, h registry.Health) bool {
+func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := t.store.find(k)
-	if l == nil || l.stamp != of || l.registration.Check == (registry.Check{}) || !known(h) {
+	e := t.store.findLease(k)
+	if e == nil || e.stamp != stamp || e.registration.Check == (registry.Check{}) || !validStatus(h) {
 		return false
 	}
-	h = shorten(h)
-	if h.Status == l.health.Status && h.Reason == l.health.Reason {
+	h = normalizeHealth(h)
+	if h.Status == e.health.Status && h.Reason == e.health.Reason {
 		return false
 	}
-	l.health, l.checked = h, registry.Stamp{Count: l.checked.Count + 1, Node: t.params.Node}
-	t.store.tell(l, t.now())
-	t.store.note(l, record)
+	e.health, e.healthStamp = h, registry.Stamp{Count: e.healthStamp.Count + 1, Node: t.params.Node}
+	t.store.notifyChange(e, t.now())
+	t.store.markDirty(e, recordUpdate)
 	return true
 }
 
@@ -224,9 +224,9 @@ func (t *Table) All() []State {
 	defer t.mu.Unlock()
 	now := t.now()
 	all := make([]State, 0, t.owners.live)
-	for _, l := range t.store.sorted() {
-		if !l.gone() {
-			all = append(all, *l.state(now))
+	for _, e := range t.store.sorted() {
+		if !e.isTombstone() {
+			all = append(all, *e.state(now))
 		}
 	}
 	return all
@@ -241,41 +241,41 @@ func (t *Table) Len() int {
 
 func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
-// stamp returns one for what is written of a key now, greater than any known of it. The caller holds mu.
-func (t *Table) stamp(k Key) registry.Stamp {
+// nextStamp returns one for what is written of a key now, greater than any known of it. The caller holds mu.
+func (t *Table) nextStamp(k Key) registry.Stamp {
 	count := t.expired.count(k)
-	if l := t.store.leases[k]; l != nil {
-		count = max(count, l.stamp.Count)
+	if e := t.store.entries[k]; e != nil {
+		count = max(count, e.stamp.Count)
 	}
 	return registry.Stamp{Count: count + 1, Node: t.params.Node}
 }
 
 // renew is a heartbeat. One that comes by another API key than the one before is written, so that all nodes know whose the lease is,
 // and that it does not end with the former key. The caller holds mu.
-func (t *Table) renew(l *lease, by Lessee, now time.Duration) {
-	if held := l.holder(by); held != l.held {
-		next := *l
-		next.stamp, next.held, next.overdue, next.news = t.stamp(l.key), held, false, nothing
-		t.store.set(l, &next, now)
-		t.store.note(&next, record)
-		l = &next
+func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
+	if held := e.holderAfter(caller); held != e.holder {
+		next := *e
+		next.stamp, next.holder, next.overdue, next.pending = t.nextStamp(e.key), held, false, noUpdate
+		t.store.set(e, &next, now)
+		t.store.markDirty(&next, recordUpdate)
+		e = &next
 	}
-	t.store.extend(l, now+l.ttl(), true, now)
-	t.store.note(l, pulse)
+	t.store.extend(e, now+e.ttl(), true, now)
+	t.store.markDirty(e, pulseUpdate)
 }
 
-// bye puts a goodbye in the place of a lease. It stays for as long as another node could have a copy. The caller holds mu.
-func (t *Table) bye(l *lease, stamp registry.Stamp, now time.Duration) {
-	mark := &lease{key: l.key, stamp: stamp, held: holder{owner: l.held.owner}, deadline: now + l.ttl() + keptOn, lived: l.lived, heard: true}
-	t.store.set(l, mark, now)
-	t.store.note(mark, record)
+// writeTombstone puts a goodbye in the place of a lease. It stays for as long as another node could have a copy. The caller holds mu.
+func (t *Table) writeTombstone(e *entry, stamp registry.Stamp, now time.Duration) {
+	tombstone := &entry{key: e.key, stamp: stamp, holder: holder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
+	t.store.set(e, tombstone, now)
+	t.store.markDirty(tombstone, recordUpdate)
 }
 
-// full refuses who has no room for another lease, or in the place of a goodbye. The caller holds mu.
-func (t *Table) full(name string, known bool) error {
+// checkQuota refuses who has no room for another lease, or in the place of a goodbye. The caller holds mu.
+func (t *Table) checkQuota(name string, replacesTombstone bool) error {
 	o := cmp.Or(t.owners.byName[name], &owner{})
 	// Goodbyes count too: who registers and leaves again and again would fill the memory with them.
-	if room(o.live, t.owners.live, t.params.Max) && (known || room(o.all, len(t.store.leases), 2*t.params.Max)) {
+	if withinQuota(o.live, t.owners.live, t.params.MaxLeases) && (replacesTombstone || withinQuota(o.entries, len(t.store.entries), 2*t.params.MaxLeases)) {
 		return nil
 	}
 	return status.New(status.Unavailable, "too_many_leases", "there are %d instances, %d of them of this owner, and the remaining places are for others", t.owners.live, o.live).

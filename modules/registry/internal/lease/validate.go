@@ -19,170 +19,170 @@ import (
 )
 
 const (
-	// maxVersion bounds a version, in bytes.
-	maxVersion = 128
-	// maxFaults is how many are named at once.
-	maxFaults = 10
+	// maxVersionBytes bounds a version, in bytes.
+	maxVersionBytes = 128
+	// maxReportedProblems is how many are named at once.
+	maxReportedProblems = 10
 )
 
 // Validate returns a registration as it is kept: with defaults filled in, address and version in one spelling, lists sorted and each
 // value once, nil for what is empty. It shares nothing with r. What it returned it returns again. Its error is Invalid and
 // names all that is wrong.
 func Validate(service, id string, r registry.Registration) (registry.Registration, error) {
-	var f faults
-	f.check(validService(service), "service must be 1 to %d of a-z, 0-9, '.', '-', '_' and begin with a letter or digit", registry.MaxName)
-	f.check(validID(id), "id must be 1 to %d printable ASCII characters without spaces and / ? # %%, and not . or ..", registry.MaxID)
-	address, err := normalAddress(r.Address)
+	var p problems
+	p.require(validService(service), "service must be 1 to %d of a-z, 0-9, '.', '-', '_' and begin with a letter or digit", registry.MaxName)
+	p.require(validID(id), "id must be 1 to %d printable ASCII characters without spaces and / ? # %%, and not . or ..", registry.MaxID)
+	address, err := normalizeAddress(r.Address)
 	if err != nil {
-		f.add("address %s", err)
+		p.add("address %s", err)
 	}
 	r.Address = address
 	if r.Version != "" {
 		version, ok := versions.Canonical(r.Version) // nodes of earlier releases read no other spelling
-		f.check(ok && len(version) <= maxVersion, "version must be one such as 1.2.0, v1.2 or 2026.01.05, not %.32q", r.Version)
+		p.require(ok && len(version) <= maxVersionBytes, "version must be one such as 1.2.0, v1.2 or 2026.01.05, not %.32q", r.Version)
 		r.Version = version
 	}
-	r.Dependencies = f.list("dependencies", r.Dependencies, registry.MaxDependencies, "the name of a service", validService)
-	r.Tags = f.list("tags", r.Tags, registry.MaxTags,
+	r.Dependencies = p.checkList("dependencies", r.Dependencies, registry.MaxDependencies, "the name of a service", validService)
+	r.Tags = p.checkList("tags", r.Tags, registry.MaxTags,
 		fmt.Sprintf("1 to %d of a-z, A-Z, 0-9 and . _ : = / -, beginning with a letter or digit", registry.MaxTag), validTag)
-	r.Metadata = f.metadata(r.Metadata)
-	f.number("ttl_seconds", &r.TTL, registry.DefaultTTL, registry.MinTTL, registry.MaxTTL)
-	f.probe(&r.Check)
-	if err := f.err(); err != nil {
+	r.Metadata = p.checkMetadata(r.Metadata)
+	p.checkNumber("ttl_seconds", &r.TTL, registry.DefaultTTL, registry.MinTTL, registry.MaxTTL)
+	p.checkHealthCheck(&r.Check)
+	if err := p.err(); err != nil {
 		return registry.Registration{}, err
 	}
 	return r, nil
 }
 
-// faults are what is wrong with a registration, each by the field's name.
-type faults []string
+// problems are what is wrong with a registration, each by the field's name.
+type problems []string
 
-func (f *faults) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
 
-// check adds a fault where something is not so.
-func (f *faults) check(ok bool, format string, args ...any) {
+// require adds a fault where something is not so.
+func (p *problems) require(ok bool, format string, args ...any) {
 	if !ok {
-		f.add(format, args...)
+		p.add(format, args...)
 	}
 }
 
-func (f *faults) err() error {
-	all := *f
+func (p *problems) err() error {
+	all := *p
 	if len(all) == 0 {
 		return nil
 	}
-	if n := len(all); n > maxFaults {
-		all = append(slices.Clone(all[:maxFaults]), fmt.Sprintf("and %d more", n-maxFaults))
+	if n := len(all); n > maxReportedProblems {
+		all = append(slices.Clone(all[:maxReportedProblems]), fmt.Sprintf("and %d more", n-maxReportedProblems))
 	}
 	return status.New(status.Invalid, "", "%s", strings.Join(all, "; "))
 }
 
-// list returns a list sorted and each value once.
-func (f *faults) list(field string, values []string, most int, what string, valid func(string) bool) []string {
+// checkList returns a list sorted and each value once.
+func (p *problems) checkList(field string, values []string, upper int, what string, valid func(string) bool) []string {
 	if len(values) == 0 {
 		return nil
 	}
-	if n := len(values); n > most {
-		f.add("%s must be %d at most, not %d", field, most, n)
+	if n := len(values); n > upper {
+		p.add("%s must be %d at most, not %d", field, upper, n)
 		return nil
 	}
 	for i, v := range values {
-		f.check(valid(v), "%s[%d] must be %s", field, i, what)
+		p.require(valid(v), "%s[%d] must be %s", field, i, what)
 	}
 	return slices.Clip(slices.Compact(slices.Sorted(slices.Values(values))))
 }
 
-func (f *faults) metadata(m map[string]string) map[string]string {
+func (p *problems) checkMetadata(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
 	}
 	if n := len(m); n > registry.MaxMetadata {
-		f.add("metadata must have %d keys at most, not %d", registry.MaxMetadata, n)
+		p.add("metadata must have %d keys at most, not %d", registry.MaxMetadata, n)
 		return nil
 	}
 	for _, k := range slices.Sorted(maps.Keys(m)) {
-		f.check(validTag(k) && len(k) <= registry.MaxMetadataKey, "the metadata key %.64q must be like a tag", k)
-		f.check(printable(m[k]) && len(m[k]) <= registry.MaxMetadataValue,
+		p.require(validTag(k) && len(k) <= registry.MaxMetadataKey, "the metadata key %.64q must be like a tag", k)
+		p.require(isPrintable(m[k]) && len(m[k]) <= registry.MaxMetadataValue,
 			"metadata of %.64q must be %d bytes of printable text at most", k, registry.MaxMetadataValue)
 	}
 	return maps.Clone(m)
 }
 
-// number fills in a default and holds the bounds.
-func (f *faults) number(field string, n *int, def, least, most int) {
+// checkNumber fills in a default and holds the bounds.
+func (p *problems) checkNumber(field string, n *int, def, lower, upper int) {
 	if *n == 0 {
 		*n = def
 	}
-	f.check(*n >= least && *n <= most, "%s must be %d to %d, not %d", field, least, most, *n)
+	p.require(*n >= lower && *n <= upper, "%s must be %d to %d, not %d", field, lower, upper, *n)
 }
 
 // The defaults and bounds of a check: see registry.Check.
 const (
 	defaultEvery, minEvery, maxEvery = 10, 2, 300
 	defaultRise, defaultFall         = 2, 3
-	minRow, maxRow                   = 1, 10
+	minStreak, maxStreak             = 1, 10
 )
 
-// probe holds the rules of a check. Where there is none, nothing is said of it.
-func (f *faults) probe(c *registry.Check) {
+// checkHealthCheck holds the rules of a check. Where there is none, nothing is said of it.
+func (p *problems) checkHealthCheck(c *registry.Check) {
 	if c.HTTP == "" && !c.TCP && !c.GRPC {
-		f.check(*c == registry.Check{}, "check must have http or tcp, or grpc")
+		p.require(*c == registry.Check{}, "check must have http or tcp, or grpc")
 		return
 	}
-	f.check(c.HTTP == "" || !c.TCP, "check must have http or tcp, not both")
-	f.check(c.HTTP == "" || !c.GRPC, "check must have http or grpc, not both")
-	f.check(c.GRPCService == "" || c.GRPC, "check.grpc_service needs check.grpc: true")
-	f.check(len(c.GRPCService) <= registry.MaxCheckPath && printable(c.GRPCService), "check.grpc_service must be %d bytes of printable text at most", registry.MaxCheckPath)
+	p.require(c.HTTP == "" || !c.TCP, "check must have http or tcp, not both")
+	p.require(c.HTTP == "" || !c.GRPC, "check must have http or grpc, not both")
+	p.require(c.GRPCService == "" || c.GRPC, "check.grpc_service needs check.grpc: true")
+	p.require(len(c.GRPCService) <= registry.MaxCheckPath && isPrintable(c.GRPCService), "check.grpc_service must be %d bytes of printable text at most", registry.MaxCheckPath)
 	c.TCP = c.TCP || c.GRPC // a registry of an earlier release sees only this
-	f.check(c.HTTP == "" || len(c.HTTP) <= registry.MaxCheckPath && check.ValidPath(c.HTTP),
+	p.require(c.HTTP == "" || len(c.HTTP) <= registry.MaxCheckPath && check.ValidPath(c.HTTP),
 		"check.http must be a path of %d printable ASCII characters at most, beginning with one /, without a fragment", registry.MaxCheckPath)
-	f.number("check.every_seconds", &c.Every, defaultEvery, minEvery, maxEvery)
-	f.number("check.rise", &c.Rise, defaultRise, minRow, maxRow)
-	f.number("check.fall", &c.Fall, defaultFall, minRow, maxRow)
+	p.checkNumber("check.every_seconds", &c.Every, defaultEvery, minEvery, maxEvery)
+	p.checkNumber("check.rise", &c.Rise, defaultRise, minStreak, maxStreak)
+	p.checkNumber("check.fall", &c.Fall, defaultFall, minStreak, maxStreak)
 }
 
 var (
-	errForm = errors.New("must be host:port, with an IPv6 address in brackets and a port from 1 to 65535")
-	errHost = errors.New("must have an IP address or a DNS name of letters, digits, dots and dashes for a host")
-	errKind = errors.New("must not be unspecified, multicast, broadcast or link-local")
+	errAddressFormat = errors.New("must be host:port, with an IPv6 address in brackets and a port from 1 to 65535")
+	errAddressHost   = errors.New("must have an IP address or a DNS name of letters, digits, dots and dashes for a host")
+	errAddressKind   = errors.New("must not be unspecified, multicast, broadcast or link-local")
 )
 
-// normalAddress returns an address in one spelling. Registry nodes send checks there, so it is none that means the node
+// normalizeAddress returns an address in one spelling. Registry nodes send checks there, so it is none that means the node
 // itself by accident, many hosts, or one that only a machine's own cloud knows (169.254.169.254). A name may yet resolve to
 // one of those: whoever dials looks again.
-func normalAddress(address string) (string, error) {
+func normalizeAddress(address string) (string, error) {
 	if len(address) > registry.MaxAddress {
-		return "", errForm
+		return "", errAddressFormat
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return "", errForm
+		return "", errAddressFormat
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {
-		return "", errForm
+		return "", errAddressFormat
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		host, err = normalIP(ip, strings.HasPrefix(address, "["))
+		host, err = normalizeIP(ip, strings.HasPrefix(address, "["))
 		if err != nil {
 			return "", err
 		}
 	} else {
 		host = strings.ToLower(host)
 		if strings.HasPrefix(address, "[") || !validHost(host) {
-			return "", errHost
+			return "", errAddressHost
 		}
 	}
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
 }
 
-func normalIP(ip netip.Addr, brackets bool) (string, error) {
+func normalizeIP(ip netip.Addr, brackets bool) (string, error) {
 	if ip.Zone() != "" || brackets != ip.Is6() {
-		return "", errHost
+		return "", errAddressHost
 	}
 	ip = ip.Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() || ip.IsLinkLocalUnicast() || ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}) {
-		return "", errKind
+		return "", errAddressKind
 	}
 	return ip.String(), nil
 }
@@ -200,20 +200,20 @@ func validHost(name string) bool {
 		}
 	}
 	if hex, ok := strings.CutPrefix(last, "0x"); ok {
-		return strings.ContainsFunc(hex, func(r rune) bool { return !digit(r) && (r < 'a' || r > 'f') })
+		return strings.ContainsFunc(hex, func(r rune) bool { return !isDigit(r) && (r < 'a' || r > 'f') })
 	}
-	return strings.ContainsFunc(last, func(r rune) bool { return !digit(r) })
+	return strings.ContainsFunc(last, func(r rune) bool { return !isDigit(r) })
 }
 
 func validLabel(s string) bool {
 	return s != "" && len(s) <= 63 && s[0] != '-' && s[len(s)-1] != '-' &&
-		!strings.ContainsFunc(s, func(r rune) bool { return !lower(r) && !digit(r) && r != '-' })
+		!strings.ContainsFunc(s, func(r rune) bool { return !isLower(r) && !isDigit(r) && r != '-' })
 }
 
 func validService(s string) bool {
-	return len(s) <= registry.MaxName && begins(s) && !strings.ContainsFunc(s, func(r rune) bool {
-		return !lower(r) && !digit(r) && !strings.ContainsRune(".-_", r)
-	}) && !upper(rune(s[0]))
+	return len(s) <= registry.MaxName && startsAlphanumeric(s) && !strings.ContainsFunc(s, func(r rune) bool {
+		return !isLower(r) && !isDigit(r) && !strings.ContainsRune(".-_", r)
+	}) && !isUpper(rune(s[0]))
 }
 
 // validID takes what can be a segment of a path as it is. The two names that a path gives a meaning are not.
@@ -224,29 +224,29 @@ func validID(s string) bool {
 }
 
 func validTag(s string) bool {
-	return len(s) <= registry.MaxTag && begins(s) && !strings.ContainsFunc(s, func(r rune) bool {
-		return !lower(r) && !upper(r) && !digit(r) && !strings.ContainsRune("._:=/-", r)
+	return len(s) <= registry.MaxTag && startsAlphanumeric(s) && !strings.ContainsFunc(s, func(r rune) bool {
+		return !isLower(r) && !isUpper(r) && !isDigit(r) && !strings.ContainsRune("._:=/-", r)
 	})
 }
 
-// begins reports whether there is something, and it begins with a letter or digit.
-func begins(s string) bool {
-	return s != "" && (lower(rune(s[0])) || upper(rune(s[0])) || digit(rune(s[0])))
+// startsAlphanumeric reports whether there is something, and it begins with a letter or digit.
+func startsAlphanumeric(s string) bool {
+	return s != "" && (isLower(rune(s[0])) || isUpper(rune(s[0])) || isDigit(rune(s[0])))
 }
 
-func lower(r rune) bool { return r >= 'a' && r <= 'z' }
+func isLower(r rune) bool { return r >= 'a' && r <= 'z' }
 
-func upper(r rune) bool { return r >= 'A' && r <= 'Z' }
+func isUpper(r rune) bool { return r >= 'A' && r <= 'Z' }
 
-func digit(r rune) bool { return r >= '0' && r <= '9' }
+func isDigit(r rune) bool { return r >= '0' && r <= '9' }
 
-// printable refuses what controls a terminal, breaks a line or changes the direction of text.
-func printable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(inText, r) })
+// isPrintable refuses what controls a terminal, breaks a line or changes the direction of text.
+func isPrintable(s string) bool {
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(extraPrintable, r) })
 }
 
-// inText are the characters of ordinary text that are not graphic to Go.
-var inText = &unicode.RangeTable{
+// extraPrintable are the characters of ordinary text that are not graphic to Go.
+var extraPrintable = &unicode.RangeTable{
 	R16: []unicode.Range16{
 		{Lo: 0x00ad, Hi: 0x00ad, Stride: 1}, // the soft hyphen
 		{Lo: 0x200c, Hi: 0x200d, Stride: 1}, // the joiners of emoji and of Persian and Indic scripts

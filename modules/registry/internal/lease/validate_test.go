@@ -56,19 +56,19 @@ func TestNames(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("a", 64)
 	for _, service := range []string{"a", "0", "a.b-c_d", long} {
-		_, err := lease.Validate(service, "one", plain)
+		_, err := lease.Validate(service, "one", plainRegistration)
 		require.NoError(t, err, service)
 	}
 	for _, service := range []string{"", "A", "aB", "-a", ".a", "_a", "a b", "a/b", "é", "a\x00", long + "a"} {
-		_, err := lease.Validate(service, "one", plain)
+		_, err := lease.Validate(service, "one", plainRegistration)
 		require.Contains(t, modulestest.Refused(t, err, status.Invalid, "").Message, "service", service)
 	}
 	for _, id := range []string{"a", "...", "node~boot", "A:1@x,(y)", strings.Repeat("~", 128)} {
-		_, err := lease.Validate("svc", id, plain)
+		_, err := lease.Validate("svc", id, plainRegistration)
 		require.NoError(t, err, id)
 	}
 	for _, id := range []string{"", ".", "..", "a b", "a/b", "a?b", "a#b", "a%b", "\x7f", "é", strings.Repeat("a", 129)} {
-		_, err := lease.Validate("svc", id, plain)
+		_, err := lease.Validate("svc", id, plainRegistration)
 		require.Contains(t, modulestest.Refused(t, err, status.Invalid, "").Message, "id", id)
 	}
 }
@@ -104,7 +104,7 @@ func TestValidateRefuses(t *testing.T) {
 		"check.fall":          {{Check: registry.Check{TCP: true, Fall: -1}}},
 	} {
 		for _, r := range regs {
-			r.Address = plain.Address
+			r.Address = plainRegistration.Address
 			_, err := lease.Validate("svc", "one", r)
 			require.Contains(t, modulestest.Refused(t, err, status.Invalid, "").Message, field)
 		}
@@ -116,13 +116,13 @@ func TestValidateRefuses(t *testing.T) {
 		for _, field := range []string{"service", "id", "address", "version", "ttl_seconds"} {
 			require.Contains(t, message, field)
 		}
-		_, err = lease.Validate("svc", "one", registry.Registration{Address: plain.Address, Dependencies: slices.Repeat([]string{"A"}, 32)})
+		_, err = lease.Validate("svc", "one", registry.Registration{Address: plainRegistration.Address, Dependencies: slices.Repeat([]string{"A"}, 32)})
 		require.Contains(t, modulestest.Refused(t, err, status.Invalid, "").Message, "; and 22 more")
 	})
 }
 
 func FuzzRegistration(f *testing.F) {
-	for _, r := range []registry.Registration{plain, other, checked, {
+	for _, r := range []registry.Registration{plainRegistration, otherRegistration, checkedRegistration, {
 		Address: "[2001:DB8::1]:0443", Version: "1.2.0", Dependencies: []string{"b", "a"}, Metadata: map[string]string{"zone": "eu é"}, TTL: 60,
 		Check: registry.Check{HTTP: "/h?x=1", Every: 2},
 	}} {
@@ -144,7 +144,7 @@ func FuzzRegistration(f *testing.F) {
 		again, err := lease.Validate(put.Service, put.ID, r)
 		require.NoError(t, err)
 		require.Equal(t, r, again)
-		within(t, put.Service, put.ID, r)
+		requireWithinLimits(t, put.Service, put.ID, r)
 		crossed, err := json.Marshal(r)
 		require.NoError(t, err)
 		var back registry.Registration
@@ -153,8 +153,8 @@ func FuzzRegistration(f *testing.F) {
 	})
 }
 
-// within are the bounds of the contract.
-func within(t *testing.T, service, id string, r registry.Registration) {
+// requireWithinLimits are the bounds of the contract.
+func requireWithinLimits(t *testing.T, service, id string, r registry.Registration) {
 	t.Helper()
 	between := func(least, n, most int) { require.True(t, least <= n && n <= most, "%d of %d to %d", n, least, most) }
 	between(1, len(service), registry.MaxName)

@@ -18,22 +18,22 @@ type feed struct {
 	id string
 
 	mu sync.Mutex
-	// known is all there is, by service and id.
-	known map[string]map[string]*registry.Instance
+	// instances is all there is, by service and id.
+	instances map[string]map[string]*registry.Instance
 	// seq is the number of the last event, events the last ones, the event of number n at n modulo kept.
 	seq     uint64
-	events  [kept][]byte
-	changes [kept][]registry.Change
+	events  [eventBufferSize][]byte
+	changes [eventBufferSize][]registry.Change
 	// snapshot is all there was at an event.
-	snapshot   []byte
-	snapshotAt uint64
-	// turned tells of events; begun is false until the registry has answered.
-	turned wake.Signal
-	begun  bool
+	snapshot    []byte
+	snapshotSeq uint64
+	// changed tells of events; begun is false until the registry has answered.
+	changed     wake.Signal
+	initialized bool
 }
 
 func newFeed(id string) *feed {
-	return &feed{id: id, known: make(map[string]map[string]*registry.Instance)}
+	return &feed{id: id, instances: make(map[string]map[string]*registry.Instance)}
 }
 
 // Snapshot is the first event of a watcher.
@@ -48,28 +48,28 @@ type Delta struct {
 	Changes []registry.Change `json:"changes"`
 }
 
-// told takes what the follower has been told.
-func (f *feed) told(changes []registry.Change, _ bool) {
+// apply takes what the follower has been told.
+func (f *feed) apply(changes []registry.Change, _ bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range changes {
 		switch {
 		case c.Instance == nil:
-			delete(f.known[c.Service], c.ID)
-			if len(f.known[c.Service]) == 0 {
-				delete(f.known, c.Service)
+			delete(f.instances[c.Service], c.ID)
+			if len(f.instances[c.Service]) == 0 {
+				delete(f.instances, c.Service)
 			}
-		case f.known[c.Service] == nil:
-			f.known[c.Service] = map[string]*registry.Instance{c.ID: c.Instance}
+		case f.instances[c.Service] == nil:
+			f.instances[c.Service] = map[string]*registry.Instance{c.ID: c.Instance}
 		default:
-			f.known[c.Service][c.ID] = c.Instance
+			f.instances[c.Service][c.ID] = c.Instance
 		}
 	}
-	f.begun = true
+	f.initialized = true
 	f.seq++
-	f.changes[f.seq%kept] = changes
-	f.events[f.seq%kept] = f.encode("change", f.seq, Delta{f.seq, shown(changes, nobody)})
-	f.turned.Send()
+	f.changes[f.seq%eventBufferSize] = changes
+	f.events[f.seq%eventBufferSize] = f.encode("change", f.seq, Delta{f.seq, redactReasons(changes, noReasons)})
+	f.changed.Send()
 }
 
 // encode makes an event of the event-stream format. Its data is JSON in one line.
@@ -83,34 +83,34 @@ func (f *feed) encode(event string, seq uint64, data any) []byte {
 
 // next returns what comes after a number, nil and a channel for nothing yet. Of 0, and of a number too long ago, that is all
 // there is. Sees says of which services the reasons are told, nil of none.
-func (f *feed) next(after uint64, sees func(service string) bool) (event []byte, seq uint64, turned <-chan struct{}) {
+func (f *feed) next(after uint64, seesReasons func(service string) bool) (event []byte, seq uint64, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case !f.begun || after == f.seq && after > 0:
-		return nil, after, f.turned.Next()
-	case after > 0 && after < f.seq && f.seq-after < kept:
-		if seq = after + 1; sees != nil {
-			return f.encode("change", seq, Delta{seq, shown(f.changes[seq%kept], sees)}), seq, nil
+	case !f.initialized || after == f.seq && after > 0:
+		return nil, after, f.changed.Next()
+	case after > 0 && after < f.seq && f.seq-after < eventBufferSize:
+		if seq = after + 1; seesReasons != nil {
+			return f.encode("change", seq, Delta{seq, redactReasons(f.changes[seq%eventBufferSize], seesReasons)}), seq, nil
 		}
-		return f.events[seq%kept], seq, nil
-	case sees != nil:
-		return f.encode("snapshot", f.seq, f.all(sees)), f.seq, nil
+		return f.events[seq%eventBufferSize], seq, nil
+	case seesReasons != nil:
+		return f.encode("snapshot", f.seq, f.buildSnapshot(seesReasons)), f.seq, nil
 	}
-	if f.snapshot == nil || f.seq-f.snapshotAt > stale {
-		f.snapshot, f.snapshotAt = f.encode("snapshot", f.seq, f.all(nobody)), f.seq
+	if f.snapshot == nil || f.seq-f.snapshotSeq > maxSnapshotLag {
+		f.snapshot, f.snapshotSeq = f.encode("snapshot", f.seq, f.buildSnapshot(noReasons)), f.seq
 	}
-	return f.snapshot, f.snapshotAt, nil
+	return f.snapshot, f.snapshotSeq, nil
 }
 
-// nobody sees the reasons of no service.
-func nobody(string) bool { return false }
+// noReasons sees the reasons of no service.
+func noReasons(string) bool { return false }
 
-// shown are changes as those are told who see the reasons of some services. The instances are the follower's, and stay as they are.
-func shown(changes []registry.Change, sees func(service string) bool) []registry.Change {
+// redactReasons are changes as those are told who see the reasons of some services. The instances are the follower's, and stay as they are.
+func redactReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
 	out := slices.Clone(changes)
 	for n, c := range out {
-		if c.Instance != nil && c.Instance.Health.Reason != "" && !sees(c.Service) {
+		if c.Instance != nil && c.Instance.Health.Reason != "" && !seesReasons(c.Service) {
 			i := *c.Instance
 			i.Health.Reason = ""
 			out[n].Instance = &i
@@ -119,12 +119,12 @@ func shown(changes []registry.Change, sees func(service string) bool) []registry
 	return out
 }
 
-// all is what there is. The caller holds mu.
-func (f *feed) all(sees func(service string) bool) Snapshot {
+// buildSnapshot is what there is. The caller holds mu.
+func (f *feed) buildSnapshot(seesReasons func(service string) bool) Snapshot {
 	s := Snapshot{Seq: f.seq, Services: []registry.Listing{}}
-	for _, service := range slices.Sorted(maps.Keys(f.known)) {
-		l, withReasons := registry.Listing{Name: service}, sees(service)
-		for _, i := range f.known[service] {
+	for _, service := range slices.Sorted(maps.Keys(f.instances)) {
+		l, withReasons := registry.Listing{Name: service}, seesReasons(service)
+		for _, i := range f.instances[service] {
 			instance := *i
 			if !withReasons {
 				instance.Health.Reason = ""

@@ -21,29 +21,29 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// source is the registry, as a gateway sees it.
-type source struct {
+// fakeRegistry is the registry, as a gateway sees it.
+type fakeRegistry struct {
 	registry.Service
 	catalog *catalog.Catalog
 	mu      sync.Mutex
-	// asking is how many calls are under way.
-	asking, calls int
+	// activeCalls is how many calls are under way.
+	activeCalls, calls int
 }
 
-func newSource() *source { return &source{catalog: catalog.New()} }
+func newFakeRegistry() *fakeRegistry { return &fakeRegistry{catalog: catalog.New()} }
 
-func (s *source) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
+func (s *fakeRegistry) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	s.count(1)
 	defer s.count(-1)
 	late := time.After(time.Duration(r.Wait) * time.Millisecond)
 	for {
-		now, turned := s.catalog.Since(r.Seq, 250)
+		now, changed := s.catalog.Since(r.Seq, 250)
 		reply := registry.ChangesReply{Node: "n", Boot: "b", Seq: now.Seq, Snapshot: now.Snapshot, Changes: now.List, More: now.More}
 		if now.Snapshot || len(now.List) > 0 {
 			return reply, nil
 		}
 		select {
-		case <-turned:
+		case <-changed:
 		case <-late:
 			return reply, nil
 		case <-ctx.Done():
@@ -52,21 +52,21 @@ func (s *source) Changes(ctx context.Context, r registry.ChangesRequest) (regist
 	}
 }
 
-func (s *source) ChangesAt(ctx context.Context, _ string, r registry.ChangesRequest) (registry.ChangesReply, error) {
+func (s *fakeRegistry) ChangesAt(ctx context.Context, _ string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return s.Changes(ctx, r)
 }
 
-func (s *source) count(n int) {
+func (s *fakeRegistry) count(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asking += n
+	s.activeCalls += n
 	s.calls += max(n, 0)
 }
 
-func (s *source) underWay() int { s.mu.Lock(); defer s.mu.Unlock(); return s.asking }
+func (s *fakeRegistry) inFlight() int { s.mu.Lock(); defer s.mu.Unlock(); return s.activeCalls }
 
 // set makes an instance so; version 0 is gone.
-func (s *source) set(id, version int) {
+func (s *fakeRegistry) set(id, version int) {
 	i := &registry.Instance{ID: fmt.Sprint(id), Version: fmt.Sprint(version), Dependencies: []string{}}
 	if version == 0 {
 		i = nil
@@ -74,7 +74,7 @@ func (s *source) set(id, version int) {
 	s.catalog.Set("shop", fmt.Sprint(id), i)
 }
 
-var errOver = errors.New("over")
+var errStreamClosed = errors.New("over")
 
 // reader is the stream of one who watches, and what it understood of it.
 type reader struct {
@@ -106,11 +106,11 @@ func (r *reader) join(t require.TestingT, h *watch.Hub, last string) *reader {
 	w, err := h.Join()
 	require.NoError(t, err)
 	w.Resume(last)
-	w.Show(r.shown)
+	w.ShowReasons(r.shown)
 	go func() {
 		defer close(r.ended)
 		defer w.Leave()
-		if err := w.Serve(r); !errors.Is(err, errOver) {
+		if err := w.Serve(r); !errors.Is(err, errStreamClosed) {
 			r.fault("it ended with %v", err)
 		}
 	}()
@@ -122,11 +122,11 @@ func (r *reader) goAway() {
 	<-r.ended
 }
 
-func (r *reader) Wait(news <-chan struct{}, d time.Duration) error {
+func (r *reader) Wait(changed <-chan struct{}, d time.Duration) error {
 	select {
 	case <-r.over:
-		return errOver
-	case <-news:
+		return errStreamClosed
+	case <-changed:
 	case <-time.After(d):
 	}
 	return nil
@@ -205,8 +205,8 @@ func (r *reader) delta(d watch.Delta) {
 	}
 }
 
-// sees requires that nothing went wrong, and returns what is known now.
-func (r *reader) sees(t require.TestingT) map[string]string {
+// instances requires that nothing went wrong, and returns what is known now.
+func (r *reader) instances(t require.TestingT) map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	require.Empty(t, r.wrong)
@@ -223,5 +223,5 @@ func (r *reader) counts() (snapshots, comments int) {
 	return r.snapshots, r.comments
 }
 
-// pass lets time go by in a bubble.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceTime lets time go by in a bubble.
+func advanceTime(d time.Duration) { <-time.After(d) }

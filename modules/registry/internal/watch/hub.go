@@ -12,10 +12,10 @@ import (
 const (
 	// maxWatchers is how many watch at one gateway.
 	maxWatchers = 10_000
-	// kept is how many events a watcher may be behind. Who is further behind gets all there is anew.
-	kept = 1024
-	// stale is how many events may follow a snapshot before another one is encoded for those who come.
-	stale = 256
+	// eventBufferSize is how many events a watcher may be behind. Who is further behind gets all there is anew.
+	eventBufferSize = 1024
+	// maxSnapshotLag is how many events may follow a snapshot before another one is encoded for those who come.
+	maxSnapshotLag = 256
 )
 
 // Hub has the events of one gateway. It is safe for concurrent use.
@@ -26,12 +26,12 @@ type Hub struct {
 
 	mu       sync.Mutex
 	watchers int
-	// feeds is how many there have been: each has numbers of its own.
-	feeds int
+	// feedCount is how many there have been: each has numbers of its own.
+	feedCount int
 	// cancel ends the follower, ended is closed when it has. Both are nil while nobody watches.
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
-	feed   *feed
+	cancel       context.CancelFunc
+	followerDone sync.WaitGroup
+	feed         *feed
 }
 
 // New returns a hub over a service, which it asks while somebody watches.
@@ -45,20 +45,20 @@ func (h *Hub) Join() (*Watcher, error) {
 		return nil, status.New(status.Exhausted, "too_many_watchers", "%d clients are watching already", h.watchers).With(status.DetailRetryAfter, "30")
 	}
 	if h.watchers++; h.watchers == 1 {
-		h.follow()
+		h.startFollower()
 	}
 	return &Watcher{hub: h, feed: h.feed}, nil
 }
 
-// follow begins to follow the registry. The caller holds mu.
-func (h *Hub) follow() {
-	h.feeds++
-	f := newFeed(fmt.Sprintf("%s.%d", h.id, h.feeds))
-	follower := registry.Follower{Service: h.service, Told: f.told}
+// startFollower begins to follow the registry. The caller holds mu.
+func (h *Hub) startFollower() {
+	h.feedCount++
+	f := newFeed(fmt.Sprintf("%s.%d", h.id, h.feedCount))
+	follower := registry.Follower{Service: h.service, Told: f.apply}
 	// It is for nobody's request: the first watcher's would have all calls in its journal.
 	ctx, cancel := context.WithCancel(context.Background())
 	h.feed, h.cancel = f, cancel
-	h.ended.Go(func() { follower.Run(ctx) })
+	h.followerDone.Go(func() { follower.Run(ctx) })
 }
 
 // leave takes a watcher off. The last one waits for the follower.
@@ -69,6 +69,6 @@ func (h *Hub) leave() {
 		return
 	}
 	h.cancel()
-	h.ended.Wait()
+	h.followerDone.Wait()
 	h.feed = nil
 }

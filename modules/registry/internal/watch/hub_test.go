@@ -18,7 +18,7 @@ import (
 // TestOneEncodingForMany holds that watchers get the same bytes, not equal ones.
 func TestOneEncodingForMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		var all []*reader
 		for range 3 {
@@ -28,11 +28,11 @@ func TestOneEncodingForMany(t *testing.T) {
 		s.set(1, 1)
 		synctest.Wait()
 		for _, r := range all {
-			require.Equal(t, map[string]string{"1": "1"}, r.sees(t))
+			require.Equal(t, map[string]string{"1": "1"}, r.instances(t))
 			require.Len(t, r.pieces, 1)
 			require.Same(t, &all[0].pieces[0][0], &r.pieces[0][0])
 		}
-		require.Equal(t, 1, s.underWay(), "the registry is asked once for all of them")
+		require.Equal(t, 1, s.inFlight(), "the registry is asked once for all of them")
 		require.Equal(t, 3, h.Watchers())
 		for _, r := range all {
 			r.goAway()
@@ -43,7 +43,7 @@ func TestOneEncodingForMany(t *testing.T) {
 // TestSlowWatchers holds that one that reads nothing holds up nobody, and gets all there is when it reads again.
 func TestSlowWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		slow, slower, quick := join(t, h), join(t, h), join(t, h)
 		synctest.Wait()
@@ -52,7 +52,7 @@ func TestSlowWatchers(t *testing.T) {
 		churn := func(from, to int) {
 			for i := from; i <= to; i++ {
 				s.set(i%7, i)
-				pass(time.Millisecond)
+				advanceTime(time.Millisecond)
 			}
 		}
 		churn(1, 900)
@@ -62,7 +62,7 @@ func TestSlowWatchers(t *testing.T) {
 		<-slower.stuck
 		synctest.Wait()
 		for i, r := range []*reader{quick, slow, slower} {
-			require.Equal(t, quick.sees(t), r.sees(t))
+			require.Equal(t, quick.instances(t), r.instances(t))
 			snapshots, _ := r.counts()
 			require.Equal(t, []int{1, 1, 2}[i], snapshots, "900 behind is not too far, 1500 is")
 			r.goAway()
@@ -72,7 +72,7 @@ func TestSlowWatchers(t *testing.T) {
 
 func TestResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		stays := join(t, h)
 		comes := join(t, h)
@@ -89,7 +89,7 @@ func TestResume(t *testing.T) {
 			synctest.Wait()
 			got, _ := r.counts()
 			require.Equal(t, snapshots, got, last)
-			require.Equal(t, stays.sees(t), r.sees(t))
+			require.Equal(t, stays.instances(t), r.instances(t))
 			return r
 		}
 		s.set(2, 1)
@@ -111,20 +111,20 @@ func TestResume(t *testing.T) {
 // TestANewFeed holds that the registry is not asked while nobody watches, and that numbers of before mean nothing then.
 func TestANewFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		s.set(1, 1)
 		first := join(t, h)
 		synctest.Wait()
 		s.set(2, 1)
 		synctest.Wait()
-		require.Equal(t, map[string]string{"1": "1", "2": "1"}, first.sees(t))
+		require.Equal(t, map[string]string{"1": "1", "2": "1"}, first.instances(t))
 		first.goAway()
-		require.Zero(t, s.underWay())
+		require.Zero(t, s.inFlight())
 		require.Zero(t, h.Watchers())
 		calls := s.calls
 		s.set(1, 0)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		require.Equal(t, calls, s.calls)
 
 		other := join(t, h)
@@ -135,7 +135,7 @@ func TestANewFeed(t *testing.T) {
 		}
 		back := newReader().join(t, h, first.id)
 		synctest.Wait()
-		require.Equal(t, map[string]string{"2": "1", "3": "5"}, back.sees(t))
+		require.Equal(t, map[string]string{"2": "1", "3": "5"}, back.instances(t))
 		snapshots, _ := back.counts()
 		require.Equal(t, 1, snapshots, "%s is of another feed", first.id)
 		other.goAway()
@@ -143,28 +143,28 @@ func TestANewFeed(t *testing.T) {
 	})
 }
 
-// TestSilenceIsBroken holds that who hears of no change hears something now and then, and who hears of many nothing else.
-func TestSilenceIsBroken(t *testing.T) {
+// TestKeepAlive holds that who hears of no change hears something now and then, and who hears of many nothing else.
+func TestKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		r := join(t, watch.New(s, "h"))
-		pass(61 * time.Second)
+		advanceTime(61 * time.Second)
 		_, comments := r.counts()
 		require.Equal(t, 4, comments)
 		for i := range 60 {
 			s.set(1, i+1)
-			pass(time.Second)
+			advanceTime(time.Second)
 		}
 		_, comments = r.counts()
 		require.Equal(t, 4, comments)
-		r.sees(t)
+		r.instances(t)
 		r.goAway()
 	})
 }
 
 func TestTooManyWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := watch.New(newSource(), "h")
+		h := watch.New(newFakeRegistry(), "h")
 		var all []*watch.Watcher
 		for range 10_000 {
 			w, err := h.Join()
@@ -189,7 +189,7 @@ func TestTooManyWatchers(t *testing.T) {
 // TestWatchersComeAndGo holds that whoever joins, whenever, sees all there is and each change behind it.
 func TestWatchersComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		want := make(map[string]string)
 		var watching []*reader
@@ -197,7 +197,7 @@ func TestWatchersComeAndGo(t *testing.T) {
 			switch {
 			case i%11 == 0 && len(watching) > i%3:
 				watching[0].goAway()
-				watching[0].sees(t)
+				watching[0].instances(t)
 				watching = watching[1:]
 			case i%5 == 0:
 				watching = append(watching, join(t, h))
@@ -210,27 +210,27 @@ func TestWatchersComeAndGo(t *testing.T) {
 				}
 			}
 			if i%17 == 0 {
-				pass(time.Millisecond)
+				advanceTime(time.Millisecond)
 			}
 		}
 		synctest.Wait()
 		require.NotEmpty(t, watching)
 		for _, r := range watching {
-			require.Equal(t, want, r.sees(t))
+			require.Equal(t, want, r.instances(t))
 			r.goAway()
 		}
-		require.Zero(t, s.underWay())
+		require.Zero(t, s.inFlight())
 	})
 }
 
 // TestReasons holds that each change is told to all, with its reason to those who may see it.
 func TestReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource()
+		s := newFakeRegistry()
 		h := watch.New(s, "h")
 		all, shop, bank := newReader(), newReader(), newReader()
-		for r, sees := range map[*reader]func(string) bool{all: nil, shop: func(name string) bool { return name == "shop" }, bank: func(name string) bool { return name == "bank" }} {
-			r.shown = sees
+		for r, seesReasons := range map[*reader]func(string) bool{all: nil, shop: func(name string) bool { return name == "shop" }, bank: func(name string) bool { return name == "bank" }} {
+			r.shown = seesReasons
 			r.join(t, h, "")
 		}
 		synctest.Wait()
@@ -239,7 +239,7 @@ func TestReasons(t *testing.T) {
 			synctest.Wait()
 		}
 		for r, want := range map[*reader]int{all: 0, shop: 3, bank: 0} {
-			r.sees(t)
+			r.instances(t)
 			require.Len(t, r.pieces, 3)
 			require.Equal(t, want, strings.Count(string(bytes.Join(r.pieces, nil)), "reason "))
 			r.goAway()

@@ -1,4 +1,4 @@
-package spread_test
+package replication_test
 
 import (
 	"context"
@@ -16,31 +16,31 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestNewsAreKnownWithinASecond holds for leases, heartbeats, other content and goodbyes, whoever takes them.
-func TestNewsAreKnownWithinASecond(t *testing.T) {
+// TestChangesReplicateWithinASecond holds for leases, heartbeats, other content and goodbyes, whoever takes them.
+func TestChangesReplicateWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.endAll()
 		for i, n := range w.all() {
 			id := fmt.Sprint(i)
 			w.put(n, id, 1)
-			pass(time.Second)
+			advanceTime(time.Second)
 			for _, other := range w.all() {
 				require.Contains(t, ids(other), id)
 			}
 		}
 		b := w.all()[1]
-		pass(20 * time.Second)
-		_, err := b.table.Beat(nobody, "shop", "0", "")
+		advanceTime(20 * time.Second)
+		_, err := b.table.Beat(anonymous, "shop", "0", "")
 		require.NoError(t, err)
-		pass(time.Second)
+		advanceTime(time.Second)
 		for _, n := range w.all() {
 			require.Greater(t, n.table.All()[0].Left, 28*time.Second, n.Node)
 		}
 		w.put(b, "1", 2)
 		require.True(t, drop(t, b.table, "shop", "2"))
-		pass(time.Second)
-		w.agree()
+		advanceTime(time.Second)
+		w.requireAgreement()
 		require.Equal(t, []string{"0", "1"}, ids(b))
 		require.Equal(t, "2.0.0", known(b)[1].Registration.Version)
 	})
@@ -53,48 +53,48 @@ func TestPartitionHeals(t *testing.T) {
 		defer w.endAll()
 		a, c := w.all()[0], w.all()[2]
 		for _, id := range []string{"stays", "leaves"} {
-			_, err := a.table.Put(nobody, "shop", id, registry.Registration{Address: "10.0.0.1:80", TTL: 300})
+			_, err := a.table.Put(anonymous, "shop", id, registry.Registration{Address: "10.0.0.1:80", TTL: 300})
 			require.NoError(t, err)
 		}
-		pass(time.Second)
-		w.agree()
+		advanceTime(time.Second)
+		w.requireAgreement()
 		w.isolate("c", true)
 		w.put(a, "here", 1)
 		require.True(t, drop(t, a.table, "shop", "leaves"))
 		for range 6 {
 			w.put(a, "here", 1)
 			w.put(c, "there", 1)
-			pass(10 * time.Second)
+			advanceTime(10 * time.Second)
 		}
 		require.Equal(t, []string{"here", "stays"}, ids(a))
 		require.Equal(t, []string{"leaves", "stays", "there"}, ids(c))
 		require.True(t, a.spreader.States()[1].Behind)
 		w.isolate("c", false)
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		require.Equal(t, []string{"here", "stays", "there"}, ids(c))
-		w.agree()
+		w.requireAgreement()
 		require.False(t, a.spreader.States()[1].Behind)
 	})
 }
 
-// TestTwoWhoDidNotKnowOfEachOther holds that a lease which was taken on one side of a partition is known on both, also where the
+// TestConflictingWritesDuringPartition holds that a lease which was taken on one side of a partition is known on both, also where the
 // other side had one of the same key that is about to end when they find together.
-func TestTwoWhoDidNotKnowOfEachOther(t *testing.T) {
+func TestConflictingWritesDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.endAll()
 		a, b := w.all()[0], w.all()[1]
-		pass(time.Second)
+		advanceTime(time.Second)
 		w.isolate("a", true)
 		w.put(b, "1", 1)
-		pass(29 * time.Second)
+		advanceTime(29 * time.Second)
 		w.put(a, "1", 2) // as the first of its key, as far as a knows
 		w.isolate("a", false)
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		for _, n := range w.all() {
 			require.Equal(t, []string{"1"}, ids(n), n.Node)
 		}
-		w.agree()
+		w.requireAgreement()
 	})
 }
 
@@ -107,58 +107,58 @@ func TestRestart(t *testing.T) {
 		for i := range 700 {
 			w.put(a, fmt.Sprint(i), 1)
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		w.end("b", true)
 		w.put(a, "later", 1)
 		b := w.start("b", 0)
 		require.Len(t, ids(b), 701, "before anybody has told it anything")
-		pass(time.Second)
-		w.agree()
+		advanceTime(time.Second)
+		w.requireAgreement()
 		w.put(b, "new", 1)
-		pass(time.Second)
-		w.agree()
+		advanceTime(time.Second)
+		w.requireAgreement()
 		require.LessOrEqual(t, w.most, 250)
 	})
 }
 
-// TestALostRecordIsAskedFor holds that a heartbeat of what a node does not know makes it known, however many those are.
-func TestALostRecordIsAskedFor(t *testing.T) {
+// TestLostRecordIsRequested holds that a heartbeat of what a node does not know makes it known, however many those are.
+func TestLostRecordIsRequested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		defer w.endAll()
 		a, b := w.all()[0], w.all()[1]
-		pass(time.Second)
+		advanceTime(time.Second)
 		for i := range 1000 {
 			w.put(a, fmt.Sprint(i), 1)
 		}
-		a.table.Dirty() // nobody is told
+		a.table.TakeChanges() // nobody is told
 		for i := range 1000 {
-			_, err := a.table.Beat(nobody, "shop", fmt.Sprint(i), "")
+			_, err := a.table.Beat(anonymous, "shop", fmt.Sprint(i), "")
 			require.NoError(t, err)
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		require.Len(t, ids(b), 1000)
 		require.LessOrEqual(t, w.most, 250, "a call has a greatest size")
 	})
 }
 
-// TestStopTellsWhatIsLeft holds that what was written just before reaches the others, also one that did not answer the call
+// TestStopSendsPendingChanges holds that what was written just before reaches the others, also one that did not answer the call
 // before, and that nothing is left running: a bubble ends with its goroutines only.
-func TestStopTellsWhatIsLeft(t *testing.T) {
+func TestStopSendsPendingChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		a, b := w.all()[0], w.all()[1]
-		pass(time.Second)
+		advanceTime(time.Second)
 		w.put(a, "1", 1)
 		w.end("a", false)
 		require.Equal(t, []string{"1"}, ids(b))
 
 		a = w.start("a", 0)
-		pass(time.Second)
-		w.isTrouble(func(string, string, int) trouble { return trouble{lost: true} })
+		advanceTime(time.Second)
+		w.setFaults(func(string, string, int) callFault { return callFault{lost: true} })
 		require.True(t, drop(t, a.table, "shop", "1"))
-		pass(300 * time.Millisecond)
-		w.isTrouble(nil)
+		advanceTime(300 * time.Millisecond)
+		w.setFaults(nil)
 		w.end("a", false)
 		require.Empty(t, ids(b))
 
@@ -179,20 +179,20 @@ func TestALateHeartbeatCounts(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		defer w.endAll()
 		a, b := w.all()[0], w.all()[1]
-		pass(1100 * time.Millisecond) // between two rounds
-		w.isTrouble(func(string, string, int) trouble { return trouble{slow: 2900 * time.Millisecond} })
+		advanceTime(1100 * time.Millisecond) // between two rounds
+		w.setFaults(func(string, string, int) callFault { return callFault{slow: 2900 * time.Millisecond} })
 		for i := range 600 { // three calls, which take their time
 			w.put(a, fmt.Sprint("other", i), 1)
 		}
-		pass(500 * time.Millisecond)
+		advanceTime(500 * time.Millisecond)
 		w.put(a, "1", 1)
-		pass(8 * time.Second)
+		advanceTime(8 * time.Second)
 		w.put(a, "1", 1)
-		pass(4 * time.Second)
+		advanceTime(4 * time.Second)
 		left := func(n *node) time.Duration { return n.table.All()[0].Left }
 		require.Contains(t, ids(b), "1")
 		require.InDelta(t, left(a).Seconds(), left(b).Seconds(), 3, "what it took on its way, and not the 8 s before")
-		w.isTrouble(nil)
+		w.setFaults(nil)
 	})
 }
 
@@ -214,7 +214,7 @@ func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
 				id := fmt.Sprint(i)
 				w.put(a, id, 1)
 				if i%200 == 0 {
-					pass(2 * time.Second) // most leases end while it is away
+					advanceTime(2 * time.Second) // most leases end while it is away
 				}
 			}
 		}
@@ -222,14 +222,14 @@ func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
 		before := heap()
 		churn(12_000, 42_000)
 		require.Less(t, int64(heap())-int64(before), int64(4<<20))
-		calls := w.called()
-		pass(time.Minute)
-		require.Less(t, w.called()-calls, 70, "nor many calls")
+		calls := w.callCount()
+		advanceTime(time.Minute)
+		require.Less(t, w.callCount()-calls, 70, "nor many calls")
 		w.isolate("b", false)
 		w.put(a, "last", 1)
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		require.Contains(t, ids(b), "last")
-		w.agree()
+		w.requireAgreement()
 	})
 }
 
@@ -239,23 +239,23 @@ func TestAPeerThatLeaves(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		defer w.endAll()
 		a := w.all()[0]
-		pass(time.Second)
+		advanceTime(time.Second)
 		w.end("b", false)
-		pass(time.Second)
-		calls := w.called()
+		advanceTime(time.Second)
+		calls := w.callCount()
 		w.put(a, "1", 1)
-		pass(10 * time.Second)
-		require.Equal(t, calls, w.called())
+		advanceTime(10 * time.Second)
+		require.Equal(t, calls, w.callCount())
 		require.Empty(t, a.spreader.States())
-		w.isTrouble(func(string, string, int) trouble { return trouble{lost: true} }) // it learns nothing
+		w.setFaults(func(string, string, int) callFault { return callFault{lost: true} }) // it learns nothing
 		b := w.start("b", 0)
-		w.isTrouble(nil)
+		w.setFaults(nil)
 		require.Empty(t, ids(b))
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		require.Equal(t, []string{"1"}, ids(b))
-		_, learnt, again := a.spreader.Learn(cancelled())
-		require.False(t, learnt, "a call that nobody waits for")
-		require.True(t, again)
+		_, loaded, retry := a.spreader.Load(cancelled())
+		require.False(t, loaded, "a call that nobody waits for")
+		require.True(t, retry)
 	})
 }
 

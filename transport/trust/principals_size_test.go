@@ -10,9 +10,9 @@ import (
 	"holon/transport/trust"
 )
 
-// TestWordOfALargeProgram holds that what goes with each call does not grow with the modules that may move to the gateway's node. A call
+// TestSignatureSizeInALargeProgram holds that what goes with each call does not grow with the modules that may move to the gateway's node. A call
 // whose header has over 16 KiB is refused.
-func TestWordOfALargeProgram(t *testing.T) {
+func TestSignatureSizeInALargeProgram(t *testing.T) {
 	t.Parallel()
 	large := trust.Subject{Node: "gw-1", Modules: []string{"gateway"}}
 	for i := range 250 {
@@ -27,11 +27,11 @@ func TestWordOfALargeProgram(t *testing.T) {
 			return source
 		},
 	} {
-		middle := apart(t, source(order))
-		got, _, err := pass(t, apart(t, source(large)), middle, ada)
+		middle := newRemoteAuth(t, source(order))
+		got, _, err := forwardPrincipal(t, newRemoteAuth(t, source(large)), middle, ada)
 		require.NoError(t, err, name)
 		require.Less(t, len(got.Signature().By), 1500, name)
-		_, proved, err := pass(t, middle, apart(t, source(users)), got)
+		_, proved, err := forwardPrincipal(t, middle, newRemoteAuth(t, source(users)), got)
 		require.NoError(t, err, name)
 		require.Equal(t, trust.Signed, proved, name)
 	}

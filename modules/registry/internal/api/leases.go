@@ -11,16 +11,16 @@ import (
 	"holon/transport/web"
 )
 
-func (r *routes) write(a *web.API) {
-	const at = "/registry/services/{name}/instances/{id}"
-	web.Add(a, web.Route{Method: http.MethodPut, Path: at, ID: "lease-instance", Scope: core.Scope,
+func (r *routes) addLeaseRoutes(a *web.API) {
+	const instancePath = "/registry/services/{name}/instances/{id}"
+	web.Add(a, web.Route{Method: http.MethodPut, Path: instancePath, ID: "lease-instance", Scope: core.Scope,
 		Summary: "Register an instance of a service outside, or renew its lease",
 		About:   "Whoever only repeats this, at least once in the time of the lease, is right: nothing else is needed.",
 		Codes:   []status.Code{status.PermissionDenied, status.Conflict}}, r.put)
-	web.Add(a, web.Route{Method: http.MethodPost, Path: at + "/heartbeat", ID: "renew-lease", Scope: core.Scope,
+	web.Add(a, web.Route{Method: http.MethodPost, Path: instancePath + "/heartbeat", ID: "renew-lease", Scope: core.Scope,
 		Summary: "Renew a lease", About: "404 means: register again.",
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.beat)
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: at, ID: "end-lease", Scope: core.Scope, Status: http.StatusNoContent,
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: instancePath, ID: "end-lease", Scope: core.Scope, Status: http.StatusNoContent,
 		Summary: "Say goodbye to an instance", About: "It is no error where there was none.",
 		Codes: []status.Code{status.PermissionDenied}}, r.drop)
 }
@@ -60,14 +60,14 @@ func (r *routes) put(ctx context.Context, in *putIn) (*leaseOut, error) {
 	b := in.Body
 	b.Version, _ = versions.Canonical(b.Version)                    // a registry of an earlier release takes no other spelling
 	b.Check.TCP = b.Check.TCP || b.Check.GRPC && b.Check.HTTP == "" // the check that such a registry makes instead
-	ask := registry.PutRequest{Service: in.Name, ID: in.ID, Registration: registry.Registration{
+	req := registry.PutRequest{Service: in.Name, ID: in.ID, Registration: registry.Registration{
 		Address: b.Address, Version: b.Version, Dependencies: b.Dependencies, Metadata: b.Metadata, Tags: b.Tags, TTL: b.TTL,
 		Check: registry.Check(b.Check),
 	}}
-	if err := elsewhere(ctx, r.ports, ask); err != nil {
+	if err := rejectOwnPort(ctx, r.ports, req); err != nil {
 		return nil, err
 	}
-	l, err := r.s.Put(ctx, ask)
+	l, err := r.service.Put(ctx, req)
 	return &leaseOut{l}, err
 }
 
@@ -77,11 +77,11 @@ type beatIn struct {
 }
 
 func (r *routes) beat(ctx context.Context, in *beatIn) (*leaseOut, error) {
-	l, err := r.s.Beat(ctx, registry.BeatRequest{Service: in.Name, ID: in.ID, Revision: in.Revision})
+	l, err := r.service.Beat(ctx, registry.BeatRequest{Service: in.Name, ID: in.ID, Revision: in.Revision})
 	return &leaseOut{l}, err
 }
 
 func (r *routes) drop(ctx context.Context, in *InstanceIn) (*struct{}, error) {
-	_, err := r.s.Drop(ctx, registry.DropRequest{Service: in.Name, ID: in.ID})
+	_, err := r.service.Drop(ctx, registry.DropRequest{Service: in.Name, ID: in.ID})
 	return nil, err
 }

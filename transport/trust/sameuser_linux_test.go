@@ -26,13 +26,13 @@ func TestSameUser(t *testing.T) {
 			accepted, err := ln.Accept()
 			require.NoError(t, err)
 			defer accepted.Close()
-			require.NoError(t, sameListener(dialed.RemoteAddr()))
-			require.NoError(t, sameCaller(accepted))
+			require.NoError(t, checkListenerUser(dialed.RemoteAddr()))
+			require.NoError(t, checkDialerUser(accepted))
 
 			require.NoError(t, dialed.Close()) // from now on the kernel shows root as its owner
-			require.ErrorContains(t, sameCaller(accepted), "cannot be seen")
+			require.ErrorContains(t, checkDialerUser(accepted), "cannot be seen")
 			require.NoError(t, ln.Close())
-			require.ErrorContains(t, sameListener(dialed.RemoteAddr()), "cannot be seen")
+			require.ErrorContains(t, checkListenerUser(dialed.RemoteAddr()), "cannot be seen")
 		})
 	}
 }
@@ -50,8 +50,8 @@ func BenchmarkSameUser(b *testing.B) {
 		require.NoError(b, err)
 		defer accepted.Close()
 		if look {
-			require.NoError(b, sameListener(dialed.RemoteAddr()))
-			require.NoError(b, sameCaller(accepted))
+			require.NoError(b, checkListenerUser(dialed.RemoteAddr()))
+			require.NoError(b, checkDialerUser(accepted))
 		}
 	}
 	for range 10_000 {

@@ -14,13 +14,13 @@ import (
 func TestSealedPackets(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	one, two := door(t, trust.Issued(a, admin), false), door(t, trust.Issued(a, order), false)
-	other := door(t, trust.Issued(authority(t, "shop"), order), false)
+	one, two := newPeerAuth(t, trust.Issued(a, admin), false), newPeerAuth(t, trust.Issued(a, order), false)
+	other := newPeerAuth(t, trust.Issued(authority(t, "shop"), order), false)
 	far := &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 7946}
 	packet := []byte("node b is gone")
 	sealed, ok := one.Seal(packet, two.Key())
 	require.True(t, ok)
-	require.Len(t, sealed, len(packet)+trust.SealedRoom)
+	require.Len(t, sealed, len(packet)+trust.SealOverhead)
 	require.False(t, bytes.Contains(sealed, packet))
 	require.Equal(t, one.Key(), two.Key())
 	opened, err := two.Open(sealed, far)
@@ -39,14 +39,14 @@ func TestSealedPackets(t *testing.T) {
 	}
 	_, err = two.Open(packet, far)
 	require.ErrorContains(t, err, "a packet that is not sealed: who is on another machine needs a certificate")
-	_, err = door(t, trust.Issued(a, admin), true).Open(packet, far)
+	_, err = newPeerAuth(t, trust.Issued(a, admin), true).Open(packet, far)
 	require.NoError(t, err)
 }
 
 // TestPlainPackets count when they come from this machine and this user.
 func TestPlainPackets(t *testing.T) {
 	t.Parallel()
-	d := door(t, trust.Issued(authority(t, "shop"), admin), false)
+	d := newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false)
 	for _, bind := range []string{"127.0.0.1:0", "0.0.0.0:0"} {
 		socket, err := net.ListenPacket("udp4", bind)
 		require.NoError(t, err)

@@ -20,39 +20,41 @@ var (
 	ada   = contract.Principal{Subject: "ada", Roles: []string{"clerk"}, Scopes: []string{"module:order", "*"}, Key: "k1"}
 )
 
-// pass has one node call another for somebody, over a connection of their own, and returns for whom the other takes it.
-func pass(t *testing.T, from, to *trust.PeerAuth, who contract.Principal) (contract.Principal, string, error) {
+// forwardPrincipal has one node call another for somebody, over a connection of their own, and returns for whom the other takes it.
+func forwardPrincipal(t *testing.T, from, to *trust.PeerAuth, who contract.Principal) (contract.Principal, string, error) {
 	t.Helper()
-	m := meet(t, to, from.Dial(dialer()))
+	m := handshake(t, to, from.Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 	return trust.PeerOf(m.acceptor).Admit(who.WithSignature(contract.Signature{}), trust.PeerOf(m.dialer).Vouch(who, time.Now().Add(10*time.Second)))
 }
 
-// apart returns the door of a node on a machine of its own.
-func apart(t testing.TB, s trust.Source) *trust.PeerAuth { return door(t, s, false).OwnedBy(errOther) }
+// newRemoteAuth returns the door of a node on a machine of its own.
+func newRemoteAuth(t testing.TB, s trust.Source) *trust.PeerAuth {
+	return newPeerAuth(t, s, false).OwnedBy(errOther)
+}
 
-// TestWordOfAGateway goes with a principal from node to node, and is good for nothing else.
-func TestWordOfAGateway(t *testing.T) {
+// TestSignedPrincipal goes with a principal from node to node, and is good for nothing else.
+func TestSignedPrincipal(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	gw, middle, last := apart(t, trust.Issued(a, front)), apart(t, trust.Issued(a, order)), apart(t, trust.Issued(a, users))
-	got, proved, err := pass(t, gw, middle, ada)
+	gw, middle, last := newRemoteAuth(t, trust.Issued(a, front)), newRemoteAuth(t, trust.Issued(a, order)), newRemoteAuth(t, trust.Issued(a, users))
+	got, proved, err := forwardPrincipal(t, gw, middle, ada)
 	require.NoError(t, err)
 	require.Empty(t, proved, "a gateway needs no proof")
 	require.Equal(t, ada, got.WithSignature(contract.Signature{}))
 	for range 2 { // the second is remembered
-		again, proved, err := pass(t, middle, last, got)
+		again, proved, err := forwardPrincipal(t, middle, last, got)
 		require.NoError(t, err)
 		require.Equal(t, trust.Signed, proved)
 		require.Equal(t, got, again)
 	}
-	nobody, proved, err := pass(t, middle, last, contract.Principal{})
+	nobody, proved, err := forwardPrincipal(t, middle, last, contract.Principal{})
 	require.NoError(t, err)
 	require.Empty(t, proved)
 	require.Equal(t, contract.Principal{}, nobody)
 
 	own := middle.Vouch(ada, time.Time{})
-	foreign := apart(t, trust.Issued(authority(t, "shop"), front)).Vouch(ada, time.Time{})
+	foreign := newRemoteAuth(t, trust.Issued(authority(t, "shop"), front)).Vouch(ada, time.Time{})
 	for name, c := range map[string]struct {
 		change func(p *contract.Principal, w *contract.Signature)
 		why    string
@@ -60,7 +62,7 @@ func TestWordOfAGateway(t *testing.T) {
 		"no word":               {func(p *contract.Principal, w *contract.Signature) { *w = contract.Signature{} }, "it shows no word of a gateway"},
 		"the certificate alone": {func(p *contract.Principal, w *contract.Signature) { w.Text = "" }, "it shows no word of a gateway"},
 		"the word as a certificate": {func(p *contract.Principal, w *contract.Signature) {
-			w.Text, w.By = "", trust.Checked(*p, *w)
+			w.Text, w.By = "", trust.VerifiedCacheKey(*p, *w)
 			p.Roles = []string{"admin"}
 		}, "it shows no word of a gateway"},
 		"the word alone":            {func(p *contract.Principal, w *contract.Signature) { w.By = "" }, "cannot be read"},
@@ -79,17 +81,17 @@ func TestWordOfAGateway(t *testing.T) {
 			t.Parallel()
 			who, w := got, got.Signature()
 			c.change(&who, &w)
-			_, _, err := pass(t, middle, last, who.WithSignature(w))
+			_, _, err := forwardPrincipal(t, middle, last, who.WithSignature(w))
 			require.ErrorContains(t, err, c.why)
 		})
 	}
 }
 
-// TestWordsEnd: a word lasts as long as the call that it was given for, and a minute at least; clocks may differ.
-func TestWordsEnd(t *testing.T) {
+// TestSignaturesExpire: a word lasts as long as the call that it was given for, and a minute at least; clocks may differ.
+func TestSignaturesExpire(t *testing.T) {
 	t.Parallel()
 	a, now := authority(t, "shop"), time.Now().Truncate(time.Second)
-	gw, middle := apart(t, trust.Issued(a, front)).At(func() time.Time { return now }), apart(t, trust.Issued(a, order))
+	gw, middle := newRemoteAuth(t, trust.Issued(a, front)).WithClock(func() time.Time { return now }), newRemoteAuth(t, trust.Issued(a, order))
 	for _, c := range []struct {
 		call, good, ended time.Duration
 	}{
@@ -103,96 +105,96 @@ func TestWordsEnd(t *testing.T) {
 		}
 		who := ada.WithSignature(gw.Vouch(ada, deadline))
 		later := func(by time.Duration) *trust.PeerAuth {
-			return apart(t, trust.Issued(a, users)).At(func() time.Time { return now.Add(by) })
+			return newRemoteAuth(t, trust.Issued(a, users)).WithClock(func() time.Time { return now.Add(by) })
 		}
 		for _, fine := range []time.Duration{-time.Hour, 0, c.good} {
-			_, proved, err := pass(t, middle, later(fine), who)
+			_, proved, err := forwardPrincipal(t, middle, later(fine), who)
 			require.NoError(t, err, "%s after %s", c.call, fine)
 			require.Equal(t, trust.Signed, proved)
 		}
-		_, _, err := pass(t, middle, later(c.ended), who)
+		_, _, err := forwardPrincipal(t, middle, later(c.ended), who)
 		require.ErrorContains(t, err, "the gateway's word ended at ")
 		require.ErrorContains(t, err, "is a clock wrong?")
 	}
 }
 
-// TestWordsAreGivenAgain after half a minute, and not before.
-func TestWordsAreGivenAgain(t *testing.T) {
+// TestSignaturesAreCached after half a minute, and not before.
+func TestSignaturesAreCached(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	now := time.Now()
-	gw := apart(t, trust.Issued(authority(t, "shop"), front)).At(func() time.Time { return now })
+	gw := newRemoteAuth(t, trust.Issued(authority(t, "shop"), front)).WithClock(func() time.Time { return now })
 	first := gw.Vouch(ada, now.Add(time.Second))
 	require.Equal(t, first, gw.Vouch(ada, now.Add(20*time.Second)))
 	require.NotEqual(t, first, gw.Vouch(ada, now.Add(time.Minute)), "it has to last for longer")
 	now = now.Add(31 * time.Second)
 	require.NotEqual(t, first, gw.Vouch(ada, now.Add(time.Second)))
-	for i := range trust.MaxWords + 10 {
+	for i := range trust.MaxCacheEntries + 10 {
 		who := ada
 		who.Subject = strconv.Itoa(i)
 		require.NotEmpty(t, gw.Vouch(who, now.Add(time.Second)))
 	}
-	require.LessOrEqual(t, gw.Given(), trust.MaxWords)
+	require.LessOrEqual(t, gw.CachedSignatures(), trust.MaxCacheEntries)
 }
 
-// TestNodesBeforeWords pass on what they have, and new nodes pass on what they hear of old gateways.
-func TestNodesBeforeWords(t *testing.T) {
+// TestNodesThatDoNotSignPrincipals pass on what they have, and new nodes pass on what they hear of old gateways.
+func TestNodesThatDoNotSignPrincipals(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
 	former := func(s trust.Subject) *trust.PeerAuth {
-		b, err := trust.IssueFormer(a, s)
+		b, err := trust.IssueLegacy(a, s)
 		require.NoError(t, err)
-		return apart(t, fixed{b})
+		return newRemoteAuth(t, fixedSource{b})
 	}
-	middle, last := apart(t, trust.Issued(a, order)), apart(t, trust.Issued(a, users))
-	_, proved, err := pass(t, former(order), last, ada)
+	middle, last := newRemoteAuth(t, trust.Issued(a, order)), newRemoteAuth(t, trust.Issued(a, users))
+	_, proved, err := forwardPrincipal(t, former(order), last, ada)
 	require.NoError(t, err)
 	require.Equal(t, trust.Unsigned, proved, "an old node in the middle")
 
-	m := meet(t, middle, former(front).Dial(dialer()))
+	m := handshake(t, middle, former(front).Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 	who, _, err := trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{}) // as old gateways send it
 	require.NoError(t, err)
 	for range 2 {
-		_, proved, err = pass(t, middle, last, who)
+		_, proved, err = forwardPrincipal(t, middle, last, who)
 		require.NoError(t, err)
 		require.Equal(t, trust.Unsigned, proved, "an old gateway")
 	}
-	m = meet(t, middle, former(users).Dial(dialer()))
+	m = handshake(t, middle, former(users).Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 	who, _, err = trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{})
 	require.NoError(t, err)
-	_, _, err = pass(t, middle, last, who)
+	_, _, err = forwardPrincipal(t, middle, last, who)
 	require.ErrorContains(t, err, "it shows no word of a gateway", "an old node that is no gateway")
 
 	// Who could read the keys of the node needs no proof.
-	_, proved, err = pass(t, middle, apart(t, trust.Issued(a, users)).OwnedBy(nil), ada)
+	_, proved, err = forwardPrincipal(t, middle, newRemoteAuth(t, trust.Issued(a, users)).OwnedBy(nil), ada)
 	require.NoError(t, err)
 	require.Equal(t, trust.Unsigned, proved)
-	_, proved, err = pass(t, middle, door(t, trust.Issued(a, users), true).OwnedBy(errOther), ada)
+	_, proved, err = forwardPrincipal(t, middle, newPeerAuth(t, trust.Issued(a, users), true).OwnedBy(errOther), ada)
 	require.NoError(t, err)
 	require.Equal(t, trust.Unsigned, proved)
 }
 
-// changing is the source of a node whose bundle is replaced while it runs.
-type changing struct{ now *trust.Bundle }
+// changingSource is the source of a node whose bundle is replaced while it runs.
+type changingSource struct{ now *trust.Bundle }
 
-func (c *changing) Bundle() (*trust.Bundle, error) { return c.now, nil }
+func (c *changingSource) Bundle() (*trust.Bundle, error) { return c.now, nil }
 
-// TestWordsOverARenewal: connections outlive the certificate that they were opened with, and nodes hear of a new authority one by one.
-func TestWordsOverARenewal(t *testing.T) {
+// TestSignaturesAcrossRenewal: connections outlive the certificate that they were opened with, and nodes hear of a new authority one by one.
+func TestSignaturesAcrossRenewal(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	source := &changing{issue(t, a, front, time.Now(), time.Hour).bundle}
-	gw, middle, last := apart(t, source), apart(t, trust.Issued(a, order)), apart(t, trust.Issued(a, users))
-	m := meet(t, middle, gw.Dial(dialer()))
+	source := &changingSource{issue(t, a, front, time.Now(), time.Hour).bundle}
+	gw, middle, last := newRemoteAuth(t, source), newRemoteAuth(t, trust.Issued(a, order)), newRemoteAuth(t, trust.Issued(a, users))
+	m := handshake(t, middle, gw.Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 	next, err := a.Next(time.Now(), time.Now().Add(time.Hour))
 	require.NoError(t, err)
 	source.now = issue(t, next, front, time.Now(), time.Hour).bundle
 	who, _, err := trust.PeerOf(m.acceptor).Admit(ada, trust.PeerOf(m.dialer).Vouch(ada, time.Now()))
 	require.NoError(t, err)
-	_, proved, err := pass(t, middle, last, who)
+	_, proved, err := forwardPrincipal(t, middle, last, who)
 	require.NoError(t, err)
 	require.Equal(t, trust.Signed, proved)
 }
@@ -201,48 +203,48 @@ func TestWordsOverARenewal(t *testing.T) {
 func TestStolenCertificate(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	at := holder(t, a, trust.InvitationsIn(t.TempDir()))
+	at := startIssuer(t, a, trust.InvitationsIn(t.TempDir()))
 	for name, c := range map[string]struct {
 		renew func() (*trust.Bundle, error)
 		fine  bool
 	}{
-		"an old node": {func() (*trust.Bundle, error) { return renewFormer(t, a, at, true) }, true},
+		"an old node": {func() (*trust.Bundle, error) { return renewLegacy(t, a, at, true) }, true},
 		"a new one": {func() (*trust.Bundle, error) {
 			return issue(t, a, order, time.Now(), time.Hour).bundle.Renew(t.Context(), dialer(), at)
 		}, false},
-		"a new one that plays old": {func() (*trust.Bundle, error) { return renewFormer(t, a, at, false) }, false},
+		"a new one that plays old": {func() (*trust.Bundle, error) { return renewLegacy(t, a, at, false) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, err := c.renew()
 			require.NoError(t, err)
-			_, _, err = pass(t, apart(t, fixed{b}), apart(t, trust.Issued(a, users)), ada)
+			_, _, err = forwardPrincipal(t, newRemoteAuth(t, fixedSource{b}), newRemoteAuth(t, trust.Issued(a, users)), ada)
 			require.Equal(t, c.fine, err == nil, "%v", err)
 		})
 	}
 }
 
-func renewFormer(t *testing.T, a *trust.Authority, at string, former bool) (*trust.Bundle, error) {
+func renewLegacy(t *testing.T, a *trust.Authority, at string, former bool) (*trust.Bundle, error) {
 	t.Helper()
-	b, err := trust.IssueFormer(a, order)
+	b, err := trust.IssueLegacy(a, order)
 	require.NoError(t, err)
 	if !former {
 		b = issue(t, a, order, time.Now(), time.Hour).bundle
 	}
-	return b.RenewAsBefore(t.Context(), dialer(), at)
+	return b.RenewLegacy(t.Context(), dialer(), at)
 }
 
-// FuzzWord: whatever a node passes on, it counts only where a gateway has said that very thing.
-func FuzzWord(f *testing.F) {
+// FuzzSignedPrincipal: whatever a node passes on, it counts only where a gateway has said that very thing.
+func FuzzSignedPrincipal(f *testing.F) {
 	a := authority(f, "shop")
-	gw, middle := apart(f, trust.Issued(a, front)), apart(f, trust.Issued(a, order))
-	last := apart(f, trust.Issued(a, users))
+	gw, middle := newRemoteAuth(f, trust.Issued(a, front)), newRemoteAuth(f, trust.Issued(a, order))
+	last := newRemoteAuth(f, trust.Issued(a, users))
 	good := gw.Vouch(ada, time.Time{})
 	f.Add("ada", "clerk", good.Text, good.By)
 	f.Add("ada", "admin", good.Text, good.By)
 	f.Add("bob", "admin", "12345678", middle.Vouch(ada, time.Time{}).By)
 	f.Add("", "", "", "")
-	peer := last.Known(order)
+	peer := last.VerifiedPeer(order)
 	f.Fuzz(func(t *testing.T, subject, role, text, by string) {
 		who := ada
 		who.Subject, who.Roles = subject, []string{role}
@@ -255,21 +257,21 @@ func FuzzWord(f *testing.F) {
 	})
 }
 
-// BenchmarkWords is what each user costs a gateway in half a minute, and the node that is asked for them by another.
-func BenchmarkWords(b *testing.B) {
+// BenchmarkSignedPrincipals is what each user costs a gateway in half a minute, and the node that is asked for them by another.
+func BenchmarkSignedPrincipals(b *testing.B) {
 	a := authority(b, "shop")
 	now := time.Now()
-	gw, last := apart(b, trust.Issued(a, front)), apart(b, trust.Issued(a, users))
+	gw, last := newRemoteAuth(b, trust.Issued(a, front)), newRemoteAuth(b, trust.Issued(a, users))
 	b.Run("give", func(b *testing.B) {
 		for b.Loop() {
-			gw.Forget()
+			gw.ClearCaches()
 			gw.Vouch(ada, now)
 		}
 	})
-	w, peer := gw.Vouch(ada, now), last.Known(order)
+	w, peer := gw.Vouch(ada, now), last.VerifiedPeer(order)
 	b.Run("check", func(b *testing.B) {
 		for b.Loop() {
-			last.Forget()
+			last.ClearCaches()
 			if _, _, err := peer.Admit(ada, w); err != nil {
 				b.Fatal(err)
 			}

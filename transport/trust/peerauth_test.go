@@ -14,10 +14,10 @@ import (
 	"holon/transport/trust"
 )
 
-// fixed is the source of a node that shows one bundle.
-type fixed struct{ bundle *trust.Bundle }
+// fixedSource is the source of a node that shows one bundle.
+type fixedSource struct{ bundle *trust.Bundle }
 
-func (f fixed) Bundle() (*trust.Bundle, error) { return f.bundle, nil }
+func (f fixedSource) Bundle() (*trust.Bundle, error) { return f.bundle, nil }
 
 func authority(t testing.TB, cluster string) *trust.Authority {
 	t.Helper()
@@ -26,25 +26,25 @@ func authority(t testing.TB, cluster string) *trust.Authority {
 	return a
 }
 
-func issue(t testing.TB, a *trust.Authority, s trust.Subject, from time.Time, lasts time.Duration) fixed {
+func issue(t testing.TB, a *trust.Authority, s trust.Subject, from time.Time, lifetime time.Duration) fixedSource {
 	t.Helper()
-	b, err := a.Issue(s, from, lasts)
+	b, err := a.Issue(s, from, lifetime)
 	require.NoError(t, err)
-	return fixed{b}
+	return fixedSource{b}
 }
 
-// meeting is how two sides found each other.
-type meeting struct {
+// handshakeResult is how two sides found each other.
+type handshakeResult struct {
 	dialer, acceptor   net.Conn
 	dialErr, acceptErr error
 }
 
-// meet has one door dial another, and says a word in both directions.
-func meet(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) meeting {
+// handshake has one door dial another, and says a word in both directions.
+func handshake(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) handshakeResult {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	var m meeting
+	var m handshakeResult
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -76,7 +76,7 @@ func meet(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) meeting {
 	return m
 }
 
-func door(t testing.TB, s trust.Source, insecure bool) *trust.PeerAuth {
+func newPeerAuth(t testing.TB, s trust.Source, insecure bool) *trust.PeerAuth {
 	t.Helper()
 	d, err := trust.NewPeerAuth(s, insecure)
 	require.NoError(t, err)
@@ -91,34 +91,34 @@ var (
 	admin    = trust.Subject{Node: "a", Modules: []string{"gateway", "user"}, Operator: true}
 )
 
-func TestProvedPeers(t *testing.T) {
+func TestPeersWithValidCertificates(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
-	server := door(t, trust.Issued(a, admin), false).OwnedBy(errOther)
-	client := door(t, trust.Issued(a, order), false).OwnedBy(errOther)
-	m := meet(t, server, client.Dial(dialer()))
+	server := newPeerAuth(t, trust.Issued(a, admin), false).OwnedBy(errOther)
+	client := newPeerAuth(t, trust.Issued(a, order), false).OwnedBy(errOther)
+	m := handshake(t, server, client.Dial(dialer()))
 	require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 
 	who := trust.PeerOf(m.acceptor)
-	require.NoError(t, who.Stranger())
+	require.NoError(t, who.Rejection())
 	require.Equal(t, order, who.Subject)
-	require.True(t, who.Is("order-1") && who.Runs("order") && who.Runs("node") && who.Speaks("order"))
-	require.False(t, who.Is("a") || who.Runs("user") || who.Speaks("user") || who.Speaks("gateway") || who.Speaks("node"))
+	require.True(t, who.Is("order-1") && who.Runs("order") && who.Runs("node") && who.MayCallAs("order"))
+	require.False(t, who.Is("a") || who.Runs("user") || who.MayCallAs("user") || who.MayCallAs("gateway") || who.MayCallAs("node"))
 
 	who = trust.PeerOf(m.dialer)
 	require.Equal(t, admin, who.Subject)
-	require.True(t, who.Speaks("node") && who.Speaks("gateway") && !who.Speaks("order"))
+	require.True(t, who.MayCallAs("node") && who.MayCallAs("gateway") && !who.MayCallAs("order"))
 
-	m = meet(t, server, client.DialModule(dialer(), "user"))
+	m = handshake(t, server, client.DialModule(dialer(), "user"))
 	require.NoError(t, m.dialErr)
-	m = meet(t, server, client.DialModule(dialer(), "order"))
+	m = handshake(t, server, client.DialModule(dialer(), "order"))
 	require.ErrorContains(t, m.dialErr, "the certificate of node a at 127.0.0.1:")
 	require.ErrorContains(t, m.dialErr, "does not name the module order")
 }
 
-// TestUnprovedPeers are known, by whichever side sees what is wrong. Who has a certificate that does not count is let in as a stranger, to
+// TestPeersWithInvalidCertificates are known, by whichever side sees what is wrong. Who has a certificate that does not count is let in as a stranger, to
 // be told why.
-func TestUnprovedPeers(t *testing.T) {
+func TestPeersWithInvalidCertificates(t *testing.T) {
 	t.Parallel()
 	a, other, namesake := authority(t, "shop"), authority(t, "market"), authority(t, "shop")
 	now := time.Now()
@@ -129,15 +129,15 @@ func TestUnprovedPeers(t *testing.T) {
 		// says is what the dialer knows, empty where it has to be told, and hears what the acceptor does.
 		says, hears string
 	}{
-		{"ended", door(t, issue(t, a, order, now.Add(-48*time.Hour), time.Hour), false).Dial(dialer()),
+		{"ended", newPeerAuth(t, issue(t, a, order, now.Add(-48*time.Hour), time.Hour), false).Dial(dialer()),
 			"", "its certificate ended at "},
-		{"not yet", door(t, issue(t, a, order, now.Add(48*time.Hour), time.Hour), false).Dial(dialer()),
+		{"not yet", newPeerAuth(t, issue(t, a, order, now.Add(48*time.Hour), time.Hour), false).Dial(dialer()),
 			"", "is a clock wrong?"},
-		{"of another cluster", door(t, issue(t, other, order, now, time.Hour), false).OwnedBy(errOther).Dial(dialer()),
+		{"of another cluster", newPeerAuth(t, issue(t, other, order, now, time.Hour), false).OwnedBy(errOther).Dial(dialer()),
 			"it belongs to user 7", ""},
-		{"of an authority with the same name", door(t, issue(t, namesake, order, now, time.Hour), false).OwnedBy(errOther).Dial(dialer()),
+		{"of an authority with the same name", newPeerAuth(t, issue(t, namesake, order, now, time.Hour), false).OwnedBy(errOther).Dial(dialer()),
 			"it belongs to user 7", ""},
-		{"of another cluster, and careless", careless(t, issue(t, other, order, now, time.Hour)),
+		{"of another cluster, and careless", dialUnverified(t, issue(t, other, order, now, time.Hour)),
 			"", "which this node does not know (a token lets it join"},
 		{"TLS 1.2", func(ctx context.Context, network, addr string) (net.Conn, error) {
 			d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}}
@@ -150,7 +150,7 @@ func TestUnprovedPeers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			m := meet(t, door(t, good, false).OwnedBy(errOther), c.dial)
+			m := handshake(t, newPeerAuth(t, good, false).OwnedBy(errOther), c.dial)
 			if c.says != "" {
 				require.ErrorContains(t, m.dialErr, c.says)
 				require.ErrorContains(t, m.acceptErr, c.hears)
@@ -158,14 +158,14 @@ func TestUnprovedPeers(t *testing.T) {
 			}
 			require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 			who := trust.PeerOf(m.acceptor)
-			require.ErrorContains(t, who.Stranger(), c.hears)
-			require.False(t, who.Is("order-1") || who.Runs("order") || who.Speaks("order"))
+			require.ErrorContains(t, who.Rejection(), c.hears)
+			require.False(t, who.Is("order-1") || who.Runs("order") || who.MayCallAs("order"))
 		})
 	}
 }
 
-// careless dials with a certificate and does not look at the other's.
-func careless(t *testing.T, f fixed) trust.DialFunc {
+// dialUnverified dials with a certificate and does not look at the other's.
+func dialUnverified(t *testing.T, f fixedSource) trust.DialFunc {
 	t.Helper()
 	text, err := f.bundle.Encode()
 	require.NoError(t, err)
@@ -179,7 +179,7 @@ func TestPlainPeers(t *testing.T) {
 	t.Parallel()
 	here := authority(t, "shop")
 	node := func(a *trust.Authority, insecure bool, owner error) *trust.PeerAuth {
-		return door(t, trust.Issued(a, admin), insecure).OwnedBy(owner)
+		return newPeerAuth(t, trust.Issued(a, admin), insecure).OwnedBy(owner)
 	}
 	for _, c := range []struct {
 		name     string
@@ -195,11 +195,11 @@ func TestPlainPeers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			m := meet(t, c.acceptor, c.dial)
+			m := handshake(t, c.acceptor, c.dial)
 			require.NoError(t, errors.Join(m.dialErr, m.acceptErr))
 			who := trust.PeerOf(m.acceptor)
-			require.Equal(t, c.fine, who.Stranger() == nil)
-			require.Equal(t, c.fine, who.Is("anybody") && who.Speaks("node") && who.Runs("user"))
+			require.Equal(t, c.fine, who.Rejection() == nil)
+			require.Equal(t, c.fine, who.Is("anybody") && who.MayCallAs("node") && who.Runs("user"))
 		})
 	}
 }
@@ -226,7 +226,7 @@ func TestOldPeers(t *testing.T) {
 		}
 	}()
 	for _, owner := range []error{nil, errOther} {
-		node := door(t, trust.Issued(authority(t, "shop"), admin), false).OwnedBy(owner)
+		node := newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false).OwnedBy(owner)
 		c, err := node.Dial(dialer())(t.Context(), "tcp", ln.Addr().String())
 		require.ErrorIs(t, err, owner)
 		if owner != nil {

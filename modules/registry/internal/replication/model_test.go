@@ -1,4 +1,4 @@
-package spread_test
+package replication_test
 
 import (
 	"fmt"
@@ -15,16 +15,16 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// bubbled hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline. Rapid stops when a day has gone
+// synctestTB hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline. Rapid stops when a day has gone
 // by there, after some 700 checks, whatever -rapid.checks says: for more, -count=30.
-type bubbled struct{ rapid.TB }
+type synctestTB struct{ rapid.TB }
 
-// TestWhateverGoesWrong holds that after any faults, on nodes whose clocks differ by hours, all agree once it is quiet and
+// TestConvergenceUnderRandomFaults holds that after any faults, on nodes whose clocks differ by hours, all agree once it is quiet and
 // everybody has said again what is so, and that who then falls silent is gone everywhere in time.
-func TestWhateverGoesWrong(t *testing.T) {
+func TestConvergenceUnderRandomFaults(t *testing.T) {
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		rapid.Check(bubbled{t}, func(t *rapid.T) {
+		rapid.Check(synctestTB{t}, func(t *rapid.T) {
 			skews := func(node string) time.Duration {
 				return time.Duration(rapid.IntRange(-60, 60).Draw(t, node+"'s clock")) * time.Minute
 			}
@@ -35,9 +35,9 @@ func TestWhateverGoesWrong(t *testing.T) {
 				w.start(name, skews(name))
 			}
 			seed := rapid.Uint32().Draw(t, "seed")
-			w.isTrouble(func(from, to string, nth int) trouble {
+			w.setFaults(func(from, to string, nth int) callFault {
 				h := crc32.ChecksumIEEE(fmt.Append(nil, seed, from, to, nth))
-				bad := trouble{lost: h%5 == 0, deaf: h/5%5 == 0}
+				bad := callFault{lost: h%5 == 0, deaf: h/5%5 == 0}
 				if h/25%2 == 0 {
 					bad.slow = time.Duration(h/50%4) * time.Second
 				}
@@ -63,12 +63,12 @@ func TestWhateverGoesWrong(t *testing.T) {
 					w.end(at.Node, rapid.Bool().Draw(t, "without a word"))
 					w.start(at.Node, skews(at.Node))
 				case "pass":
-					pass(time.Duration(rapid.IntRange(1, 60).Draw(t, "seconds")) * time.Second)
+					advanceTime(time.Duration(rapid.IntRange(1, 60).Draw(t, "seconds")) * time.Second)
 				}
 			}
-			w.quiet(names)
+			w.heal(names)
 			if !ended {
-				w.agree()
+				w.requireAgreement()
 			}
 			// What a node that ended had told some of the others only, heartbeats heal, wherever they come to: at once, or where two
 			// wrote of the same key and do not know of each other, when the one that is not renewed has ended.
@@ -77,14 +77,14 @@ func TestWhateverGoesWrong(t *testing.T) {
 				for _, id := range slices.Sorted(maps.Keys(said)) {
 					w.put(at, id, said[id])
 				}
-				pass(10 * time.Second)
+				advanceTime(10 * time.Second)
 			}
-			w.agree()
+			w.requireAgreement()
 			for _, s := range known(w.all()[0]) {
 				require.Equal(t, fmt.Sprintf("%d.0.0", said[s.ID]), s.Registration.Version)
 			}
 			require.Len(t, ids(w.all()[0]), len(said))
-			pass(25 * time.Second) // ten have passed
+			advanceTime(25 * time.Second) // ten have passed
 			for _, n := range w.all() {
 				require.Empty(t, n.table.All(), "nobody has said anything for a TTL and five seconds")
 			}
@@ -92,11 +92,11 @@ func TestWhateverGoesWrong(t *testing.T) {
 	})
 }
 
-// quiet ends all trouble and waits for as long as a call may take that is under way, and a rest.
-func (w *world) quiet(names []string) {
-	w.isTrouble(nil)
+// heal ends all trouble and waits for as long as a call may take that is under way, and a rest.
+func (w *world) heal(names []string) {
+	w.setFaults(nil)
 	for _, name := range names {
 		w.isolate(name, false)
 	}
-	pass(10 * time.Second)
+	advanceTime(10 * time.Second)
 }

@@ -45,26 +45,26 @@ func TestLeasesEndWithTheirKey(t *testing.T) {
 		say(a, "3", "ada", "good")
 		say(b, "4", "root", "", contract.RoleAdmin)
 		say(b, "5", "acme|root", "", contract.RoleAdmin)
-		pass(time.Second)
+		advanceTime(time.Second)
 		say(b, "2", "ada", "good") // it was given the next key
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		holds("nobody can tell", "1", "2", "3", "4", "5")
 		f.revoke("old", "acme|root")
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		holds("who is of another issuer has no account", "2", "3", "4", "5")
 		require.Contains(t, f.logged(), `API key or its owner no longer exists" instances=[shop/1] all=1`)
 
 		say(a, "1", "ada", "old") // a gateway may believe the key for some seconds more
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		holds("", "2", "3", "4", "5")
 		f.revoke("old", "good", "root")
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		holds("", "5")
 		for i := range 1500 { // more than can be asked for at once
 			say(a, fmt.Sprint("many", i), "eve", fmt.Sprint("key", i))
 		}
 		f.revoke("key0", "key1499")
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		require.Equal(t, 1499, b.State().Leases)
 	})
 }

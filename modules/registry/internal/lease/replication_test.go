@@ -11,72 +11,72 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-func TestDirty(t *testing.T) {
+func TestTakeChanges(t *testing.T) {
 	t.Parallel()
 	c := newClock()
 	a, _ := newTable("a", c)
 	b, seen := newTable("b", c)
 	two := lease.Key{Service: "svc", ID: "two"}
-	put(t, a, one, checked)
-	put(t, a, two, plain)
-	_, err := a.Beat(nobody, two.Service, two.ID, "")
+	put(t, a, firstKey, checkedRegistration)
+	put(t, a, two, plainRegistration)
+	_, err := a.Beat(anonymous, two.Service, two.ID, "")
 	require.NoError(t, err)
-	records, pulses := a.Dirty()
+	records, pulses := a.TakeChanges()
 	require.Len(t, records, 2)
 	require.Empty(t, pulses, "the record says it all")
 	b.Merge(records)
 	require.Equal(t, a.All(), b.All())
 	require.Equal(t, 2, seen.calls)
 
-	records, pulses = b.Dirty()
+	records, pulses = b.TakeChanges()
 	require.Empty(t, records, "what was told is not passed on")
 	require.Empty(t, pulses)
-	records, pulses = a.Dirty()
+	records, pulses = a.TakeChanges()
 	require.Empty(t, records)
 	require.Empty(t, pulses)
 
 	t.Run("a heartbeat elsewhere", func(t *testing.T) {
-		c.pass(10 * time.Second)
-		_, err := b.Beat(nobody, one.Service, one.ID, "")
+		c.advance(10 * time.Second)
+		_, err := b.Beat(anonymous, firstKey.Service, firstKey.ID, "")
 		require.NoError(t, err)
-		records, pulses := b.Dirty()
+		records, pulses := b.TakeChanges()
 		require.Empty(t, records)
 		require.Equal(t, []registry.Pulse{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 1, Node: "a"}, Left: 30 * time.Second}}, pulses)
-		require.Empty(t, a.Hear(pulses))
+		require.Empty(t, a.MergeHeartbeats(pulses))
 		require.Equal(t, 30*time.Second, a.All()[0].Left)
 	})
 	t.Run("a finding", func(t *testing.T) {
-		require.True(t, b.SetHealth(one, a.All()[0].Stamp, registry.Health{Status: registry.Passing}))
-		records, _ := b.Dirty()
+		require.True(t, b.SetHealth(firstKey, a.All()[0].Stamp, registry.Health{Status: registry.Passing}))
+		records, _ := b.TakeChanges()
 		a.Merge(records)
 		require.Equal(t, registry.Passing, a.All()[0].Health.Status)
 	})
 	t.Run("a goodbye", func(t *testing.T) {
 		old, _ := b.Fetch("", "", 0)
-		require.True(t, drop(t, a, one.Service, one.ID))
-		records, _ := a.Dirty()
+		require.True(t, drop(t, a, firstKey.Service, firstKey.ID))
+		records, _ := a.TakeChanges()
 		require.Len(t, records, 1)
 		b.Merge(records)
-		require.Nil(t, seen.last[one])
+		require.Nil(t, seen.last[firstKey])
 		b.Merge(old)
 		require.Equal(t, []lease.Key{two}, keys(b))
-		require.Empty(t, b.Hear([]registry.Pulse{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 1, Node: "a"}, Left: time.Second}}))
-		c.pass(90*time.Second - 1)
+		require.Empty(t, b.MergeHeartbeats([]registry.Pulse{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 1, Node: "a"}, Left: time.Second}}))
+		c.advance(90*time.Second - 1)
 		b.Sweep()
 		records, _ = b.Fetch("", "", 0)
 		require.Len(t, records, 1, "only the goodbye")
 		require.True(t, records[0].Gone)
-		c.pass(1)
+		c.advance(1)
 		b.Sweep()
 		records, _ = b.Fetch("", "", 0)
 		require.Empty(t, records)
 	})
 	t.Run("what was overtaken is not told", func(t *testing.T) {
-		put(t, a, one, plain)
-		b.Merge([]registry.Record{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 3, Node: "a"}, Registration: plain, Left: time.Minute}})
-		put(t, b, one, other)
-		b.Merge([]registry.Record{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 9, Node: "a"}, Registration: plain, Left: time.Minute}})
-		records, pulses := b.Dirty()
+		put(t, a, firstKey, plainRegistration)
+		b.Merge([]registry.Record{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 3, Node: "a"}, Registration: plainRegistration, Left: time.Minute}})
+		put(t, b, firstKey, otherRegistration)
+		b.Merge([]registry.Record{{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 9, Node: "a"}, Registration: plainRegistration, Left: time.Minute}})
+		records, pulses := b.TakeChanges()
 		require.Empty(t, records)
 		require.Empty(t, pulses)
 	})
@@ -87,31 +87,31 @@ func TestWanted(t *testing.T) {
 	c := newClock()
 	a, _ := newTable("a", c)
 	b, _ := newTable("b", c)
-	put(t, a, one, plain)
-	a.Dirty() // the record is lost
-	_, err := a.Beat(nobody, one.Service, one.ID, "")
+	put(t, a, firstKey, plainRegistration)
+	a.TakeChanges() // the record is lost
+	_, err := a.Beat(anonymous, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
-	_, pulses := a.Dirty()
-	require.Equal(t, pulses, b.Hear(pulses))
+	_, pulses := a.TakeChanges()
+	require.Equal(t, pulses, b.MergeHeartbeats(pulses))
 	b.Merge(a.Records(append(pulses, registry.Pulse{Service: "none", ID: "x"})))
 	require.Equal(t, a.All(), b.All())
-	require.Empty(t, b.Hear(pulses))
+	require.Empty(t, b.MergeHeartbeats(pulses))
 	old := pulses
 
-	put(t, a, one, other)
-	a.Dirty()
-	_, err = a.Beat(nobody, one.Service, one.ID, "")
+	put(t, a, firstKey, otherRegistration)
+	a.TakeChanges()
+	_, err = a.Beat(anonymous, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
-	_, pulses = a.Dirty()
-	require.Equal(t, pulses, b.Hear(pulses), "another version of it")
-	c.pass(time.Second)
-	require.Empty(t, a.Hear(old), "an older one")
+	_, pulses = a.TakeChanges()
+	require.Equal(t, pulses, b.MergeHeartbeats(pulses), "another version of it")
+	c.advance(time.Second)
+	require.Empty(t, a.MergeHeartbeats(old), "an older one")
 	require.Equal(t, 30*time.Second, a.All()[0].Left, "somebody lives")
-	missed, _ := a.Dirty()
+	missed, _ := a.TakeChanges()
 	require.Len(t, missed, 1, "and the other node is told what it has missed")
-	require.Equal(t, other.Address, missed[0].Registration.Address)
+	require.Equal(t, otherRegistration.Address, missed[0].Registration.Address)
 	pulses[0].Left = 28 * time.Second
-	require.Empty(t, a.Hear(pulses), "one that was late")
+	require.Empty(t, a.MergeHeartbeats(pulses), "one that was late")
 	require.Equal(t, 30*time.Second, a.All()[0].Left)
 
 	for what, p := range map[string]registry.Pulse{
@@ -120,12 +120,12 @@ func TestWanted(t *testing.T) {
 		"no count":    {Service: "svc", ID: "x", Left: time.Second},
 		"great count": {Service: "svc", ID: "one", Stamp: registry.Stamp{Count: math.MaxUint64}, Left: time.Second},
 	} {
-		require.Empty(t, b.Hear([]registry.Pulse{p}), what)
+		require.Empty(t, b.MergeHeartbeats([]registry.Pulse{p}), what)
 	}
 }
 
 // Two nodes that did not know of each other have written of the same key, and the greater record is about to end.
-func TestTheGreaterOutlivesTheLesser(t *testing.T) {
+func TestWinningRecordInheritsDeadline(t *testing.T) {
 	t.Parallel()
 	for _, what := range []string{"a lease", "a goodbye"} {
 		for _, first := range []string{"the greater comes first", "the lesser comes first"} {
@@ -134,32 +134,32 @@ func TestTheGreaterOutlivesTheLesser(t *testing.T) {
 				c := newClock()
 				a, _ := newTable("a", c)
 				b, _ := newTable("b", c)
-				put(t, b, one, other)
+				put(t, b, firstKey, otherRegistration)
 				left := 30 * time.Second
 				if what == "a goodbye" {
-					require.True(t, drop(t, b, one.Service, one.ID))
+					require.True(t, drop(t, b, firstKey.Service, firstKey.ID))
 					left += time.Minute
 				}
-				b.Dirty() // nobody is told
-				c.pass(left - 1)
-				put(t, a, one, plain)
+				b.TakeChanges() // nobody is told
+				c.advance(left - 1)
+				put(t, a, firstKey, plainRegistration)
 				if first == "the lesser comes first" {
 					a, b = b, a
 				}
-				told, _ := b.Fetch("", "", 0)
-				a.Merge(told)
-				c.pass(time.Second)
+				reported, _ := b.Fetch("", "", 0)
+				a.Merge(reported)
+				c.advance(time.Second)
 				a.Sweep()
 				b.Sweep()
-				told, _ = a.Dirty()
-				require.Len(t, told, 1, "both have to know it now")
-				b.Merge(told)
+				reported, _ = a.TakeChanges()
+				require.Len(t, reported, 1, "both have to know it now")
+				b.Merge(reported)
 				require.Equal(t, content(a, 0), content(b, 0))
 				if what == "a goodbye" {
 					require.Zero(t, a.Len())
 					return
 				}
-				require.Equal(t, other.Address, a.All()[0].Registration.Address)
+				require.Equal(t, otherRegistration.Address, a.All()[0].Registration.Address)
 				require.Equal(t, 29*time.Second, a.All()[0].Left, "since somebody was heard")
 			})
 		}
@@ -171,7 +171,7 @@ func TestFetch(t *testing.T) {
 	c := newClock()
 	a, _ := newTable("a", c)
 	for _, k := range []lease.Key{{Service: "b", ID: "1"}, {Service: "a-", ID: "9"}, {Service: "a", ID: "2"}, {Service: "a", ID: "10"}} {
-		put(t, a, k, plain)
+		put(t, a, k, plainRegistration)
 	}
 	drop(t, a, "a", "2")
 	var got []string
@@ -195,30 +195,30 @@ func TestFetchingKeepsNothingAlive(t *testing.T) {
 	c := newClock()
 	a, _ := newTable("a", c)
 	b, _ := newTable("b", c)
-	put(t, a, one, plain)
+	put(t, a, firstKey, plainRegistration)
 	from, to := a, b
 	for range 31 {
 		records, _ := from.Fetch("", "", 0)
-		c.pass(time.Second)
+		c.advance(time.Second)
 		to.Merge(records)
 		a.Sweep()
 		b.Sweep()
 		from, to = to, from
 	}
-	c.pass(time.Second)
+	c.advance(time.Second)
 	a.Sweep()
 	b.Sweep()
 	require.Zero(t, a.Len()+b.Len())
 }
 
 // A lease that ended here does not come back for what another node, which has not yet looked, has of it.
-func TestWhatEndedIsOver(t *testing.T) {
+func TestExpiredLeaseDoesNotReturn(t *testing.T) {
 	t.Parallel()
 	c := newClock()
 	a, seen := newTable("a", c)
-	put(t, a, one, plain)
-	records, _ := a.Dirty()
-	c.pass(30 * time.Second)
+	put(t, a, firstKey, plainRegistration)
+	records, _ := a.TakeChanges()
+	c.advance(30 * time.Second)
 	a.Sweep()
 	calls := seen.calls
 	records[0].Left = 0
@@ -232,7 +232,7 @@ func TestWhatEndedIsOver(t *testing.T) {
 
 func TestMergeBounds(t *testing.T) {
 	t.Parallel()
-	good := registry.Record{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 1, Node: "x"}, Left: time.Second, Registration: plain}
+	good := registry.Record{Service: "svc", ID: "one", Stamp: registry.Stamp{Count: 1, Node: "x"}, Left: time.Second, Registration: plainRegistration}
 	for what, change := range map[string]func(*registry.Record){
 		"great count":    func(r *registry.Record) { r.Stamp.Count = math.MaxUint64 },
 		"no count":       func(r *registry.Record) { r.Stamp.Count = 0 },
@@ -267,7 +267,7 @@ func TestMergeBounds(t *testing.T) {
 		r.Gone, r.Stamp.Count = true, 1<<62
 		table.Merge([]registry.Record{r})
 		require.Zero(t, table.Len())
-		require.True(t, put(t, table, one, plain).Created)
+		require.True(t, put(t, table, firstKey, plainRegistration).Created)
 		require.Equal(t, uint64(1<<62+1), table.All()[0].Stamp.Count)
 	}
 }

@@ -1,4 +1,4 @@
-package spread_test
+package replication_test
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 	"holon/modules/registry"
 	"holon/modules/registry/internal/lease"
-	"holon/modules/registry/internal/spread"
+	"holon/modules/registry/internal/replication"
 )
 
 // world is some registry nodes in a bubble, with calls between them that can go wrong.
@@ -24,24 +24,24 @@ type world struct {
 	nodes map[string]*node
 	boots int
 	cut   map[string]bool
-	// trouble says what becomes of a call by its number between these two; nil is that all is well.
-	trouble func(from, to string, nth int) trouble
-	between map[string]int
-	calls   int
+	// faultFor says what becomes of a call by its number between these two; nil is that all is well.
+	faultFor func(from, to string, nth int) callFault
+	between  map[string]int
+	calls    int
 	// most is the size of the largest call, in records.
 	most int
 }
 
-// trouble is what becomes of a call: it takes some time, does not arrive, or its answer does not.
-type trouble struct {
+// callFault is what becomes of a call: it takes some time, does not arrive, or its answer does not.
+type callFault struct {
 	slow       time.Duration
 	lost, deaf bool
 }
 
 type node struct {
-	spread.Peer
+	replication.Peer
 	table    *lease.Table
-	spreader *spread.Spreader
+	spreader *replication.Replicator
 	stop     func()
 }
 
@@ -59,27 +59,27 @@ func newWorld(t require.TestingT, names ...string) *world {
 func (w *world) start(name string, skew time.Duration) *node {
 	w.mu.Lock()
 	w.boots++
-	n := &node{Peer: spread.Peer{Node: name, Boot: fmt.Sprint(w.boots)}}
+	n := &node{Peer: replication.Peer{Node: name, Boot: fmt.Sprint(w.boots)}}
 	w.mu.Unlock()
 	n.table = lease.New(lease.Params{Node: name + "~" + n.Boot, Now: func() time.Time { return time.Now().Add(skew) }, GuardMin: 1_000_000})
-	n.spreader = spread.New(spread.Params{
+	n.spreader = replication.New(replication.Params{
 		Table: n.table, Log: slog.New(slog.DiscardHandler),
-		Peers: func() []spread.Peer { return w.others(name) },
+		Peers: func() []replication.Peer { return w.others(name) },
 		Sync: func(ctx context.Context, to string, r registry.SyncRequest) (reply registry.SyncReply, err error) {
 			err = w.call(ctx, name, to, len(r.Records), func(at *node) {
 				at.table.Merge(r.Records)
-				reply = registry.SyncReply{Wanted: at.table.Hear(r.Pulses)}
+				reply = registry.SyncReply{Wanted: at.table.MergeHeartbeats(r.Pulses)}
 			})
 			return reply, err
 		},
 		Fetch: func(ctx context.Context, to string, r registry.FetchRequest) (reply registry.FetchReply, err error) {
-			err = w.call(ctx, name, to, 0, func(at *node) { reply = spread.Fetch(at.table, r) })
+			err = w.call(ctx, name, to, 0, func(at *node) { reply = replication.ServeFetch(at.table, r) })
 			return reply, err
 		},
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	n.spreader.Learn(ctx)
+	n.spreader.Load(ctx)
 	n.spreader.Start(ctx)
 	swept, sweeping := context.WithCancel(context.Background())
 	var group sync.WaitGroup
@@ -130,7 +130,7 @@ func (w *world) all() (all []*node) {
 	return all
 }
 
-func (w *world) others(name string) (peers []spread.Peer) {
+func (w *world) others(name string) (peers []replication.Peer) {
 	for _, n := range w.all() {
 		if n.Node != name {
 			peers = append(peers, n.Peer)
@@ -145,14 +145,14 @@ func (w *world) isolate(name string, cut bool) {
 	w.cut[name] = cut
 }
 
-func (w *world) isTrouble(trouble func(from, to string, nth int) trouble) {
+func (w *world) setFaults(faultFor func(from, to string, nth int) callFault) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.trouble = trouble
+	w.faultFor = faultFor
 }
 
-// called is how many calls there were.
-func (w *world) called() int {
+// callCount is how many calls there were.
+func (w *world) callCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.calls
@@ -164,10 +164,10 @@ func (w *world) call(ctx context.Context, from, to string, records int, do func(
 	w.calls++
 	w.most = max(w.most, records)
 	at, cut := w.nodes[to], w.cut[from] || w.cut[to]
-	var bad trouble
-	if w.trouble != nil {
+	var bad callFault
+	if w.faultFor != nil {
 		w.between[from+to]++
-		bad = w.trouble(from, to, w.between[from+to])
+		bad = w.faultFor(from, to, w.between[from+to])
 	}
 	w.mu.Unlock()
 	if cut {
@@ -196,8 +196,8 @@ func known(n *node) []lease.State {
 	return all
 }
 
-// agree requires all nodes to know the same, except of what is about to end: it does a little sooner here than there.
-func (w *world) agree() {
+// requireAgreement requires all nodes to know the same, except of what is about to end: it does a little sooner here than there.
+func (w *world) requireAgreement() {
 	const soon = 10 * time.Second
 	all := w.all()
 	lasts := make(map[string]bool)
@@ -214,17 +214,17 @@ func (w *world) agree() {
 	}
 }
 
-// nobody leases where it is no matter whose a lease is.
-var nobody lease.Lessee
+// anonymous leases where it is no matter whose a lease is.
+var anonymous lease.Caller
 
 func drop(t require.TestingT, table *lease.Table, service, id string) bool {
-	was, err := table.Drop(nobody, service, id)
+	was, err := table.Drop(anonymous, service, id)
 	require.NoError(t, err)
 	return was
 }
 
 func (w *world) put(at *node, id string, version int) {
-	_, err := at.table.Put(nobody, "shop", id, registration(version))
+	_, err := at.table.Put(anonymous, "shop", id, registration(version))
 	require.NoError(w.t, err)
 }
 
@@ -239,5 +239,5 @@ func ids(n *node) (ids []string) {
 	return ids
 }
 
-// pass lets time go by in a bubble.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceTime lets time go by in a bubble.
+func advanceTime(d time.Duration) { <-time.After(d) }

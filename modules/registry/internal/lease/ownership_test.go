@@ -1,0 +1,143 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest"
+	"holon/modules/registry"
+	"holon/modules/registry/internal/lease"
+	"holon/transport/status"
+)
+
+var (
+	ada  = lease.Caller{Owner: "ada"}
+	eve  = lease.Caller{Owner: "eve"}
+	root = lease.Caller{Owner: "root", Admin: true}
+)
+
+func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
+	t.Parallel()
+	c := newClock()
+	a, seen := newTable("a", c)
+	first, err := a.Put(ada, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	refused := func(table *lease.Table) {
+		t.Helper()
+		before := table.All()
+		_, same := table.Put(eve, firstKey.Service, firstKey.ID, plainRegistration)
+		_, others := table.Put(eve, firstKey.Service, firstKey.ID, otherRegistration)
+		_, beat := table.Beat(eve, firstKey.Service, firstKey.ID, "")
+		_, drop := table.Drop(eve, firstKey.Service, firstKey.ID)
+		for _, err := range []error{same, others, beat, drop} {
+			require.NotEmpty(t, modulestest.Refused(t, err, status.PermissionDenied, "anothers_instance").Details[status.DetailHint])
+		}
+		require.Equal(t, before, table.All())
+	}
+	c.advance(time.Second)
+	refused(a)
+	b, _ := newTable("b", c)
+	records, _ := a.TakeChanges()
+	b.Merge(records)
+	refused(b)
+
+	// An admin corrects it, and it still is hers.
+	_, err = b.Put(root, firstKey.Service, firstKey.ID, otherRegistration)
+	require.NoError(t, err)
+	refused(b)
+	again, err := b.Put(ada, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	require.Equal(t, first.Revision, again.Revision, "whose it is, is no part of what was registered")
+
+	// What has ended is free.
+	_, err = b.Drop(root, firstKey.Service, firstKey.ID)
+	require.NoError(t, err)
+	_, err = b.Put(eve, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	require.Equal(t, "eve", b.All()[0].Owner)
+	c.advance(time.Minute)
+	a.Sweep()
+	require.Nil(t, seen.last[firstKey])
+	_, err = a.Put(eve, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+}
+
+// Nodes of earlier releases know nothing of owners, and tell nothing of them.
+func TestAnyCallerChangesUnownedLease(t *testing.T) {
+	t.Parallel()
+	c := newClock()
+	a, seen := newTable("a", c)
+	b, _ := newTable("b", c)
+	_, err := a.Put(ada, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	full, _ := a.TakeChanges()
+	require.Equal(t, "ada", full[0].Owner)
+	old := []registry.Record{full[0]}
+	old[0].Owner = ""
+	b.Merge(old)
+	require.Empty(t, b.All()[0].Owner)
+	b.Merge(full)
+	b.Merge(old)
+	require.Equal(t, "ada", b.All()[0].Owner, "from who knows it")
+
+	e, _ := newTable("e", c)
+	e.Merge(old)
+	c.advance(time.Second)
+	_, err = e.Beat(root, firstKey.Service, firstKey.ID, "")
+	require.NoError(t, err)
+	require.Empty(t, e.All()[0].Owner, "an admin takes nothing")
+	calls := seen.calls
+	_, err = e.Beat(eve, firstKey.Service, firstKey.ID, "")
+	require.NoError(t, err)
+	require.Equal(t, "eve", e.All()[0].Owner)
+	records, pulses := e.TakeChanges()
+	require.Len(t, records, 1, "all have to know")
+	require.Empty(t, pulses)
+	a.Merge(records)
+	require.Equal(t, "eve", a.All()[0].Owner)
+	require.Equal(t, calls+1, seen.calls, "whoever checks it has to know the new stamp")
+	require.Equal(t, full[0].Since, a.All()[0].Since, "it is as it was")
+	_, err = a.Beat(ada, firstKey.Service, firstKey.ID, "")
+	require.ErrorIs(t, err, lease.ErrOtherOwner)
+}
+
+// TestDropRevoked has one node end a lease for its former key while another one renews it by the next.
+func TestDropRevoked(t *testing.T) {
+	t.Parallel()
+	c := newClock()
+	a, _ := newTable("a", c)
+	z, _ := newTable("z", c) // whose word counts for more
+	former, next := lease.Caller{Owner: "ada", APIKey: "former"}, lease.Caller{Owner: "ada", APIKey: "next"}
+	_, err := a.Put(former, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	_, err = a.Put(former, "svc", "two", plainRegistration)
+	require.NoError(t, err)
+	records, _ := a.TakeChanges()
+	z.Merge(records)
+	_, err = a.Put(next, firstKey.Service, firstKey.ID, plainRegistration)
+	require.NoError(t, err)
+	require.ElementsMatch(t, []lease.Caller{former, next}, a.Holders())
+	require.Equal(t, []lease.Caller{former}, z.Holders())
+	require.Empty(t, z.DropRevoked(nil))
+	gone := map[lease.Caller]bool{former: true}
+	require.ElementsMatch(t, []lease.Key{firstKey, {Service: "svc", ID: "two"}}, z.DropRevoked(gone))
+	require.Empty(t, z.Holders())
+	z.TakeChanges() // nobody is told
+	_, err = a.Beat(former, "svc", "two", "")
+	require.NoError(t, err)
+	_, pulses := a.TakeChanges()
+	require.Empty(t, z.MergeHeartbeats(pulses))
+	reported, _ := z.TakeChanges()
+	require.Len(t, reported, 1, "who goes on with it is told that it is over")
+	require.True(t, reported[0].Gone)
+	for range 2 {
+		exchange(a, z)
+	}
+	for _, table := range []*lease.Table{a, z} {
+		require.Equal(t, []lease.Key{firstKey}, keys(table))
+		require.Equal(t, []lease.Caller{next}, table.Holders())
+		require.Empty(t, table.DropRevoked(gone))
+	}
+}

@@ -1,0 +1,6 @@
+package registryfx
+
+// Deprecated: Use [Admin].
+//
+//go:fix inline
+type Desk = Admin

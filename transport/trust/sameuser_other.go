@@ -1,0 +1,14 @@
+//go:build !linux
+
+package trust
+
+import (
+	"errors"
+	"net"
+)
+
+var errUserUnknown = errors.New("this system does not tell whose process that is, so it needs a certificate of this cluster")
+
+func checkDialerUser(net.Conn) error   { return errUserUnknown }
+func checkListenerUser(net.Addr) error { return errUserUnknown }
+func checkSenderUser(net.Addr) error   { return errUserUnknown }
