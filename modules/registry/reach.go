@@ -7,7 +7,7 @@ import (
 )
 
 // ErrElsewhere is the answer for an address that no service has.
-var ErrElsewhere = errors.New("its name stands for an address that no service has")
+var ErrElsewhere = errors.New("its name resolves to a link-local, multicast, unspecified or metadata address")
 
 // ec2MetadataAddr is the metadata service of EC2 over IPv6.
 var ec2MetadataAddr = netip.MustParseAddr("fd00:ec2::254")

@@ -72,7 +72,7 @@ func TestPrincipalsAreProved(t *testing.T) {
 	for range 2 {
 		_, err = call(ctx, greetRequest{Tags: []string{"admin"}})
 		require.ErrorIs(t, err, &status.Error{Code: status.PermissionDenied, Reason: "principal_unproved"})
-		require.ErrorContains(t, err, "node hello may not call strings.last for user u1: gateway gateway has not said it")
+		require.ErrorContains(t, err, "node hello may not call strings.last for user u1: the signature of gateway gateway is not valid")
 	}
 	require.Equal(t, [3]int{1, 0, 2}, proofs())
 	require.Len(t, end.logged(t), 1, "now and then is enough")

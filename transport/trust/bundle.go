@@ -66,7 +66,7 @@ func newBundle(b pemBlocks) (*Bundle, error) {
 		return nil, errors.New("none of the certificates is that of the private key")
 	}
 	if own.IsCA {
-		return nil, errors.New("the key is an authority's: a node has one of its own")
+		return nil, errors.New("the key is an authority's: a node needs a key of its own")
 	}
 	if authorities == 0 {
 		return nil, errors.New("the certificate of the cluster's authority is missing")
@@ -186,14 +186,14 @@ func (b *Bundle) hasCertificate(c *x509.Certificate) bool {
 // explainVerifyError says what is wrong with a peer's certificate, and about a clock where that may be the cause.
 func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return fmt.Errorf("%w: its certificate is of %q, which this node does not know", errOtherCluster, c.Issuer.CommonName)
+		return fmt.Errorf("%w: its certificate was issued by %q, which this node does not know", errOtherCluster, c.Issuer.CommonName)
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); !ok || invalid.Reason != x509.Expired {
 		return err
 	}
 	when := now.UTC().Format(time.RFC3339)
 	if now.Before(c.NotBefore) {
-		return fmt.Errorf("its certificate counts from %s on, and here it is %s: is a clock wrong?", c.NotBefore.Format(time.RFC3339), when)
+		return fmt.Errorf("its certificate is not valid before %s, and here it is %s: is a clock wrong?", c.NotBefore.Format(time.RFC3339), when)
 	}
 	return fmt.Errorf("its certificate ended at %s, and here it is %s", c.NotAfter.Format(time.RFC3339), when)
 }

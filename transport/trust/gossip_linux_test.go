@@ -38,7 +38,7 @@ func TestSealedPackets(t *testing.T) {
 		require.Error(t, err, "%d bytes", i)
 	}
 	_, err = two.Open(packet, far)
-	require.ErrorContains(t, err, "a packet that is not sealed: who is on another machine needs a certificate")
+	require.ErrorContains(t, err, "a packet that is not sealed: a process on another machine needs a certificate")
 	_, err = newPeerAuth(t, trust.Issued(a, admin), true).Open(packet, far)
 	require.NoError(t, err)
 }
@@ -55,13 +55,13 @@ func TestPlainPackets(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, socket.Close())
 		_, err = d.Open([]byte("ping"), from)
-		require.ErrorContains(t, err, "it cannot be seen in /proc/net/udp")
+		require.ErrorContains(t, err, "its socket cannot be seen in /proc/net/udp")
 	}
 	socket, err := net.ListenPacket("udp4", "0.0.0.0:0")
 	require.NoError(t, err)
 	defer socket.Close()
 	_, err = d.Open([]byte("ping"), &net.UDPAddr{IP: net.IPv6loopback, Port: socket.LocalAddr().(*net.UDPAddr).Port})
-	require.ErrorContains(t, err, "it cannot be seen", "who has the port of IPv6 may be somebody else")
+	require.ErrorContains(t, err, "its socket cannot be seen", "another user may have the same port on IPv6")
 	_, err = d.OwnedBy(errors.New("it belongs to user 7")).Open([]byte("ping"), &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1})
 	require.ErrorContains(t, err, "it belongs to user 7")
 }

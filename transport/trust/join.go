@@ -76,7 +76,7 @@ func requestCertificate(
 		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates) },
 	})
 	if err := secured.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("make sure who answers at %s: %w", addr, err)
+		return nil, fmt.Errorf("authenticate the node at %s: %w", addr, err)
 	}
 	req.Now = time.Now()
 	if err := json.NewEncoder(secured).Encode(req); err != nil {
@@ -84,7 +84,7 @@ func requestCertificate(
 	}
 	var reply joinReply
 	if err := json.NewDecoder(io.LimitReader(secured, maxJoinReplyBytes)).Decode(&reply); err != nil {
-		return nil, fmt.Errorf("the answer of %s: %w", addr, err)
+		return nil, fmt.Errorf("read the reply of %s: %w", addr, err)
 	}
 	if reply.Refused != "" {
 		return nil, &RefusedError{reply.Refused}

@@ -168,7 +168,7 @@ func (a *PeerAuth) joinConfig() (*tls.Config, error) {
 func (a *PeerAuth) serveJoin(c *tls.Conn) error {
 	var req joinRequest
 	if err := json.NewDecoder(io.LimitReader(c, maxJoinRequestBytes)).Decode(&req); err != nil {
-		return fmt.Errorf("a node that wants to join: %w", err)
+		return fmt.Errorf("read the join request: %w", err)
 	}
 	reply := joinReply{Refused: "this node does not have the key of the cluster's authority: " +
 		"join by a node of the data dir where the token was made"}
@@ -203,7 +203,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 			if errors.Is(handshakeErr, errOtherCluster) && !errors.Is(handshakeErr, errSecretMismatch) && !a.inGroup() {
 				handshakeErr = fmt.Errorf("%w (a token lets this one join: holon token create, where that cluster was started)", handshakeErr)
 			}
-			return nil, fmt.Errorf("make sure who answers at %s: %w", addr, handshakeErr)
+			return nil, fmt.Errorf("authenticate the node at %s: %w", addr, handshakeErr)
 		}
 		return a.DialPlain(dial)(ctx, network, addr)
 	}

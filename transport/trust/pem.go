@@ -82,7 +82,7 @@ func parseBlocks(text []byte) (b pemBlocks, err error) {
 			}
 		case blockSecret:
 			if len(block.Bytes) < minGossipSecretBytes {
-				return b, fmt.Errorf("the secret of gossip has %d bytes: with fewer than %d it can be guessed", len(block.Bytes), minGossipSecretBytes)
+				return b, fmt.Errorf("the gossip secret has %d bytes: with fewer than %d it can be guessed", len(block.Bytes), minGossipSecretBytes)
 			}
 			b.secrets = append(b.secrets, gossipSecret{block.Bytes, until})
 		case blockRemoved:

@@ -101,7 +101,7 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 	case !hasSigningMarker(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
 		proof = Unsigned
 	default:
-		err = errors.New("it shows no word of a gateway (one that has gone back to an earlier release needs a new token)")
+		err = errors.New("the principal has no signature of a gateway (a node that was rolled back to an earlier release needs a new token)")
 	}
 	return principal.WithSignature(sig), proof, err
 }
@@ -110,12 +110,12 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 func (s *principalSigner) verify(principal contract.Principal, sig contract.Signature) error {
 	raw := []byte(sig.Text)
 	if len(raw) < 8 {
-		return errors.New("the gateway's word cannot be read")
+		return errors.New("the gateway's signature cannot be read")
 	}
 	until := int64(binary.BigEndian.Uint64(raw))
 	now := s.now()
 	if end := time.Unix(until, 0); now.After(end.Add(maxClockSkew)) {
-		return fmt.Errorf("the gateway's word ended at %s, and here it is %s: is a clock wrong?",
+		return fmt.Errorf("the gateway's signature expired at %s, and here it is %s: is a clock wrong?",
 			end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	statement := appendPrincipal(make([]byte, 0, 1<<10), principal, until)
@@ -125,7 +125,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 			return err
 		}
 		if err := checkSignature(signer, statement, raw[8:]); err != nil {
-			return fmt.Errorf("gateway %s has not said it: %w", gateway.Node, err)
+			return fmt.Errorf("the signature of gateway %s is not valid: %w", gateway.Node, err)
 		}
 		return nil
 	})
@@ -136,7 +136,7 @@ func (s *principalSigner) isLegacyGateway(chain string) bool {
 	return chain != "" && s.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
 		if err == nil && hasSigningMarker(signer) {
-			err = errors.New("it gives its word")
+			err = errors.New("the gateway is of a release that signs principals")
 		}
 		return err
 	}) == nil
@@ -146,7 +146,7 @@ func (s *principalSigner) isLegacyGateway(chain string) bool {
 func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subject, error) {
 	certs, err := x509.ParseCertificates([]byte(chain))
 	if err != nil || len(certs) == 0 {
-		return nil, Subject{}, errors.New("the certificate of the gateway that gave its word cannot be read")
+		return nil, Subject{}, errors.New("the certificate of the gateway that signed the principal cannot be read")
 	}
 	b, err := s.creds.bundle()
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subjec
 	}
 	gateway, err := b.verify(certs, s.now())
 	if err == nil && !slices.Contains(gateway.Modules, gatewayModule) {
-		err = fmt.Errorf("the word is that of node %s, whose certificate does not name the module %s", gateway.Node, gatewayModule)
+		err = fmt.Errorf("the principal was signed by node %s, whose certificate does not name the module %s", gateway.Node, gatewayModule)
 	}
 	return certs[0], gateway, err
 }

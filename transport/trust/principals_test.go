@@ -59,23 +59,23 @@ func TestSignedPrincipal(t *testing.T) {
 		change func(p *contract.Principal, w *contract.Signature)
 		why    string
 	}{
-		"no word":               {func(p *contract.Principal, w *contract.Signature) { *w = contract.Signature{} }, "it shows no word of a gateway"},
-		"the certificate alone": {func(p *contract.Principal, w *contract.Signature) { w.Text = "" }, "it shows no word of a gateway"},
-		"the word as a certificate": {func(p *contract.Principal, w *contract.Signature) {
+		"no signature":          {func(p *contract.Principal, w *contract.Signature) { *w = contract.Signature{} }, "the principal has no signature of a gateway"},
+		"the certificate alone": {func(p *contract.Principal, w *contract.Signature) { w.Text = "" }, "the principal has no signature of a gateway"},
+		"the signature as a certificate": {func(p *contract.Principal, w *contract.Signature) {
 			w.Text, w.By = "", trust.VerifiedCacheKey(*p, *w)
 			p.Roles = []string{"admin"}
-		}, "it shows no word of a gateway"},
-		"the word alone":            {func(p *contract.Principal, w *contract.Signature) { w.By = "" }, "cannot be read"},
-		"a raised role":             {func(p *contract.Principal, w *contract.Signature) { p.Roles = []string{"admin"} }, "gateway gw-1 has not said it"},
-		"another role":              {func(p *contract.Principal, w *contract.Signature) { p.Roles = append(slices.Clone(p.Roles), "admin") }, "gateway gw-1 has not said it"},
-		"somebody else":             {func(p *contract.Principal, w *contract.Signature) { p.Subject = "bob" }, "gateway gw-1 has not said it"},
-		"no key":                    {func(p *contract.Principal, w *contract.Signature) { p.Key = "" }, "gateway gw-1 has not said it"},
-		"a scope as a role":         {func(p *contract.Principal, w *contract.Signature) { p.Roles, p.Scopes = p.Scopes, p.Roles }, "gateway gw-1 has not said it"},
-		"a later end":               {func(p *contract.Principal, w *contract.Signature) { w.Text = "\x00\x00\x00\x01" + w.Text[4:] }, "gateway gw-1 has not said it"},
-		"half a word":               {func(p *contract.Principal, w *contract.Signature) { w.Text = w.Text[:5] }, "the gateway's word cannot be read"},
-		"the word of no gateway":    {func(p *contract.Principal, w *contract.Signature) { *w = own }, "that of node order-1, whose certificate does not name the module gateway"},
-		"under another certificate": {func(p *contract.Principal, w *contract.Signature) { w.Text = own.Text }, "gateway gw-1 has not said it"},
-		"of another cluster":        {func(p *contract.Principal, w *contract.Signature) { *w = foreign }, "not of this cluster"},
+		}, "the principal has no signature of a gateway"},
+		"the signature alone":         {func(p *contract.Principal, w *contract.Signature) { w.By = "" }, "cannot be read"},
+		"a raised role":               {func(p *contract.Principal, w *contract.Signature) { p.Roles = []string{"admin"} }, "the signature of gateway gw-1 is not valid"},
+		"another role":                {func(p *contract.Principal, w *contract.Signature) { p.Roles = append(slices.Clone(p.Roles), "admin") }, "the signature of gateway gw-1 is not valid"},
+		"somebody else":               {func(p *contract.Principal, w *contract.Signature) { p.Subject = "bob" }, "the signature of gateway gw-1 is not valid"},
+		"no key":                      {func(p *contract.Principal, w *contract.Signature) { p.Key = "" }, "the signature of gateway gw-1 is not valid"},
+		"a scope as a role":           {func(p *contract.Principal, w *contract.Signature) { p.Roles, p.Scopes = p.Scopes, p.Roles }, "the signature of gateway gw-1 is not valid"},
+		"a later end":                 {func(p *contract.Principal, w *contract.Signature) { w.Text = "\x00\x00\x00\x01" + w.Text[4:] }, "the signature of gateway gw-1 is not valid"},
+		"half a signature":            {func(p *contract.Principal, w *contract.Signature) { w.Text = w.Text[:5] }, "the gateway's signature cannot be read"},
+		"the signature of no gateway": {func(p *contract.Principal, w *contract.Signature) { *w = own }, "signed by node order-1, whose certificate does not name the module gateway"},
+		"under another certificate":   {func(p *contract.Principal, w *contract.Signature) { w.Text = own.Text }, "the signature of gateway gw-1 is not valid"},
+		"of another cluster":          {func(p *contract.Principal, w *contract.Signature) { *w = foreign }, "not of this cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -113,7 +113,7 @@ func TestSignaturesExpire(t *testing.T) {
 			require.Equal(t, trust.Signed, proved)
 		}
 		_, _, err := forwardPrincipal(t, middle, later(c.ended), who)
-		require.ErrorContains(t, err, "the gateway's word ended at ")
+		require.ErrorContains(t, err, "the gateway's signature expired at ")
 		require.ErrorContains(t, err, "is a clock wrong?")
 	}
 }
@@ -165,7 +165,7 @@ func TestNodesThatDoNotSignPrincipals(t *testing.T) {
 	who, _, err = trust.PeerOf(m.acceptor).Admit(ada, contract.Signature{})
 	require.NoError(t, err)
 	_, _, err = forwardPrincipal(t, middle, last, who)
-	require.ErrorContains(t, err, "it shows no word of a gateway", "an old node that is no gateway")
+	require.ErrorContains(t, err, "the principal has no signature of a gateway", "an old node that is no gateway")
 
 	// Who could read the keys of the node needs no proof.
 	_, proved, err = forwardPrincipal(t, middle, newRemoteAuth(t, trust.Issued(a, users)).OwnedBy(nil), ada)

@@ -25,7 +25,7 @@ const (
 	stateListening   = "0A"
 )
 
-var errRemotePeer = errors.New("who is on another machine needs a certificate of this cluster")
+var errRemotePeer = errors.New("a process on another machine needs a certificate of this cluster")
 
 // checkDialerUser returns nil when the process that has dialled belongs to this one's user.
 func checkDialerUser(c net.Conn) error {
@@ -73,7 +73,7 @@ func checkSocketUser(tables []string, at netip.AddrPort, matches func(fields []s
 	for range 2 {
 		uid, err := socketOwner(tables, at.Port(), matches)
 		if err != nil {
-			return fmt.Errorf("whose process is at %s: %w", at, err)
+			return fmt.Errorf("find the user of the process at %s: %w", at, err)
 		}
 		if uid != os.Getuid() {
 			return fmt.Errorf("the process at %s belongs to user %d and this node to user %d", at, uid, os.Getuid())
@@ -90,7 +90,7 @@ func socketOwner(tables []string, port uint16, matches func(fields []string) boo
 			return strconv.Atoi(f[7])
 		}
 	}
-	return 0, fmt.Errorf("it cannot be seen in %s", strings.Join(tables, " or "))
+	return 0, fmt.Errorf("its socket cannot be seen in %s", strings.Join(tables, " or "))
 }
 
 // findSocket returns the fields of the first open socket on a port that is meant, or nil. It reads no further than it must: a busy

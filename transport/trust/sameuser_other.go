@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-var errUserUnknown = errors.New("this system does not tell whose process that is, so it needs a certificate of this cluster")
+var errUserUnknown = errors.New("this system cannot report the user of the other process, so that process needs a certificate of this cluster")
 
 func checkDialerUser(net.Conn) error   { return errUserUnknown }
 func checkListenerUser(net.Addr) error { return errUserUnknown }

@@ -101,7 +101,7 @@ func (a *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 		return Subject{}, err
 	}
 	if err := checkSignature(c, text, []byte(p[2+n:])); err != nil {
-		return Subject{}, fmt.Errorf("node %s has not said it: %w", signer.Node, err)
+		return Subject{}, fmt.Errorf("the signature of node %s is not valid: %w", signer.Node, err)
 	}
 	return signer, nil
 }

@@ -32,7 +32,7 @@ func TestStatements(t *testing.T) {
 	require.Equal(t, order, who)
 
 	_, err = here.Said([]byte("user is here"), p)
-	require.ErrorContains(t, err, "node order-1 has not said it")
+	require.ErrorContains(t, err, "the signature of node order-1 is not valid")
 	_, err = newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false).Said(text, p)
 	require.ErrorContains(t, err, "not of this cluster")
 	for n := range len(p) {

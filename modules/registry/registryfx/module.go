@@ -56,7 +56,7 @@ func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Su
 
 // errOwnPort is why an instance is not checked whose name has come to stand for a port of holon: a check is to tell nobody whether it
 // answers.
-var errOwnPort = errors.New("its address is a port of a registry node itself, which is not asked")
+var errOwnPort = errors.New("its address is a port of a registry node itself, so it is not checked")
 
 // dialControl refuses what no service has for an address.
 func dialControl(ports *modules.Ports) check.Control {

@@ -107,7 +107,7 @@ func moduleHealth(state string, since time.Time) registry.Health {
 	}
 	reason := "it is " + state
 	if state == cluster.Failing.String() {
-		reason = "its own health check fails: its node says how (holon health)"
+		reason = "its own health check fails: run holon health on its node for details"
 	}
 	return registry.Health{Status: registry.Failing, Reason: reason, Since: since}
 }

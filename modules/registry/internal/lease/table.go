@@ -139,7 +139,7 @@ func (t *Table) Beat(caller Caller, service, id, revision string) (registry.Leas
 	e := t.store.findLease(Key{service, id})
 	if e == nil || e.isRecalled() || revision != "" && !e.hasRevision(revision) {
 		return registry.Lease{}, status.New(status.NotFound, "unknown_lease", "unknown instance of %.64q", service).
-			With(status.DetailHint, "register again, with all that there is to say")
+			With(status.DetailHint, "register the instance again, with its full registration")
 	}
 	if err := e.checkOwner(caller); err != nil {
 		return registry.Lease{}, err
