@@ -20,8 +20,8 @@ import (
 	"holon/transport/web"
 )
 
-// foreign is a token that is well made, by someone whose keys no gateway can know.
-func foreign(t *testing.T) string {
+// tokenFromUnknownKey is a token that is well made, by someone whose keys no gateway can know.
+func tokenFromUnknownKey(t *testing.T) string {
 	t.Helper()
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
 		"iss": user.Issuer, "aud": user.Audience, "sub": "ada",
@@ -35,7 +35,7 @@ func foreign(t *testing.T) string {
 
 // A gateway that has never heard of the user module cannot tell a good token from a bad one. It must not say that a
 // token is bad: clients throw those away.
-func TestGatewayAlone(t *testing.T) {
+func TestGatewayWithoutUserModule(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module()}, func(t *testing.T, n *modulestest.Node) {
 		const profile = `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`
@@ -53,7 +53,7 @@ func TestGatewayAlone(t *testing.T) {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
 				t.Parallel() // each waits for a node that may come
-				r := modulestest.Request{Method: route.Method, Path: route.Path, Token: foreign(t)}
+				r := modulestest.Request{Method: route.Method, Path: route.Path, Token: tokenFromUnknownKey(t)}
 				if body := bodies[name]; body != "" {
 					r.Body = body
 				}
@@ -77,7 +77,7 @@ func TestGatewayAlone(t *testing.T) {
 }
 
 // With the keys of its last run a gateway goes on by itself.
-func TestGatewayRemembersTheKeys(t *testing.T) {
+func TestGatewayUsesSavedKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
@@ -93,7 +93,7 @@ func TestGatewayRemembersTheKeys(t *testing.T) {
 			n = modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), orderfx.Module()}, dir,
 				modulestest.Elsewhere(userfx.Module()))
 			n.Do(t, orders).OK(t, http.StatusOK, "items", "next_cursor")
-			orders.Token = foreign(t)
+			orders.Token = tokenFromUnknownKey(t)
 			n.Do(t, orders).Problem(t, http.StatusUnauthorized, "invalid_token")
 		})
 	}

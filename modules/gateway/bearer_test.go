@@ -35,7 +35,7 @@ func TestAuthorization(t *testing.T) {
 			"two blanks":        {"Bearer  " + token, "unauthenticated"},
 			"two tokens":        {"Bearer " + token + ", Bearer " + token, "unauthenticated"},
 			"no token":          {"Bearer garbage", "invalid_token"},
-			"foreign signature": {"Bearer " + foreign(t), "invalid_token"},
+			"foreign signature": {"Bearer " + tokenFromUnknownKey(t), "invalid_token"},
 			"bent token":        {"Bearer " + token[:len(token)-2], "invalid_token"},
 		} {
 			t.Run(what+" refused", func(t *testing.T) {

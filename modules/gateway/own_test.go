@@ -105,8 +105,8 @@ func ownOptions() gatewayfx.Options {
 	}
 }
 
-// mirror tells what a handler or a service gets of the client's credentials.
-func mirror(w http.ResponseWriter, r *http.Request) {
+// echoCredentials tells what a handler or a service gets of the client's credentials.
+func echoCredentials(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasSuffix(r.URL.Path, "/refuse"):
 		web.WriteProblem(w, r, status.New(status.Invalid, "odd", "no").WithField("name", "is odd"))
@@ -123,9 +123,9 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 
 func TestOwnAPI(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(mirror))
+	service := httptest.NewServer(http.HandlerFunc(echoCredentials))
 	t.Cleanup(service.Close)
-	plain := modules.FromHTTP(modules.HTTP{Name: "plain", Version: "1.0.0", Prefix: "/plain/", Handler: func() http.HandlerFunc { return mirror }})
+	plain := modules.FromHTTP(modules.HTTP{Name: "plain", Version: "1.0.0", Prefix: "/plain/", Handler: func() http.HandlerFunc { return echoCredentials }})
 	settings := modulestest.Settings("gateway", func(s *gatewayfx.Settings) {
 		s.RateLimits = []gatewayfx.RateLimit{{Name: "few", Requests: 1, Per: time.Hour, By: "client", For: []string{"service:rare"}}}
 		for name, edit := range map[string]func(*gatewayfx.Route){

@@ -13,8 +13,8 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// TestPageOfAnotherOrigin signs up, signs in and orders, and can read what went wrong.
-func TestPageOfAnotherOrigin(t *testing.T) {
+// TestCrossOriginPage signs up, signs in and orders, and can read what went wrong.
+func TestCrossOriginPage(t *testing.T) {
 	t.Parallel()
 	const page = "https://shop.example"
 	placed := []modules.Module{gatewayfx.Module(), orderfx.Module(), userfx.Module()}

@@ -39,36 +39,36 @@ func (a *ACME) binding() (_ *acme.Binding, err error) {
 			return nil, fmt.Errorf("%s: %w", setting, err)
 		}
 	}
-	key, ok := decodeKey(text)
+	key, ok := decodeHMACKey(text)
 	if !ok {
-		return nil, fmt.Errorf("%s %s", setting, notAKey)
+		return nil, fmt.Errorf("%s %s", setting, invalidHMACKeyMessage)
 	}
 	return &acme.Binding{KID: a.EABKeyID, Key: key}, nil
 }
 
-const notAKey = "must have the HMAC key in base64url: copy it as the issuer shows it"
+const invalidHMACKeyMessage = "must have the HMAC key in base64url: copy it as the issuer shows it"
 
-// decodeKey takes both alphabets of base64, with or without padding.
-func decodeKey(text string) ([]byte, bool) {
+// decodeHMACKey takes both alphabets of base64, with or without padding.
+func decodeHMACKey(text string) ([]byte, bool) {
 	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(strings.TrimSpace(text), "=")))
 	return key, err == nil && len(key) > 0
 }
 
 // validateBinding reads no file: a node without the gateway may have the same settings.
 func (a *ACME) validateBinding() error {
-	_, valid := decodeKey(a.EABHMACKey)
+	_, valid := decodeHMACKey(a.EABHMACKey)
 	switch {
 	case a.EABHMACKey != "" && a.EABHMACKeyFile != "":
 		return configs.Invalid("acme.eab_hmac_key", "and acme.eab_hmac_key_file are both set: remove one of them")
 	case (a.EABKeyID == "") != (a.EABHMACKey == "" && a.EABHMACKeyFile == ""):
 		return configs.Invalid("acme.eab_key_id", "and acme.eab_hmac_key (or eab_hmac_key_file) go together: give both or none")
 	case a.EABHMACKey != "" && !valid:
-		return configs.Invalid("acme.eab_hmac_key", notAKey)
+		return configs.Invalid("acme.eab_hmac_key", invalidHMACKeyMessage)
 	}
 	return nil
 }
 
-var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
+var hostNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
 
 // validate refuses what no issuer takes.
 func (a *ACME) validate() error {
@@ -78,7 +78,7 @@ func (a *ACME) validate() error {
 	var errs []error
 	for i, host := range a.Hosts {
 		switch {
-		case !hostName.MatchString(host) || len(host) > 253 || net.ParseIP(host) != nil:
+		case !hostNamePattern.MatchString(host) || len(host) > 253 || net.ParseIP(host) != nil:
 			errs = append(errs, configs.Invalid("acme.hosts", "must be host names in lower case, each in full, such as shop.example.com, not %q", host))
 		case slices.Contains(a.Hosts[:i], host):
 			errs = append(errs, configs.Invalid("acme.hosts", "has %q twice", host))

@@ -44,9 +44,9 @@ func TestPrefixes(t *testing.T) {
 	}
 }
 
-// TestWhatTheNodeGets: a request that fails, because the module behind it runs nowhere, is in the recorder of the graph
+// TestFailedRequestIsRecordedAndTraced: a request that fails, because the module behind it runs nowhere, is in the recorder of the graph
 // and in the traces of whoever wants them.
-func TestWhatTheNodeGets(t *testing.T) {
+func TestFailedRequestIsRecordedAndTraced(t *testing.T) {
 	t.Parallel()
 	spans := tracetest.NewInMemoryExporter()
 	provider := sdk.NewTracerProvider(sdk.WithSyncer(spans))
@@ -78,7 +78,7 @@ func TestWhatTheNodeGets(t *testing.T) {
 	require.Equal(t, kept[0].TraceID, spans.GetSpans()[0].SpanContext.TraceID().String())
 }
 
-func TestOptionsThatCannotWork(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	t.Parallel()
 	for says, o := range map[string]gatewayfx.Options{
 		"must be a constructor such as": {Authenticator: http.NewServeMux},

@@ -12,7 +12,7 @@ import (
 
 // A rotation logs nobody out because every gateway knows the next key before it signs. No two settings that are valid
 // by themselves may break that: the two modules read their own sections and cannot look at each other's.
-func TestGatewaysAskBeforeAKeySigns(t *testing.T) {
+func TestKeyRefreshIsShorterThanKeyLead(t *testing.T) {
 	t.Parallel()
 	for d := time.Second; d <= 2*time.Minute; d += time.Second {
 		refresh := gatewayfx.Module().Settings().(*gatewayfx.Settings)

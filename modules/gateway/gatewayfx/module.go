@@ -47,16 +47,16 @@ func With(o Options) modules.Module {
 		Settings: func() any { return defaults() },
 		Surface:  api.NewSurface,
 		Offer: fx.Options(
-			modules.Run(func(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.Programs, r *Routes, c *acme.Keeper) modules.Runner {
+			modules.Run(func(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.APIKeys, r *Routes, c *acme.Manager) modules.Runner {
 				return edge.Runners{k, v, i, p, r, c}
 			}),
-			modules.Methods(func(c *acme.Keeper) []rpc.Handler {
-				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.Tell)}
+			modules.Methods(func(c *acme.Manager) []rpc.Handler {
+				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.HandlePeerRequest)}
 			}),
-			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newPrograms, newGatekeeper, newKeeper),
+			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, newCertificateManager),
 			o.authentication(),
-			fx.Provide(o.style, fx.Private),
-			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Keeper).Config),
+			fx.Provide(o.apiOptions, fx.Private),
+			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig),
 		),
 	}
 }
@@ -87,24 +87,24 @@ func newRevocations(s edge.Accounts, k *auth.Keyring, link rpc.Link, n modules.N
 
 func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*auth.Issuers, error) {
 	return auth.NewIssuers(auth.IssuersParams{
-		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots), Dir: n.Dir, Every: settings.IssuerRefresh, Log: log, Now: time.Now,
+		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots), Dir: n.Dir, RefreshInterval: settings.IssuerRefresh, Log: log, Now: time.Now,
 	})
 }
 
-// questions is how many API keys are asked for at once.
-const questions = 32
+// maxAPIKeyChecks is how many API keys are asked for at once.
+const maxAPIKeyChecks = 32
 
-func newPrograms(s edge.Accounts, settings *Settings, log *slog.Logger) *auth.Programs {
-	return auth.NewPrograms(auth.ProgramsParams{Users: s, Remembered: settings.TokenCache, Questions: questions, Log: log, Now: time.Now})
+func newAPIKeys(s edge.Accounts, settings *Settings, log *slog.Logger) *auth.APIKeys {
+	return auth.NewAPIKeys(auth.APIKeysParams{Users: s, CacheSize: settings.TokenCache, MaxChecks: maxAPIKeyChecks, Log: log, Now: time.Now})
 }
 
-func newGatekeeper(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.Programs, s edge.Accounts, settings *Settings) *auth.Gatekeeper {
+func newAuthenticator(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.APIKeys, s edge.Accounts, settings *Settings) *auth.Authenticator {
 	return auth.New(auth.Params{
-		Keys: k, Revocations: v, Issuers: i, Programs: p, Admins: auth.NewAdmins(s, time.Now), Remembered: settings.TokenCache, Now: time.Now,
+		Keys: k, Revocations: v, Issuers: i, APIKeys: p, Admins: auth.NewAdminChecker(s, time.Now), CacheSize: settings.TokenCache, Now: time.Now,
 	})
 }
 
-type keeperParams struct {
+type certificateManagerParams struct {
 	fx.In
 	Settings *Settings
 	Node     modules.Node
@@ -113,7 +113,7 @@ type keeperParams struct {
 	Cluster  *cluster.Cluster `optional:"true"`
 }
 
-func newKeeper(p keeperParams) (_ *acme.Keeper, err error) {
+func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err error) {
 	var file *web.Certificate
 	if p.Settings.TLS.CertFile != "" {
 		if file, err = web.LoadCertificate(p.Settings.TLS.CertFile, p.Settings.TLS.KeyFile, p.Log); err != nil {
@@ -128,9 +128,9 @@ func newKeeper(p keeperParams) (_ *acme.Keeper, err error) {
 	return acme.New(acme.Params{
 		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewDirectory(s.Directory, s.Email, binding, p.Node.Roots),
 		File: file, FilePath: p.Settings.TLS.CertFile, DataDir: p.Node.DataDir,
-		Wait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake has no longer
-		Self: p.Node.Name, Others: edge.Others(p.Cluster), Ask: rpc.BindAt(p.Link, gateway.Certificates),
-		Port: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
+		HandshakeWait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake has no longer
+		Self:          p.Node.Name, Peers: edge.PeerGateways(p.Cluster), CallPeer: rpc.BindAt(p.Link, gateway.Certificates),
+		PublicAddr: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
 	}), nil
 }
 
@@ -140,10 +140,10 @@ type edgeParams struct {
 	fx.In
 	Surfaces     modules.Surfaces
 	Auth         edge.Authenticator
-	Style        edge.Style
+	API          edge.APIOptions
 	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
-	Certificates *acme.Keeper
+	Certificates *acme.Manager
 	Limits       web.Limits
 	Recorder     *web.Recorder
 	Node         modules.Node
@@ -167,10 +167,10 @@ func newEdge(p edgeParams) (*web.API, *Routes, error) {
 		p.Tracer = nil
 	}
 	public, r, err := edge.New(edge.Params{
-		Surfaces: p.Surfaces.All, Auth: p.Auth, Style: p.Style, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
-		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), Trusted: s.trusted(),
+		Surfaces: p.Surfaces.All, Auth: p.Auth, API: p.API, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
+		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(),
 		MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
-		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, Trust: p.Trust, Guards: p.Guards,
+		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
 	})
 	return public, &Routes{Routes: r, keys: p.Keys, certificates: p.Certificates}, err
 }

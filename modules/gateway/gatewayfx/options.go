@@ -40,21 +40,21 @@ type Options struct {
 // authentication provides the edge.Authenticator.
 func (o Options) authentication() fx.Option {
 	if o.Authenticator == nil {
-		return fx.Provide(func(g *auth.Gatekeeper) edge.Authenticator { return g }, fx.Private)
+		return fx.Provide(func(g *auth.Authenticator) edge.Authenticator { return g }, fx.Private)
 	}
 	t := reflect.TypeOf(o.Authenticator)
 	if t.Kind() != reflect.Func || t.NumOut() == 0 || !t.Out(0).Implements(reflect.TypeFor[web.Authenticator]()) {
 		return fx.Error(fmt.Errorf("gatewayfx.Options.Authenticator must be a constructor such as func(builtin web.Authenticator) web.Authenticator, not a %s", t))
 	}
 	return fx.Provide(fx.Private,
-		func(g *auth.Gatekeeper) web.Authenticator { return g },
-		fx.Annotate(o.Authenticator, fx.As(new(edge.OwnAuthenticator))),
-		edge.Checked,
+		func(g *auth.Authenticator) web.Authenticator { return g },
+		fx.Annotate(o.Authenticator, fx.As(new(edge.CustomAuthenticator))),
+		edge.WrapCustomAuthenticator,
 	)
 }
 
-func (o Options) style() edge.Style {
-	return edge.Style{
+func (o Options) apiOptions() edge.APIOptions {
+	return edge.APIOptions{
 		Title: o.Title, Description: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors,
 		Lenient: o.Lenient, Middleware: o.Middleware,
 	}

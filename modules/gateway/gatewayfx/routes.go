@@ -11,11 +11,11 @@ import (
 type Routes struct {
 	*edge.Routes
 	keys         *auth.Keyring
-	certificates *acme.Keeper
+	certificates *acme.Manager
 }
 
 // HasKeys reports whether the gateway can check the user module's tokens without asking that module first.
-func (r *Routes) HasKeys() bool { return r.keys.Filled() }
+func (r *Routes) HasKeys() bool { return r.keys.HasKeys() }
 
 // Reload exchanges routes and rate limits for those of the settings: all of them, or none and an error. Requests under way go
 // on as they began. A reload also makes the gateway repeat failed orders of certificates at once.

@@ -90,23 +90,23 @@ func (s *Settings) Validate() error {
 		configs.Between("key_refresh", s.KeyRefresh, 10*time.Millisecond, 30*time.Second),
 		configs.Between("token_cache", s.TokenCache, 1, 10_000_000),
 		configs.OneOf("shed", s.Shed, edge.ShedServices, edge.ShedNode, edge.ShedAll, edge.ShedNone),
-		configs.Between("issuer_refresh", s.IssuerRefresh, auth.MinRefresh, auth.MaxRefresh),
+		configs.Between("issuer_refresh", s.IssuerRefresh, auth.MinRefreshInterval, auth.MaxRefreshInterval),
 		configs.Between("max_clients", s.MaxClients, limit.MinKeys, 100_000_000),
 		s.CORS.Validate(),
 		validateRateLimits(s.RateLimits),
-		s.validateOutside(),
+		s.validateExternal(),
 	)
 }
 
-// validateOutside refuses what cannot be of issuers, proxies, certificates and routes.
-func (s *Settings) validateOutside() error {
+// validateExternal refuses what cannot be of issuers, proxies, certificates and routes.
+func (s *Settings) validateExternal() error {
 	var errs []error
 	for i := range s.Issuers {
 		if err := s.Issuers[i].Validate(); err != nil {
 			errs = append(errs, configs.Invalid(configs.Item("issuers", i)+".name", "is an issuer that cannot be: %v", err))
 		}
 	}
-	if err := auth.Distinct(s.Issuers); err != nil {
+	if err := auth.ValidateDistinct(s.Issuers); err != nil {
 		errs = append(errs, configs.Invalid("issuers", "cannot be told apart: %v", err))
 	}
 	for _, text := range s.TrustedProxies {
@@ -139,8 +139,8 @@ func (s *Settings) routing() edge.Routing {
 	return to
 }
 
-// trusted are the networks of TrustedProxies; Validate has seen to it that they can be.
-func (s *Settings) trusted() (networks proxy.TrustedProxies) {
+// trustedProxies are the networks of TrustedProxies; Validate has seen to it that they can be.
+func (s *Settings) trustedProxies() (networks proxy.TrustedProxies) {
 	for _, text := range s.TrustedProxies {
 		if p, err := proxy.ParseNetwork(text); err == nil {
 			networks = append(networks, p)
@@ -194,9 +194,9 @@ func validateRateLimits(all []RateLimit) error {
 		}
 		seen[r.Name] = true
 		errs = append(errs, configs.OneOf(at+".by", r.By, byClient, byAddress))
-		for _, word := range r.For {
-			if !guard.Means(word) {
-				errs = append(errs, configs.Invalid(at+".for", "must be module:NAME, route:ID, service:NAME, write, read, anonymous or *, not %q", word))
+		for _, selector := range r.For {
+			if !guard.ValidSelector(selector) {
+				errs = append(errs, configs.Invalid(at+".for", "must be module:NAME, route:ID, service:NAME, write, read, anonymous or *, not %q", selector))
 			}
 		}
 	}

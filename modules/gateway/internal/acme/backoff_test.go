@@ -22,26 +22,26 @@ func TestCrashLoop(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[error][]int{errors.New("closed"): {0, 120, 360}, nil: {0, 30, 150, 390}} {
 		synctest.Test(t, func(t *testing.T) {
-			s, dir, began := newStreet(t), t.TempDir(), time.Now()
-			s.issuer.takes, s.issuer.fault = time.Minute, fault
+			s, dir, began := newGatewayGroup(t), t.TempDir(), time.Now()
+			s.issuer.orderDuration, s.issuer.fault = time.Minute, fault
 			for i := range 16 {
-				s.open(strconv.Itoa(i), dir, nil)
-				pass(time.Second / 2)
+				s.start(strconv.Itoa(i), dir, nil)
+				advanceTime(time.Second / 2)
 				s.stop(strconv.Itoa(i))
-				pass(30*time.Second - time.Second/2)
+				advanceTime(30*time.Second - time.Second/2)
 			}
 			var seconds []int
-			for _, o := range s.issuer.had() {
+			for _, o := range s.issuer.receivedOrders() {
 				seconds = append(seconds, int(o.at.Sub(began).Seconds()))
 			}
 			require.Equal(t, want, seconds)
 
-			s.issuer.takes, s.issuer.fault = 0, nil
-			k := s.open("mended", dir, nil)
+			s.issuer.orderDuration, s.issuer.fault = 0, nil
+			k := s.start("mended", dir, nil)
 			require.NotEmpty(t, k.States()[0].Fault, "the operator is told why there is no certificate")
 			k.Retry()
 			synctest.Wait()
-			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown(t, k).NotAfter}}, k.States())
+			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.States())
 		})
 	}
 }
@@ -50,19 +50,19 @@ func TestCrashLoop(t *testing.T) {
 func TestRestartsWithWrongWindow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := newStreet(t), t.TempDir()
+		s, dir := newGatewayGroup(t), t.TempDir()
 		s.issuer.window = func(c *x509.Certificate) (acme.Window, error) {
 			return acme.Window{Start: c.NotBefore.Add(-time.Hour), End: c.NotBefore}, nil
 		}
 		for range 3 {
-			s.open("a", dir, nil)
-			pass(time.Minute)
+			s.start("a", dir, nil)
+			advanceTime(time.Minute)
 			s.stop("a")
 		}
-		require.Len(t, s.issuer.had(), 1)
-		s.open("a", dir, nil).Retry()
-		pass(time.Minute)
-		require.Len(t, s.issuer.had(), 2)
+		require.Len(t, s.issuer.receivedOrders(), 1)
+		s.start("a", dir, nil).Retry()
+		advanceTime(time.Minute)
+		require.Len(t, s.issuer.receivedOrders(), 2)
 	})
 }
 
@@ -71,16 +71,16 @@ func TestRetryAfter(t *testing.T) {
 	t.Parallel()
 	for status, header := range map[int]string{http.StatusTooManyRequests: "300", http.StatusServiceUnavailable: "Sat, 01 Jan 2000 00:05:00 GMT"} {
 		synctest.Test(t, func(t *testing.T) {
-			s, dir := newStreet(t), t.TempDir()
-			s.issuer.fails(fmt.Errorf("order: %w", &protocol.Error{StatusCode: status, Header: http.Header{"Retry-After": {header}}}))
-			s.open("a", dir, nil)
-			pass(time.Second)
+			s, dir := newGatewayGroup(t), t.TempDir()
+			s.issuer.failWith(fmt.Errorf("order: %w", &protocol.Error{StatusCode: status, Header: http.Header{"Retry-After": {header}}}))
+			s.start("a", dir, nil)
+			advanceTime(time.Second)
 			s.stop("a")
-			s.open("b", dir, nil).Retry()
-			pass(298 * time.Second)
-			require.Len(t, s.issuer.had(), 1)
-			pass(2 * time.Second)
-			require.Len(t, s.issuer.had(), 2)
+			s.start("b", dir, nil).Retry()
+			advanceTime(298 * time.Second)
+			require.Len(t, s.issuer.receivedOrders(), 1)
+			advanceTime(2 * time.Second)
+			require.Len(t, s.issuer.receivedOrders(), 2)
 		})
 	}
 }

@@ -30,7 +30,7 @@ const userAgent = "holon"
 type Issuer interface {
 	// Order returns a certificate for a host. Before the issuer looks whether the host is the account's, it gives show what is to be
 	// seen there.
-	Order(ctx context.Context, account crypto.Signer, host string, show func(tls.Certificate) error) (tls.Certificate, error)
+	Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (tls.Certificate, error)
 	// Window returns when a certificate is to be renewed. With an error, only its RetryAfter may be set.
 	Window(ctx context.Context, leaf *x509.Certificate) (Window, error)
 }
@@ -60,19 +60,19 @@ func NewDirectory(address, email string, binding *Binding, roots *x509.CertPool)
 	}}
 }
 
-// again is how long a request waits that the issuer could not answer, 0 for one that is not to be repeated. An issuer that has had
+// requestRetryDelay is how long a request waits that the issuer could not answer, 0 for one that is not to be repeated. An issuer that has had
 // too many, or wants more than a short wait, is left alone until the next order.
-func again(n int, _ *http.Request, answer *http.Response) time.Duration {
-	wait := retryAfter(answer.Header)
-	if n > 4 || answer.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
+func requestRetryDelay(n int, _ *http.Request, response *http.Response) time.Duration {
+	wait := retryAfter(response.Header)
+	if n > 4 || response.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
 		return 0
 	}
 	return max(250*time.Millisecond<<n, wait)
 }
 
-// wanted is the Retry-After of the response that made an order fail.
-func wanted(err error) time.Duration {
-	if e, answered := errors.AsType[*acme.Error](err); answered {
+// retryAfterFromError is the Retry-After of the response that made an order fail.
+func retryAfterFromError(err error) time.Duration {
+	if e, ok := errors.AsType[*acme.Error](err); ok {
 		return retryAfter(e.Header)
 	}
 	return 0
@@ -90,30 +90,30 @@ func retryAfter(h http.Header) time.Duration {
 	return 0
 }
 
-// wayIn is what has to be so for an issuer to find its proof, where the public port is at an address.
-func wayIn(port string) string {
+// reachabilityHint is what has to be so for an issuer to find its proof, where the public port is at an address.
+func reachabilityHint(port string) string {
 	return fmt.Sprintf("the issuer connects to port 443 of each host: that must lead to %s, with nothing in between that ends TLS", port)
 }
 
-// advice says what can be done about an order that failed, empty where only the error tells.
-func advice(err error, port string) string {
-	if _, unproved := errors.AsType[*acme.AuthorizationError](err); unproved {
-		return wayIn(port)
+// failureHint says what can be done about an order that failed, empty where only the error tells.
+func failureHint(err error, port string) string {
+	if _, ok := errors.AsType[*acme.AuthorizationError](err); ok {
+		return reachabilityHint(port)
 	}
-	if _, unheard := errors.AsType[*url.Error](err); unheard {
+	if _, ok := errors.AsType[*url.Error](err); ok {
 		return "this node must reach the issuer: HTTPS_PROXY names a proxy on the way, and the setting ca_file the authority of a private issuer"
 	}
 	return ""
 }
 
-// registered returns a client whose account the issuer knows.
-func (d *Directory) registered(ctx context.Context, account crypto.Signer) (*acme.Client, error) {
+// registeredClient returns a client whose account the issuer knows.
+func (d *Directory) registeredClient(ctx context.Context, account crypto.Signer) (*acme.Client, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.client != nil && d.client.Key == account {
 		return d.client, nil
 	}
-	c := &acme.Client{Key: account, DirectoryURL: d.address, HTTPClient: d.http, RetryBackoff: again, UserAgent: userAgent}
+	c := &acme.Client{Key: account, DirectoryURL: d.address, HTTPClient: d.http, RetryBackoff: requestRetryDelay, UserAgent: userAgent}
 	if err := d.register(ctx, c); err != nil {
 		return nil, fmt.Errorf("register with the issuer %s: %w", d.address, err)
 	}
@@ -132,9 +132,9 @@ func (d *Directory) register(ctx context.Context, c *acme.Client) error {
 	}
 	if d.binding != nil || issuer.ExternalAccountRequired {
 		// An account that exists needs no binding, and some issuers accept each binding only once.
-		switch known, err := c.GetReg(ctx, ""); {
+		switch existing, err := c.GetReg(ctx, ""); {
 		case err == nil:
-			c.KID = acme.KeyID(known.URI)
+			c.KID = acme.KeyID(existing.URI)
 			return updateContact(ctx, c, contact)
 		case !errors.Is(err, acme.ErrNoAccount):
 			return err
@@ -171,8 +171,8 @@ func (d *Directory) Window(ctx context.Context, leaf *x509.Certificate) (Window,
 	return fetchWindow(ctx, d.http, d.address, leaf)
 }
 
-// forget has the account registered anew: the issuer may have lost it.
-func (d *Directory) forget(c *acme.Client) {
+// discardClient has the account registered anew: the issuer may have lost it.
+func (d *Directory) discardClient(c *acme.Client) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.client == c {
@@ -181,22 +181,22 @@ func (d *Directory) forget(c *acme.Client) {
 }
 
 // Order implements Issuer.
-func (d *Directory) Order(ctx context.Context, account crypto.Signer, host string, show func(tls.Certificate) error) (none tls.Certificate, err error) {
-	c, err := d.registered(ctx, account)
+func (d *Directory) Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (none tls.Certificate, err error) {
+	c, err := d.registeredClient(ctx, account)
 	if err != nil {
 		return none, err
 	}
 	defer func() {
 		if err != nil {
-			d.forget(c)
+			d.discardClient(c)
 		}
 	}()
 	o, err := c.AuthorizeOrder(ctx, acme.DomainIDs(host))
 	if err != nil {
 		return none, fmt.Errorf("order the certificate: %w", err)
 	}
-	for _, z := range o.AuthzURLs {
-		if err := authorize(ctx, c, z, host, show); err != nil {
+	for _, authzURL := range o.AuthzURLs {
+		if err := authorize(ctx, c, authzURL, host, presentChallenge); err != nil {
 			return none, fmt.Errorf("prove that the name leads here: %w", err)
 		}
 	}
@@ -219,24 +219,24 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 }
 
 // authorize shows the issuer what it wants to see, unless it has seen it of late.
-func authorize(ctx context.Context, c *acme.Client, address, host string, show func(tls.Certificate) error) error {
-	z, err := c.GetAuthorization(ctx, address)
-	if err != nil || z.Status == acme.StatusValid {
+func authorize(ctx context.Context, c *acme.Client, address, host string, presentChallenge func(tls.Certificate) error) error {
+	authz, err := c.GetAuthorization(ctx, address)
+	if err != nil || authz.Status == acme.StatusValid {
 		return err
 	}
-	for _, challenge := range z.Challenges {
+	for _, challenge := range authz.Challenges {
 		if challenge.Type != "tls-alpn-01" {
 			continue
 		}
 		proof, err := c.TLSALPN01ChallengeCert(challenge.Token, host)
 		if err == nil {
-			err = show(proof)
+			err = presentChallenge(proof)
 		}
 		if err == nil {
 			_, err = c.Accept(ctx, challenge)
 		}
 		if err == nil {
-			_, err = c.WaitAuthorization(ctx, z.URI)
+			_, err = c.WaitAuthorization(ctx, authz.URI)
 		}
 		return err
 	}

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// pair is a certificate with its key.
-type pair struct {
+// keyPair is a certificate with its key.
+type keyPair struct {
 	tls.Certificate
-	// text is both as PEM, the form in which a pair is kept and told.
-	text []byte
+	// pem is both as PEM, the form in which a pair is kept and told.
+	pem []byte
 }
 
-// newPair returns what an issuer has signed.
-func newPair(c tls.Certificate) (*pair, error) {
+// newKeyPair returns what an issuer has signed.
+func newKeyPair(c tls.Certificate) (*keyPair, error) {
 	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	if err != nil {
 		return nil, err
@@ -25,39 +25,39 @@ func newPair(c tls.Certificate) (*pair, error) {
 	for _, der := range c.Certificate {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	return parsePair(text)
+	return parseKeyPair(text)
 }
 
-// parsePair refuses a key that is of another certificate.
-func parsePair(text []byte) (*pair, error) {
+// parseKeyPair refuses a key that is of another certificate.
+func parseKeyPair(text []byte) (*keyPair, error) {
 	c, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return nil, err
 	}
-	return &pair{Certificate: c, text: text}, nil
+	return &keyPair{Certificate: c, pem: text}, nil
 }
 
-// until is when the certificate ends.
-func (p *pair) until() time.Time { return p.Leaf.NotAfter }
+// notAfter is when the certificate ends.
+func (p *keyPair) notAfter() time.Time { return p.Leaf.NotAfter }
 
 // serial is empty for a nil pair.
-func (p *pair) serial() string {
+func (p *keyPair) serial() string {
 	if p == nil {
 		return ""
 	}
 	return p.Leaf.SerialNumber.Text(16)
 }
 
-// follows reports whether the certificate is newer than one that is valid between these times. The newer one may end earlier: issuers
+// newerThan reports whether the certificate is newer than one that is valid between these times. The newer one may end earlier: issuers
 // shorten their lifetimes, and revoke. So once either has ended, only the end counts.
-func (p *pair) follows(since, until time.Time) bool {
-	if now := time.Now(); now.After(until) || now.After(p.until()) {
-		return p.until().After(until)
+func (p *keyPair) newerThan(since, until time.Time) bool {
+	if now := time.Now(); now.After(until) || now.After(p.notAfter()) {
+		return p.notAfter().After(until)
 	}
-	return cmp.Or(p.Leaf.NotBefore.Compare(since), p.until().Compare(until)) > 0
+	return cmp.Or(p.Leaf.NotBefore.Compare(since), p.notAfter().Compare(until)) > 0
 }
 
 // replaces reports whether the certificate is newer than another, which may be nil.
-func (p *pair) replaces(old *pair) bool {
-	return old == nil || p.follows(old.Leaf.NotBefore, old.until())
+func (p *keyPair) replaces(old *keyPair) bool {
+	return old == nil || p.newerThan(old.Leaf.NotBefore, old.notAfter())
 }

@@ -33,9 +33,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	host      = "shop.example.com"
-	directory = "https://issuer.example/directory"
-	lasts     = 3 * 24 * time.Hour
+	host         = "shop.example.com"
+	directory    = "https://issuer.example/directory"
+	certLifetime = 3 * 24 * time.Hour
 )
 
 // order is one that came to an issuer.
@@ -48,15 +48,15 @@ type order struct {
 // issuer signs for who shows it a proof at one of the gateways.
 type issuer struct {
 	key *ecdsa.PrivateKey
-	// takes is how long an order takes, looks at which gateway the issuer looks for a proof, nil for none.
-	takes time.Duration
-	looks func() *acme.Keeper
+	// orderDuration is how long an order takes, looks at which gateway the issuer looks for a proof, nil for none.
+	orderDuration time.Duration
+	validatesAt   func() *acme.Manager
 
 	mu     sync.Mutex
 	orders []order
 	fault  error
 	// New certificates have been valid for age, and stay so for lasts.
-	age, lasts time.Duration
+	age, lifetime time.Duration
 	// window answers the requests for one, which are in polls. Nil means that the issuer has no windows.
 	window func(*x509.Certificate) (acme.Window, error)
 	polls  []time.Time
@@ -66,10 +66,10 @@ func newIssuer(t *testing.T) *issuer {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	return &issuer{key: key, lasts: lasts}
+	return &issuer{key: key, lifetime: certLifetime}
 }
 
-func (i *issuer) Order(ctx context.Context, account crypto.Signer, host string, show func(tls.Certificate) error) (none tls.Certificate, err error) {
+func (i *issuer) Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (none tls.Certificate, err error) {
 	i.mu.Lock()
 	i.orders = append(i.orders, order{host, account.Public(), time.Now()})
 	fault := i.fault
@@ -77,21 +77,21 @@ func (i *issuer) Order(ctx context.Context, account crypto.Signer, host string, 
 	if fault != nil {
 		return none, fault
 	}
-	if err := i.works(ctx); err != nil {
+	if err := i.waitHalfOrder(ctx); err != nil {
 		return none, err
 	}
 	proof, err := i.sign(host, big.NewInt(42))
 	if err != nil {
 		return none, err
 	}
-	if err := show(proof); err != nil {
+	if err := presentChallenge(proof); err != nil {
 		return none, err
 	}
-	if err := i.works(ctx); err != nil {
+	if err := i.waitHalfOrder(ctx); err != nil {
 		return none, err
 	}
-	if i.looks != nil {
-		shown, err := shake(i.looks(), &tls.Config{ServerName: host, NextProtos: []string{"acme-tls/1"}})
+	if i.validatesAt != nil {
+		shown, err := handshake(i.validatesAt(), &tls.Config{ServerName: host, NextProtos: []string{"acme-tls/1"}})
 		if err != nil {
 			return none, err
 		}
@@ -119,10 +119,10 @@ func (i *issuer) locked(do func()) {
 	do()
 }
 
-// works takes half the time of an order.
-func (i *issuer) works(ctx context.Context) error {
+// waitHalfOrder takes half the time of an order.
+func (i *issuer) waitHalfOrder(ctx context.Context) error {
 	select {
-	case <-time.After(i.takes / 2):
+	case <-time.After(i.orderDuration / 2):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -132,31 +132,31 @@ func (i *issuer) works(ctx context.Context) error {
 func (i *issuer) sign(host string, serial *big.Int) (none tls.Certificate, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	template := &x509.Certificate{SerialNumber: serial, DNSNames: []string{host}, NotBefore: time.Now().Add(-i.age), NotAfter: time.Now().Add(i.lasts)}
+	template := &x509.Certificate{SerialNumber: serial, DNSNames: []string{host}, NotBefore: time.Now().Add(-i.age), NotAfter: time.Now().Add(i.lifetime)}
 	raw, err := x509.CreateCertificate(rand.Reader, template, template, &i.key.PublicKey, i.key)
 	return tls.Certificate{Certificate: [][]byte{raw}, PrivateKey: i.key}, err
 }
 
-// fails has later orders fail, or succeed again.
-func (i *issuer) fails(err error) {
+// failWith has later orders fail, or succeed again.
+func (i *issuer) failWith(err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.fault = err
 }
 
-func (i *issuer) had() []order {
+func (i *issuer) receivedOrders() []order {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return slices.Clone(i.orders)
 }
 
-// shake has a client shake hands with a gateway, and returns what it was shown.
-func shake(k *acme.Keeper, c *tls.Config) (*x509.Certificate, error) {
+// handshake has a client shake hands with a gateway, and returns what it was shown.
+func handshake(k *acme.Manager, c *tls.Config) (*x509.Certificate, error) {
 	here, there := net.Pipe()
 	defer here.Close()
 	go func() {
 		defer there.Close()
-		_ = tls.Server(there, k.Config()).Handshake()
+		_ = tls.Server(there, k.TLSConfig()).Handshake()
 	}()
 	c.InsecureSkipVerify = true
 	client := tls.Client(here, c)
@@ -166,25 +166,25 @@ func shake(k *acme.Keeper, c *tls.Config) (*x509.Certificate, error) {
 	return client.ConnectionState().PeerCertificates[0], nil
 }
 
-func hello(k *acme.Keeper, host string) (*x509.Certificate, error) {
-	return shake(k, &tls.Config{ServerName: host})
+func handshakeFor(k *acme.Manager, host string) (*x509.Certificate, error) {
+	return handshake(k, &tls.Config{ServerName: host})
 }
 
-// street has gateways behind one name.
-type street struct {
+// gatewayGroup has gateways behind one name.
+type gatewayGroup struct {
 	t      *testing.T
 	issuer *issuer
 
 	mu    sync.Mutex
-	alive map[string]*acme.Keeper
-	// deaf are those that live and do not answer.
-	deaf map[string]bool
+	alive map[string]*acme.Manager
+	// unreachable are those that live and do not answer.
+	unreachable map[string]bool
 }
 
-func newStreet(t *testing.T) *street {
+func newGatewayGroup(t *testing.T) *gatewayGroup {
 	t.Helper()
 	t.TempDir() // folders are removed after the gateways have stopped
-	s := &street{t: t, issuer: newIssuer(t), alive: make(map[string]*acme.Keeper), deaf: make(map[string]bool)}
+	s := &gatewayGroup{t: t, issuer: newIssuer(t), alive: make(map[string]*acme.Manager), unreachable: make(map[string]bool)}
 	t.Cleanup(func() {
 		for name := range s.alive {
 			s.stop(name)
@@ -193,12 +193,12 @@ func newStreet(t *testing.T) *street {
 	return s
 }
 
-// open starts a gateway, whose folder is there from its last run or is not.
-func (s *street) open(name, dir string, change func(*acme.Params)) *acme.Keeper {
+// start starts a gateway, whose folder is there from its last run or is not.
+func (s *gatewayGroup) start(name, dir string, change func(*acme.Params)) *acme.Manager {
 	s.t.Helper()
 	p := acme.Params{
-		Hosts: []string{host}, Directory: directory, Issuer: s.issuer, DataDir: dir, Wait: 4 * time.Second, Self: name,
-		Others: func() (names []string, serving bool) {
+		Hosts: []string{host}, Directory: directory, Issuer: s.issuer, DataDir: dir, HandshakeWait: 4 * time.Second, Self: name,
+		Peers: func() (names []string, serving bool) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for other := range s.alive {
@@ -209,16 +209,16 @@ func (s *street) open(name, dir string, change func(*acme.Params)) *acme.Keeper 
 			slices.Sort(names)
 			return names, true
 		},
-		Ask: func(ctx context.Context, node string, r gateway.CertificatesRequest) (gateway.CertificatesReply, error) {
+		CallPeer: func(ctx context.Context, node string, r gateway.CertificatesRequest) (gateway.CertificatesReply, error) {
 			s.mu.Lock()
-			k, deaf := s.alive[node], s.deaf[node]
+			k, deaf := s.alive[node], s.unreachable[node]
 			s.mu.Unlock()
 			if k == nil || deaf {
 				return gateway.CertificatesReply{}, status.New(status.Unavailable, "node_unreachable", "nobody answers")
 			}
-			return k.Tell(ctx, r)
+			return k.HandlePeerRequest(ctx, r)
 		},
-		Port: func() string { return "10.0.0.1:443" }, Log: slog.New(slog.DiscardHandler),
+		PublicAddr: func() string { return "10.0.0.1:443" }, Log: slog.New(slog.DiscardHandler),
 	}
 	if change != nil {
 		change(&p)
@@ -231,7 +231,7 @@ func (s *street) open(name, dir string, change func(*acme.Params)) *acme.Keeper 
 	return k
 }
 
-func (s *street) stop(name string) {
+func (s *gatewayGroup) stop(name string) {
 	s.mu.Lock()
 	k := s.alive[name]
 	delete(s.alive, name)
@@ -239,14 +239,14 @@ func (s *street) stop(name string) {
 	k.Stop()
 }
 
-// pass lets time go by.
-func pass(d time.Duration) {
+// advanceTime lets time go by.
+func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
 // fileFor writes a certificate for a host.
-func (s *street) fileFor(host string) *web.Certificate {
+func (s *gatewayGroup) fileFor(host string) *web.Certificate {
 	s.t.Helper()
 	c, err := s.issuer.sign(host, big.NewInt(1))
 	require.NoError(s.t, err)

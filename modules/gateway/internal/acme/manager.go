@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// often is the time between two rounds while a certificate is missing or due, seldom otherwise.
-	often, seldom = time.Second, 10 * time.Second
+	// busyInterval is the time between two rounds while a certificate is missing or due, seldom otherwise.
+	busyInterval, idleInterval = time.Second, 10 * time.Second
 	// orderTimeout bounds an order.
 	orderTimeout = 2 * time.Minute
-	// together is how many orders are made at once.
-	together = 4
+	// maxConcurrentOrders is how many orders are made at once.
+	maxConcurrentOrders = 4
 	// retryHint tells an operator how to end a backoff.
 	retryHint = "when you have mended the cause, holon routes reload or SIGHUP tries again at once"
 )
@@ -42,384 +42,384 @@ type Params struct {
 	FilePath string
 	// DataDir is the node's data dir, which other gateways may share.
 	DataDir string
-	// Wait is how long a client may wait for the first certificate of a host.
-	Wait time.Duration
+	// HandshakeWait is how long a client may wait for the first certificate of a host.
+	HandshakeWait time.Duration
 	// Self is the node's name.
 	Self string
-	// Others returns the other gateways that are alive, and whether clients reach this one yet.
-	Others func() (names []string, serving bool)
-	// Ask asks another gateway for what it has.
-	Ask func(ctx context.Context, node string, r gateway.CertificatesRequest) (gateway.CertificatesReply, error)
-	// Port returns where the public port is, for people.
-	Port func() string
-	Log  *slog.Logger
+	// Peers returns the other gateways that are alive, and whether clients reach this one yet.
+	Peers func() (names []string, serving bool)
+	// CallPeer asks another gateway for what it has.
+	CallPeer func(ctx context.Context, node string, r gateway.CertificatesRequest) (gateway.CertificatesReply, error)
+	// PublicAddr returns where the public port is, for people.
+	PublicAddr func() string
+	Log        *slog.Logger
 }
 
-// Keeper has the certificates of the public port, and gets new ones while it runs.
-type Keeper struct {
-	p     Params
-	shelf shelf
+// Manager has the certificates of the public port, and gets new ones while it runs.
+type Manager struct {
+	params Params
+	store  diskStore
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
-	// ended is closed when nobody is to wait any more.
-	ended chan struct{}
-	// retry is told when an operator wants failed orders to be made again.
-	retry chan struct{}
+	// stopped is closed when nobody is to wait any more.
+	stopped chan struct{}
+	// retryNow is told when an operator wants failed orders to be made again.
+	retryNow chan struct{}
 
-	gossip gossip
+	peers peerState
 
 	mu      sync.Mutex
 	account *account
-	names   map[string]*name
+	hosts   map[string]*hostState
 }
 
-// name is a host with its certificate, nil before the first one.
-type name struct {
+// hostState is a host with its certificate, nil before the first one.
+type hostState struct {
 	host string
-	pair *pair
-	// came is closed when the first certificate is there.
-	came chan struct{}
+	cert *keyPair
+	// firstCertReady is closed when the first certificate is there.
+	firstCertReady chan struct{}
 	// ordering says that this gateway has an order under way, for which the issuer is to see proof once there is one.
-	ordering bool
-	proof    *pair
-	renewal  renewal
+	ordering  bool
+	challenge *keyPair
+	renewal   renewalPlan
 	// backoff is a copy of the one on the shelf, unless it is unsaved.
-	backoff backoff
-	unsaved bool
+	backoff        backoff
+	backoffUnsaved bool
 }
 
 // New returns a keeper that has nothing before Start.
-func New(p Params) *Keeper {
-	k := &Keeper{p: p, shelf: newShelf(p.DataDir, p.Directory), names: make(map[string]*name)}
-	k.ended, k.retry, k.gossip.asking = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
+func New(p Params) *Manager {
+	m := &Manager{params: p, store: newDiskStore(p.DataDir, p.Directory), hosts: make(map[string]*hostState)}
+	m.stopped, m.retryNow, m.peers.pollLock = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
 	for _, host := range p.Hosts {
-		k.names[host] = &name{host: host, came: make(chan struct{})}
+		m.hosts[host] = &hostState{host: host, firstCertReady: make(chan struct{})}
 	}
-	return k
+	return m
 }
 
 // Start takes up what was there at the last stop, and begins to get what is missing.
-func (k *Keeper) Start(ctx context.Context) error {
-	ctx, k.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	if len(k.names) == 0 {
+func (m *Manager) Start(ctx context.Context) error {
+	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	if len(m.hosts) == 0 {
 		return nil
 	}
-	if err := k.restore(); err != nil {
-		return fmt.Errorf("read the certificates in %s: %w", k.shelf, err)
+	if err := m.loadFromDisk(); err != nil {
+		return fmt.Errorf("read the certificates in %s: %w", m.store, err)
 	}
-	k.p.Log.Info("certificates come from an issuer", "hosts", k.p.Hosts, "issuer", k.p.Directory, "hint", wayIn(k.p.Port()))
-	if kind := temporary(k.p.DataDir); kind != "" {
-		k.p.Log.Warn("the certificates are in temporary storage: when it is lost and no other gateway runs, new ones are ordered", "data_dir", k.p.DataDir,
+	m.params.Log.Info("certificates come from an issuer", "hosts", m.params.Hosts, "issuer", m.params.Directory, "hint", reachabilityHint(m.params.PublicAddr()))
+	if kind := ephemeralStorageKind(m.params.DataDir); kind != "" {
+		m.params.Log.Warn("the certificates are in temporary storage: when it is lost and no other gateway runs, new ones are ordered", "data_dir", m.params.DataDir,
 			"storage", kind, "hint", "put the data dir on a volume that lasts; Let's Encrypt issues only five certificates a week for one name")
 	}
-	for _, s := range k.States() {
+	for _, s := range m.States() {
 		if s.Fault != "" && time.Until(s.NextOrder) > 0 {
-			k.p.Log.Warn("the next order of a certificate waits, because the last one failed", "host", s.Hosts[0], "err", s.Fault, "next_try", s.NextOrder, "retry", retryHint)
+			m.params.Log.Warn("the next order of a certificate waits, because the last one failed", "host", s.Hosts[0], "err", s.Fault, "next_try", s.NextOrder, "retry", retryHint)
 		}
 	}
-	k.group.Go(func() { k.run(ctx) })
+	m.group.Go(func() { m.run(ctx) })
 	return nil
 }
 
 // Stop ends an order that is under way.
-func (k *Keeper) Stop() {
-	k.cancel()
-	close(k.ended)
-	k.group.Wait()
+func (m *Manager) Stop() {
+	m.cancel()
+	close(m.stopped)
+	m.group.Wait()
 }
 
 // Retry ends the backoff of all hosts, as far as the issuer's Retry-After allows. It does not wait for the orders.
-func (k *Keeper) Retry() { wake.Notify(k.retry) }
+func (m *Manager) Retry() { wake.Notify(m.retryNow) }
 
-// restore reads the shelf. What is damaged is ordered again.
-func (k *Keeper) restore() error {
+// loadFromDisk reads the shelf. What is damaged is ordered again.
+func (m *Manager) loadFromDisk() error {
 	var err error
-	if k.account, err = k.shelf.account(); unreadable(err) {
+	if m.account, err = m.store.readAccount(); isFileError(err) {
 		return err
 	} else if err != nil {
-		k.p.Log.Warn("the account at the issuer is lost, creating a new one", "file", k.shelf.path(accountFile), "err", err)
+		m.params.Log.Warn("the account at the issuer is lost, creating a new one", "file", m.store.path(accountFile), "err", err)
 	}
-	for host, n := range k.names {
-		switch p, err := k.shelf.pair(host); {
-		case unreadable(err):
+	for host, h := range m.hosts {
+		switch p, err := m.store.readKeyPair(host); {
+		case isFileError(err):
 			return err
 		case err != nil:
-			k.p.Log.Warn("a certificate is lost, requesting a new one", "file", k.shelf.path(host), "err", err)
+			m.params.Log.Warn("a certificate is lost, requesting a new one", "file", m.store.path(host), "err", err)
 		case p != nil:
-			n.has(p)
+			h.setCertificate(p)
 		}
 	}
-	for _, old := range k.shelf.allFormer(k.p.DataDir, k.p.Self) {
-		k.adopt(old)
+	for _, old := range m.store.legacyStores(m.params.DataDir, m.params.Self) {
+		m.importLegacyStore(old)
 	}
-	for host, n := range k.names {
-		if n.pair != nil {
-			k.keepFormer(host, n.pair.text)
+	for host, h := range m.hosts {
+		if h.cert != nil {
+			m.saveLegacyCopy(host, h.cert.pem)
 		}
 	}
-	k.refresh()
+	m.reloadSharedStore()
 	return nil
 }
 
-// adopt copies the account from the shelf of an earlier release, if there is none yet, and each newer certificate. The originals
+// importLegacyStore copies the account from the shelf of an earlier release, if there is none yet, and each newer certificate. The originals
 // stay, for a node that goes back to that release. What cannot be read there is skipped.
-func (k *Keeper) adopt(old shelf) {
-	if a, _ := old.account(); a != nil && k.account == nil {
-		k.account = a
-		k.keep(accountFile, a.text)
+func (m *Manager) importLegacyStore(old diskStore) {
+	if a, _ := old.readAccount(); a != nil && m.account == nil {
+		m.account = a
+		m.save(accountFile, a.pem)
 	}
-	for host, n := range k.names {
-		if p, _ := old.pair(host); p != nil && p.replaces(n.pair) {
-			n.has(p)
-			k.keep(host, p.text)
+	for host, h := range m.hosts {
+		if p, _ := old.readKeyPair(host); p != nil && p.replaces(h.cert) {
+			h.setCertificate(p)
+			m.save(host, p.pem)
 		}
 	}
 }
 
-func unreadable(err error) bool {
+func isFileError(err error) bool {
 	_, is := errors.AsType[*fs.PathError](err)
 	return is
 }
 
-// refresh takes over what other gateways of the data dir have put on the shelf. What cannot be read changes nothing.
-func (k *Keeper) refresh() {
-	a, _ := k.shelf.account()
-	k.mu.Lock()
-	k.account = cmp.Or(k.account, a)
-	k.mu.Unlock()
-	for host, n := range k.names {
-		p, _ := k.shelf.pair(host)
-		k.mu.Lock()
-		if p != nil && p.replaces(n.pair) {
-			n.has(p)
-			k.keepFormer(host, p.text)
-			k.p.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", k.shelf.path(host), "until", p.until())
+// reloadSharedStore takes over what other gateways of the data dir have put on the shelf. What cannot be read changes nothing.
+func (m *Manager) reloadSharedStore() {
+	a, _ := m.store.readAccount()
+	m.mu.Lock()
+	m.account = cmp.Or(m.account, a)
+	m.mu.Unlock()
+	for host, h := range m.hosts {
+		p, _ := m.store.readKeyPair(host)
+		m.mu.Lock()
+		if p != nil && p.replaces(h.cert) {
+			h.setCertificate(p)
+			m.saveLegacyCopy(host, p.pem)
+			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
 		}
-		if !n.unsaved {
-			n.backoff = k.shelf.backoff(host, n.pair)
+		if !h.backoffUnsaved {
+			h.backoff = m.store.readBackoff(host, h.cert)
 		}
-		k.mu.Unlock()
+		m.mu.Unlock()
 	}
 }
 
-// has gives a name its certificate. Who calls it has the lock, or is alone.
-func (n *name) has(p *pair) {
-	if n.pair == nil {
-		close(n.came)
+// setCertificate gives a name its certificate. Who calls it has the lock, or is alone.
+func (h *hostState) setCertificate(p *keyPair) {
+	if h.cert == nil {
+		close(h.firstCertReady)
 	}
-	n.pair, n.renewal, n.backoff, n.unsaved = p, renewal{}, backoff{}, false
+	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, backoff{}, false
 }
 
-// delay sets and saves the backoff of a name. The caller has the lock.
-func (k *Keeper) delay(n *name, b backoff) {
-	err := k.shelf.writeBackoff(n.host, n.pair, b)
-	if n.backoff, n.unsaved = b, err != nil; n.unsaved {
-		k.p.Log.Warn("could not save the time of the next order: the next start orders at once", "file", k.shelf.backoffPath(n.host), "err", err)
+// setBackoff sets and saves the backoff of a name. The caller has the lock.
+func (m *Manager) setBackoff(h *hostState, b backoff) {
+	err := m.store.writeBackoff(h.host, h.cert, b)
+	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {
+		m.params.Log.Warn("could not save the time of the next order: the next start orders at once", "file", m.store.backoffPath(h.host), "err", err)
 	}
 }
 
-// lift does what Retry asks for.
-func (k *Keeper) lift() {
-	k.refresh()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for host, n := range k.names {
+// clearBackoffs does what Retry asks for.
+func (m *Manager) clearBackoffs() {
+	m.reloadSharedStore()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for host, h := range m.hosts {
 		now := time.Now()
-		if !n.backoff.Next.After(now) {
+		if !h.backoff.Next.After(now) {
 			continue
 		}
-		k.delay(n, n.backoff.lifted(now))
-		if n.backoff.Fault != "" {
-			k.p.Log.Info("ordering a certificate again, as soon as the issuer allows", "host", host, "next_try", n.backoff.Next)
+		m.setBackoff(h, h.backoff.cleared(now))
+		if h.backoff.LastError != "" {
+			m.params.Log.Info("ordering a certificate again, as soon as the issuer allows", "host", host, "next_try", h.backoff.Next)
 		}
 	}
 }
 
-// keep puts something on the shelf. A keeper without goes on: it lacks it only after the next start.
-func (k *Keeper) keep(what string, text []byte) {
-	if err := k.shelf.write(what, text); err != nil {
-		k.p.Log.Warn("could not save a certificate: the next start requests a new one", "file", k.shelf.path(what), "err", err)
+// save puts something on the shelf. A keeper without goes on: it lacks it only after the next start.
+func (m *Manager) save(name string, text []byte) {
+	if err := m.store.write(name, text); err != nil {
+		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
 	}
-	k.keepFormer(what, text)
+	m.saveLegacyCopy(name, text)
 }
 
-// keepFormer updates the shelf that this node has from an earlier release, if it has one. So the node can go back to that release
+// saveLegacyCopy updates the shelf that this node has from an earlier release, if it has one. So the node can go back to that release
 // without an order.
-func (k *Keeper) keepFormer(what string, text []byte) {
-	old := k.shelf.former(k.p.DataDir, k.p.Self)
-	if err := old.update(what, text); err != nil {
-		k.p.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(what), "err", err)
+func (m *Manager) saveLegacyCopy(name string, text []byte) {
+	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
+	if err := old.updateIfExists(name, text); err != nil {
+		m.params.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(name), "err", err)
 	}
 }
 
-func (k *Keeper) run(ctx context.Context) {
+func (m *Manager) run(ctx context.Context) {
 	for {
-		wait := seldom
-		if soon := k.round(ctx); soon || k.lacks() {
-			wait = often
+		wait := idleInterval
+		if soon := m.reconcile(ctx); soon || m.anyCertificateMissing() {
+			wait = busyInterval
 		}
 		select {
 		case <-time.After(wait):
-		case <-k.retry:
-			k.lift()
+		case <-m.retryNow:
+			m.clearBackoffs()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// round hears what others have, and orders what is then missing where that is this gateway's to do. It reports whether
+// reconcile hears what others have, and orders what is then missing where that is this gateway's to do. It reports whether
 // something is left to do.
-func (k *Keeper) round(ctx context.Context) (soon bool) {
-	others, serving := k.p.Others()
+func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
+	others, serving := m.params.Peers()
 	if !serving {
 		return true // the issuer would knock in vain, and a node may be ready a moment before it knows of the others
 	}
-	if k.lacks() {
-		k.refresh()
+	if m.anyCertificateMissing() {
+		m.reloadSharedStore()
 	}
-	endTurn := k.gossip.turn()
-	heard := k.ask(ctx, others)
+	endTurn := m.peers.lockPoll()
+	polled := m.pollPeers(ctx, others)
 	endTurn()
-	if !heard.enough {
+	if !polled.mayOrder {
 		return false
 	}
-	if len(k.hosts(heard, (*name).due)) > 0 {
-		if unlock, ok := k.shelf.lock(); ok {
-			k.refresh() // the last holder of the lock may have ordered them
-			each(ctx, k.hosts(heard, (*name).due), k.order)
+	if len(m.selectHosts(polled, (*hostState).orderDue)) > 0 {
+		if unlock, ok := m.store.lock(); ok {
+			m.reloadSharedStore() // the last holder of the lock may have ordered them
+			forEachHost(ctx, m.selectHosts(polled, (*hostState).orderDue), m.order)
 			unlock()
 		}
 	}
-	each(ctx, k.hosts(heard, (*name).pollDue), k.poll)
-	return len(k.hosts(heard, (*name).due)) > 0
+	forEachHost(ctx, m.selectHosts(polled, (*hostState).windowPollDue), m.pollRenewalWindow)
+	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
 }
 
-// each calls do for a few hosts at a time, until the context ends.
-func each(ctx context.Context, hosts []string, do func(context.Context, string)) {
-	for some := range slices.Chunk(hosts, together) {
+// forEachHost calls do for a few hosts at a time, until the context ends.
+func forEachHost(ctx context.Context, hosts []string, do func(context.Context, string)) {
+	for batch := range slices.Chunk(hosts, maxConcurrentOrders) {
 		if ctx.Err() != nil {
 			return
 		}
 		var calls sync.WaitGroup
-		for _, host := range some {
+		for _, host := range batch {
 			calls.Go(func() { do(ctx, host) })
 		}
 		calls.Wait()
 	}
 }
 
-// lacks reports whether a host has no certificate at all.
-func (k *Keeper) lacks() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, n := range k.names {
-		if n.pair == nil && !k.covered(n.host) {
+// anyCertificateMissing reports whether a host has no certificate at all.
+func (m *Manager) anyCertificateMissing() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, h := range m.hosts {
+		if h.cert == nil && !m.coveredByFile(h.host) {
 			return true
 		}
 	}
 	return false
 }
 
-// hosts are those that this gateway orders for and that something is due for now, in the order of the settings.
-func (k *Keeper) hosts(h heard, due func(*name, time.Time) bool) (hosts []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, host := range k.p.Hosts {
-		if due(k.names[host], time.Now()) && !k.covered(host) && !h.leaves(host) {
+// selectHosts are those that this gateway orders for and that something is due for now, in the order of the settings.
+func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time) bool) (hosts []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, host := range m.params.Hosts {
+		if due(m.hosts[host], time.Now()) && !m.coveredByFile(host) && !polled.peerOrders(host) {
 			hosts = append(hosts, host)
 		}
 	}
 	return hosts
 }
 
-// due reports whether a certificate is to be ordered.
-func (n *name) due(now time.Time) bool {
-	return !now.Before(n.backoff.Next) && (n.pair == nil || !now.Before(n.renewal.due(n.pair.Leaf)))
+// orderDue reports whether a certificate is to be ordered.
+func (h *hostState) orderDue(now time.Time) bool {
+	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
 }
 
-// pollDue reports whether the issuer is to be asked for the window. Nobody may ask about an expired certificate.
-func (n *name) pollDue(now time.Time) bool {
-	return n.pair != nil && now.Before(n.pair.until()) && !now.Before(n.renewal.poll)
+// windowPollDue reports whether the issuer is to be asked for the window. Nobody may ask about an expired certificate.
+func (h *hostState) windowPollDue(now time.Time) bool {
+	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
 }
 
-// poll asks the issuer when the certificate of a host is to be renewed.
-func (k *Keeper) poll(ctx context.Context, host string) {
-	within, done := context.WithTimeout(ctx, windowTimeout)
+// pollRenewalWindow asks the issuer when the certificate of a host is to be renewed.
+func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
+	callCtx, done := context.WithTimeout(ctx, windowTimeout)
 	defer done()
-	n := k.names[host]
-	p, _ := k.now(n)
-	w, err := k.p.Issuer.Window(within, p.Leaf)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if n.pair != p || ctx.Err() != nil {
+	h := m.hosts[host]
+	p, _ := m.currentCertificate(h)
+	w, err := m.params.Issuer.Window(callCtx, p.Leaf)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if h.cert != p || ctx.Err() != nil {
 		return
 	}
-	before := n.renewal.due(p.Leaf)
-	n.renewal.update(time.Now(), w)
-	switch due := n.renewal.due(p.Leaf); {
+	before := h.renewal.renewAt(p.Leaf)
+	h.renewal.update(time.Now(), w)
+	switch due := h.renewal.renewAt(p.Leaf); {
 	case err != nil:
-		k.p.Log.Warn("the issuer did not say when to renew a certificate", "host", host, "err", err, "renewal", due, "next_try", n.renewal.poll)
+		m.params.Log.Warn("the issuer did not say when to renew a certificate", "host", host, "err", err, "renewal", due, "next_try", h.renewal.nextPollAt)
 	case !due.Equal(before):
-		k.p.Log.Info("the issuer has set the time to renew a certificate", "host", host, "renewal", due, "explanation", w.Explanation)
+		m.params.Log.Info("the issuer has set the time to renew a certificate", "host", host, "renewal", due, "explanation", w.Explanation)
 	}
 }
 
-// covered reports whether the file's certificate is for a host.
-func (k *Keeper) covered(host string) bool {
-	return k.p.File != nil && k.p.File.Leaf().VerifyHostname(host) == nil
+// coveredByFile reports whether the file's certificate is for a host.
+func (m *Manager) coveredByFile(host string) bool {
+	return m.params.File != nil && m.params.File.Leaf().VerifyHostname(host) == nil
 }
 
-func (k *Keeper) order(ctx context.Context, host string) {
-	within, done := context.WithTimeout(ctx, orderTimeout)
+func (m *Manager) order(ctx context.Context, host string) {
+	callCtx, done := context.WithTimeout(ctx, orderTimeout)
 	defer done()
-	n := k.names[host]
-	k.mu.Lock()
-	n.ordering = true
-	before := n.backoff
-	k.delay(n, before.begun(time.Now()))
-	k.mu.Unlock()
-	p, err := k.ordered(within, host)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	n.ordering, n.proof = false, nil
+	h := m.hosts[host]
+	m.mu.Lock()
+	h.ordering = true
+	before := h.backoff
+	m.setBackoff(h, before.afterStart(time.Now()))
+	m.mu.Unlock()
+	p, err := m.obtainCertificate(callCtx, host)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	h.ordering, h.challenge = false, nil
 	switch {
 	case err == nil:
-		n.has(p)
-		k.keep(host, p.text)
-		k.delay(n, succeeded(time.Now(), p.until()))
-		k.p.Log.Info("new certificate in use", "audit", "certificate", "host", host, "issuer", k.p.Directory, "until", p.until())
+		h.setCertificate(p)
+		m.save(host, p.pem)
+		m.setBackoff(h, backoffAfterSuccess(time.Now(), p.notAfter()))
+		m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "issuer", m.params.Directory, "until", p.notAfter())
 	case ctx.Err() == nil:
-		k.delay(n, before.failed(time.Now(), err))
-		attrs := []any{"host", host, "err", err, "next_try", n.backoff.Next, "retry", retryHint}
-		if hint := advice(err, k.p.Port()); hint != "" {
+		m.setBackoff(h, before.afterFailure(time.Now(), err))
+		attrs := []any{"host", host, "err", err, "next_try", h.backoff.Next, "retry", retryHint}
+		if hint := failureHint(err, m.params.PublicAddr()); hint != "" {
 			attrs = append(attrs, "hint", hint)
 		}
-		if n.pair != nil {
-			attrs = append(attrs, "old_one_ends", n.pair.until())
+		if h.cert != nil {
+			attrs = append(attrs, "old_one_ends", h.cert.notAfter())
 		}
-		k.p.Log.Warn("no new certificate", attrs...)
+		m.params.Log.Warn("no new certificate", attrs...)
 	}
 }
 
-// ordered gets a certificate and looks whether it is what was asked for.
-func (k *Keeper) ordered(ctx context.Context, host string) (*pair, error) {
-	a, err := k.accountKey()
+// obtainCertificate gets a certificate and looks whether it is what was asked for.
+func (m *Manager) obtainCertificate(ctx context.Context, host string) (*keyPair, error) {
+	a, err := m.accountKey()
 	if err != nil {
 		return nil, fmt.Errorf("make a key for the account: %w", err)
 	}
-	c, err := k.p.Issuer.Order(ctx, a, host, func(proof tls.Certificate) error {
-		p, err := newPair(proof)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.names[host].proof = p
+	c, err := m.params.Issuer.Order(ctx, a, host, func(proof tls.Certificate) error {
+		p, err := newKeyPair(proof)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.hosts[host].challenge = p
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	p, err := newPair(c)
+	p, err := newKeyPair(c)
 	if err == nil {
 		err = p.Leaf.VerifyHostname(host)
 	}
@@ -430,40 +430,40 @@ func (k *Keeper) ordered(ctx context.Context, host string) (*pair, error) {
 }
 
 // accountKey returns the key of the account at the issuer, a new one where there is none.
-func (k *Keeper) accountKey() (crypto.Signer, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.account == nil {
+func (m *Manager) accountKey() (crypto.Signer, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.account == nil {
 		a, err := newAccount()
 		if err != nil {
 			return nil, err
 		}
-		k.account = a
-		k.keep(accountFile, a.text)
+		m.account = a
+		m.save(accountFile, a.pem)
 	}
-	return k.account.key, nil
+	return m.account.key, nil
 }
 
 // States returns the status of the certificate file, if there is one, and then of each host that the file does not cover, in the order
 // of the settings.
-func (k *Keeper) States() (all []gateway.Certificate) {
-	if k.p.File != nil {
-		leaf := k.p.File.Leaf()
-		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: k.p.FilePath, Until: leaf.NotAfter})
+func (m *Manager) States() (all []gateway.Certificate) {
+	if m.params.File != nil {
+		leaf := m.params.File.Leaf()
+		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, host := range k.p.Hosts {
-		n := k.names[host]
-		if k.covered(host) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, host := range m.params.Hosts {
+		h := m.hosts[host]
+		if m.coveredByFile(host) {
 			continue
 		}
 		s := gateway.Certificate{Hosts: []string{host}}
-		if n.pair != nil {
-			s.Until = n.pair.until()
+		if h.cert != nil {
+			s.Until = h.cert.notAfter()
 		}
-		if n.backoff.Fault != "" {
-			s.Fault, s.NextOrder = n.backoff.Fault, n.backoff.Next
+		if h.backoff.LastError != "" {
+			s.Fault, s.NextOrder = h.backoff.LastError, h.backoff.Next
 		}
 		all = append(all, s)
 	}

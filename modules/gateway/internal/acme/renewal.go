@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// shortLived certificates are renewed at half of their lifetime, others at two thirds.
-	shortLived = 10 * 24 * time.Hour
-	// An issuer is asked for a window again after its Retry-After, within these bounds, or else after usualPoll.
-	soonestPoll, usualPoll, latestPoll = time.Minute, 6 * time.Hour, 12 * time.Hour
-	// windowTimeout bounds the request for a window, and maxDocument the size of a response.
-	windowTimeout = 10 * time.Second
-	maxDocument   = 64 << 10
+	// shortLifetime certificates are renewed at half of their lifetime, others at two thirds.
+	shortLifetime = 10 * 24 * time.Hour
+	// An issuer is asked for a window again after its Retry-After, within these bounds, or else after defaultWindowPollInterval.
+	minWindowPollInterval, defaultWindowPollInterval, maxWindowPollInterval = time.Minute, 6 * time.Hour, 12 * time.Hour
+	// windowTimeout bounds the request for a window, and maxResponseSize the size of a response.
+	windowTimeout   = 10 * time.Second
+	maxResponseSize = 64 << 10
 )
 
 // Window is when an issuer wants a certificate to be renewed (RFC 9773). It is in the past for a revoked certificate, and zero if
@@ -36,18 +36,18 @@ type Window struct {
 	RetryAfter time.Duration
 }
 
-// renewal plans when one certificate is replaced.
-type renewal struct {
+// renewalPlan plans when one certificate is replaced.
+type renewalPlan struct {
 	// window is the last one that the issuer gave. It is asked again at poll.
-	window Window
-	poll   time.Time
+	window     Window
+	nextPollAt time.Time
 }
 
-// due is when it is time for the next certificate.
-func (r renewal) due(leaf *x509.Certificate) time.Time {
+// renewAt is when it is time for the next certificate.
+func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 	life := leaf.NotAfter.Sub(leaf.NotBefore)
 	switch {
-	case r.window.End.IsZero() && life < shortLived:
+	case r.window.End.IsZero() && life < shortLifetime:
 		return leaf.NotAfter.Add(-life / 2)
 	case r.window.End.IsZero():
 		return leaf.NotAfter.Add(-life / 3)
@@ -62,8 +62,8 @@ func (r renewal) due(leaf *x509.Certificate) time.Time {
 }
 
 // update takes the issuer's response. The last window stays if there is no new one.
-func (r *renewal) update(now time.Time, w Window) {
-	r.poll = now.Add(min(max(cmp.Or(w.RetryAfter, usualPoll), soonestPoll), latestPoll))
+func (r *renewalPlan) update(now time.Time, w Window) {
+	r.nextPollAt = now.Add(min(max(cmp.Or(w.RetryAfter, defaultWindowPollInterval), minWindowPollInterval), maxWindowPollInterval))
 	if !w.End.IsZero() {
 		r.window = w
 	}
@@ -123,5 +123,5 @@ func getJSON(ctx context.Context, client *http.Client, address string, into any)
 	if response.StatusCode != http.StatusOK {
 		return retryAfter(response.Header), fmt.Errorf("the issuer responded with status %d", response.StatusCode)
 	}
-	return retryAfter(response.Header), json.NewDecoder(io.LimitReader(response.Body, maxDocument)).Decode(into)
+	return retryAfter(response.Header), json.NewDecoder(io.LimitReader(response.Body, maxResponseSize)).Decode(into)
 }

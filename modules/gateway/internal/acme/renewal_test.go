@@ -43,11 +43,11 @@ func TestRenewalTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := newStreet(t)
-				s.issuer.age, s.issuer.lasts, s.issuer.window = c.age, c.lasts, c.window
-				s.open("a", t.TempDir(), nil)
-				pass(time.Duration(c.to) * time.Minute)
-				orders := s.issuer.had()
+				s := newGatewayGroup(t)
+				s.issuer.age, s.issuer.lifetime, s.issuer.window = c.age, c.lasts, c.window
+				s.start("a", t.TempDir(), nil)
+				advanceTime(time.Duration(c.to) * time.Minute)
+				orders := s.issuer.receivedOrders()
 				require.Len(t, orders, 2)
 				require.GreaterOrEqual(t, orders[1].at.Sub(orders[0].at).Minutes(), c.from)
 			})
@@ -92,15 +92,15 @@ func TestWindow(t *testing.T) {
 func TestRevoked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := newStreet(t), t.TempDir()
-		s.issuer.lasts = 90 * 24 * time.Hour
-		revoked := shown(t, s.open("a", dir, nil))
-		b := s.open("b", t.TempDir(), nil)
-		pass(6 * time.Hour)
+		s, dir := newGatewayGroup(t), t.TempDir()
+		s.issuer.lifetime = 90 * 24 * time.Hour
+		revoked := servedCertificate(t, s.start("a", dir, nil))
+		b := s.start("b", t.TempDir(), nil)
+		advanceTime(6 * time.Hour)
 		s.stop("a")
 		began := time.Now()
 		s.issuer.locked(func() {
-			s.issuer.lasts, s.issuer.polls = 45*24*time.Hour, nil
+			s.issuer.lifetime, s.issuer.polls = 45*24*time.Hour, nil
 			s.issuer.window = func(c *x509.Certificate) (acme.Window, error) {
 				if c.Equal(revoked) && time.Since(began) > 25*time.Minute {
 					return acme.Window{Start: began.Add(-time.Hour), End: began}, nil
@@ -108,13 +108,13 @@ func TestRevoked(t *testing.T) {
 				return acme.Window{Start: c.NotAfter.Add(-48 * time.Hour), End: c.NotAfter, RetryAfter: 10 * time.Minute}, nil
 			}
 		})
-		a := s.open("a", dir, nil)
-		pass(29 * time.Minute)
-		require.Equal(t, revoked, shown(t, b))
+		a := s.start("a", dir, nil)
+		advanceTime(29 * time.Minute)
+		require.Equal(t, revoked, servedCertificate(t, b))
 		s.issuer.locked(func() { require.Len(t, s.issuer.polls, 3) })
-		pass(5 * time.Minute)
-		require.Len(t, s.issuer.had(), 2)
-		require.True(t, shown(t, a).NotAfter.Before(revoked.NotAfter))
-		require.Equal(t, shown(t, a), shown(t, b))
+		advanceTime(5 * time.Minute)
+		require.Len(t, s.issuer.receivedOrders(), 2)
+		require.True(t, servedCertificate(t, a).NotAfter.Before(revoked.NotAfter))
+		require.Equal(t, servedCertificate(t, a), servedCertificate(t, b))
 	})
 }

@@ -22,17 +22,17 @@ import (
 	"holon/transport/formats"
 )
 
-// shelf is the folder where the keys and certificates of one issuer are between starts, each in a PEM file. All gateways of a data dir
+// diskStore is the folder where the keys and certificates of one issuer are between starts, each in a PEM file. All gateways of a data dir
 // share it.
-type shelf string
+type diskStore string
 
 // accountFile has the key of the account, and lockFile is locked during orders. No host is called so.
 const accountFile, lockFile = "_account", "_lock"
 
-// newShelf returns the folder of an issuer: who goes from a trial to the real one needs new certificates.
-func newShelf(dir, directory string) shelf {
+// newDiskStore returns the folder of an issuer: who goes from a trial to the real one needs new certificates.
+func newDiskStore(dir, directory string) diskStore {
 	_, address, _ := strings.Cut(directory, "://")
-	return shelf(filepath.Join(dir, "acme", strings.Map(func(r rune) rune {
+	return diskStore(filepath.Join(dir, "acme", strings.Map(func(r rune) rune {
 		if strings.ContainsRune(`/\:?*"<>|`, r) {
 			return '_'
 		}
@@ -40,16 +40,16 @@ func newShelf(dir, directory string) shelf {
 	}, strings.Trim(address, "/"))))
 }
 
-// former returns the shelf for the same issuer that earlier releases keep in the folder of a node.
-func (s shelf) former(dataDir, node string) shelf {
-	return shelf(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
+// legacyStore returns the shelf for the same issuer that earlier releases keep in the folder of a node.
+func (s diskStore) legacyStore(dataDir, node string) diskStore {
+	return diskStore(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
 }
 
-// allFormer returns the former shelves of all nodes, first that of the node self.
-func (s shelf) allFormer(dataDir, self string) (all []shelf) {
+// legacyStores returns the former shelves of all nodes, first that of the node self.
+func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
 	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // where none can be read, none is known
 	for _, node := range nodes {
-		old := s.former(dataDir, node.Name())
+		old := s.legacyStore(dataDir, node.Name())
 		if node.Name() == self {
 			all = slices.Insert(all, 0, old)
 		} else {
@@ -61,7 +61,7 @@ func (s shelf) allFormer(dataDir, self string) (all []shelf) {
 
 // lock keeps other gateways of the data dir from ordering. It reports false if one of them has the lock. Where no lock can be
 // made, as on a full disk, it reports true: two certificates are better than none.
-func (s shelf) lock() (unlock func(), ok bool) {
+func (s diskStore) lock() (unlock func(), ok bool) {
 	_ = os.MkdirAll(string(s), 0o700) // then the file cannot be opened either
 	f, err := os.OpenFile(filepath.Join(string(s), lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -75,8 +75,8 @@ func (s shelf) lock() (unlock func(), ok bool) {
 	return unlock, true
 }
 
-// account returns nil if there is none.
-func (s shelf) account() (*account, error) {
+// readAccount returns nil if there is none.
+func (s diskStore) readAccount() (*account, error) {
 	text, err := s.read(accountFile)
 	if text == nil || err != nil {
 		return nil, err
@@ -84,19 +84,21 @@ func (s shelf) account() (*account, error) {
 	return parseAccount(text)
 }
 
-// pair returns nil if there is none.
-func (s shelf) pair(host string) (*pair, error) {
+// readKeyPair returns nil if there is none.
+func (s diskStore) readKeyPair(host string) (*keyPair, error) {
 	text, err := s.read(host)
 	if text == nil || err != nil {
 		return nil, err
 	}
-	return parsePair(text)
+	return parseKeyPair(text)
 }
 
-func (s shelf) backoffPath(host string) string { return filepath.Join(string(s), host+".backoff.json") }
+func (s diskStore) backoffPath(host string) string {
+	return filepath.Join(string(s), host+".backoff.json")
+}
 
-// backoff returns the zero value if there is none that can be read, or if it is from before the current certificate, which may be nil.
-func (s shelf) backoff(host string, current *pair) (b backoff) {
+// readBackoff returns the zero value if there is none that can be read, or if it is from before the current certificate, which may be nil.
+func (s diskStore) readBackoff(host string, current *keyPair) (b backoff) {
 	text, err := os.ReadFile(s.backoffPath(host))
 	if err != nil || formats.Decode(s.backoffPath(host), text, backoffFormat, &b) != nil || b.Replaces != current.serial() {
 		return backoff{}
@@ -104,40 +106,40 @@ func (s shelf) backoff(host string, current *pair) (b backoff) {
 	return b
 }
 
-func (s shelf) writeBackoff(host string, current *pair, b backoff) error {
+func (s diskStore) writeBackoff(host string, current *keyPair, b backoff) error {
 	b.Format, b.Replaces = backoffFormat, current.serial()
 	text, err := json.Marshal(b)
 	if err != nil {
 		return err
 	}
-	return s.replace(s.backoffPath(host), text)
+	return s.writeFile(s.backoffPath(host), text)
 }
 
-func (s shelf) path(what string) string { return filepath.Join(string(s), what+".pem") }
+func (s diskStore) path(name string) string { return filepath.Join(string(s), name+".pem") }
 
 // read returns nil for what is not there.
-func (s shelf) read(what string) ([]byte, error) {
-	text, err := os.ReadFile(s.path(what))
+func (s diskStore) read(name string) ([]byte, error) {
+	text, err := os.ReadFile(s.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return text, err
 }
 
-func (s shelf) write(what string, text []byte) error { return s.replace(s.path(what), text) }
+func (s diskStore) write(name string, text []byte) error { return s.writeFile(s.path(name), text) }
 
-// update writes a text unless the shelf has it. It creates no shelf.
-func (s shelf) update(what string, text []byte) error {
+// updateIfExists writes a text unless the shelf has it. It creates no shelf.
+func (s diskStore) updateIfExists(name string, text []byte) error {
 	if _, err := os.Stat(string(s)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if old, _ := s.read(what); bytes.Equal(old, text) { // what cannot be read is replaced
+	if old, _ := s.read(name); bytes.Equal(old, text) { // what cannot be read is replaced
 		return nil
 	}
-	return s.write(what, text)
+	return s.write(name, text)
 }
 
-func (s shelf) replace(path string, text []byte) error {
+func (s diskStore) writeFile(path string, text []byte) error {
 	if err := os.MkdirAll(string(s), 0o700); err != nil {
 		return err
 	}
@@ -146,8 +148,8 @@ func (s shelf) replace(path string, text []byte) error {
 
 // account is a key with its text as PEM.
 type account struct {
-	key  crypto.Signer
-	text []byte
+	key crypto.Signer
+	pem []byte
 }
 
 func newAccount() (*account, error) {
@@ -178,8 +180,8 @@ func parseAccount(text []byte) (*account, error) {
 	return &account{signer, text}, nil
 }
 
-// temporary names the storage of a folder if it does not outlast a container, and is empty if it does or nobody can tell.
-func temporary(dir string) string {
+// ephemeralStorageKind names the storage of a folder if it does not outlast a container, and is empty if it does or nobody can tell.
+func ephemeralStorageKind(dir string) string {
 	mounts, _ := procfs.GetMounts() // only Linux has them
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
@@ -187,22 +189,22 @@ func temporary(dir string) string {
 	if target, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = target
 	}
-	return temporaryAmong(mounts, dir)
+	return ephemeralMountKind(mounts, dir)
 }
 
-func temporaryAmong(mounts []*procfs.MountInfo, dir string) string {
-	var under procfs.MountInfo
+func ephemeralMountKind(mounts []*procfs.MountInfo, dir string) string {
+	var mount procfs.MountInfo
 	for _, m := range mounts {
 		point := strings.ReplaceAll(m.MountPoint, `\040`, " ")
-		if strings.HasPrefix(dir+"/", strings.TrimSuffix(point, "/")+"/") && len(m.MountPoint) >= len(under.MountPoint) {
-			under = *m
+		if strings.HasPrefix(dir+"/", strings.TrimSuffix(point, "/")+"/") && len(m.MountPoint) >= len(mount.MountPoint) {
+			mount = *m
 		}
 	}
 	switch {
-	case strings.Contains(under.Root, "/kubernetes.io~empty-dir/"):
+	case strings.Contains(mount.Root, "/kubernetes.io~empty-dir/"):
 		return "emptyDir"
-	case under.FSType == "tmpfs", under.FSType == "overlay":
-		return under.FSType
+	case mount.FSType == "tmpfs", mount.FSType == "overlay":
+		return mount.FSType
 	default:
 		return ""
 	}

@@ -11,19 +11,19 @@ import (
 )
 
 //go:embed front.html
-var frontPage string
+var frontPageTemplate string
 
 // FrontPage is what the page shows: the API's title, and the name and version of the program.
 type FrontPage struct{ Title, Program, Version string }
 
-// Front is the page for people who open the public port in a browser while no module takes /.
-func Front(of FrontPage) (http.Handler, error) {
-	t, err := template.New("front").Parse(frontPage)
+// NewFrontPageHandler is the page for people who open the public port in a browser while no module takes /.
+func NewFrontPageHandler(data FrontPage) (http.Handler, error) {
+	t, err := template.New("front").Parse(frontPageTemplate)
 	if err != nil {
 		return nil, err
 	}
 	var page bytes.Buffer
-	if err := t.Execute(&page, of); err != nil {
+	if err := t.Execute(&page, data); err != nil {
 		return nil, err
 	}
 	// The policy allows the page its own style sheet and nothing else.

@@ -12,10 +12,10 @@ import (
 	"holon/modules/gateway/internal/api"
 )
 
-// TestFrontAsksNobodyElse holds that a browser shows the page with its style, and is sent to no other host by it.
-func TestFrontAsksNobodyElse(t *testing.T) {
+// TestFrontPageIsSelfContained holds that a browser shows the page with its style, and is sent to no other host by it.
+func TestFrontPageIsSelfContained(t *testing.T) {
 	t.Parallel()
-	front, err := api.Front(api.FrontPage{Title: "holon", Program: "holon", Version: `1.0.0 <script>`})
+	front, err := api.NewFrontPageHandler(api.FrontPage{Title: "holon", Program: "holon", Version: `1.0.0 <script>`})
 	require.NoError(t, err)
 	w := httptest.NewRecorder()
 	front.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/", nil))

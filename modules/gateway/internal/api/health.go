@@ -13,7 +13,7 @@ import (
 
 // NewSurface returns the gateway's own route.
 func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
-	h := &health{node: n, board: b}
+	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "How the node is",
 			About: "Without ready it is for people and dashboards, and always answers 200. Load balancers ask /readyz of the health port, or " +
@@ -22,9 +22,9 @@ func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
 	}}
 }
 
-type health struct {
-	node  modules.Node
-	board *modules.StatusTable
+type healthHandler struct {
+	node     modules.Node
+	statuses *modules.StatusTable
 }
 
 type moduleHealth struct {
@@ -32,11 +32,11 @@ type moduleHealth struct {
 	Since  time.Time `json:"since"`
 }
 
-type healthIn struct {
+type healthRequest struct {
 	Ready bool `query:"ready" doc:"Answer 503 while the node is not to get requests: it drains, stops or cannot do its work."`
 }
 
-type healthOut struct {
+type healthResponse struct {
 	Body struct {
 		Status  string                  `json:"status" enum:"healthy,degraded" doc:"healthy when every module of this node is."`
 		Service string                  `json:"service" example:"holon"`
@@ -46,18 +46,18 @@ type healthOut struct {
 	}
 }
 
-// within is how long the modules' stores have to say how they are.
-const within = 2 * time.Second
+// healthTimeout is how long the modules' stores have to say how they are.
+const healthTimeout = 2 * time.Second
 
 // get tells how the modules are and not why, which is for the node's owner: holon describe.
-func (h *health) get(ctx context.Context, in *healthIn) (*healthOut, error) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (h *healthHandler) get(ctx context.Context, in *healthRequest) (*healthResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	out := &healthOut{}
+	out := &healthResponse{}
 	b := &out.Body
 	b.Status, b.Service, b.Version, b.Node = "healthy", "holon", h.node.Version, h.node.Name
 	b.Modules = make(map[string]moduleHealth)
-	for _, s := range h.board.Look(ctx) {
+	for _, s := range h.statuses.Look(ctx) {
 		m := moduleHealth{Status: string(s.State), Since: s.Since}
 		switch {
 		case s.State == modules.Ready && s.Fault == nil:
@@ -72,10 +72,10 @@ func (h *health) get(ctx context.Context, in *healthIn) (*healthOut, error) {
 	if !in.Ready {
 		return out, nil
 	}
-	if h.board.Leaving() || b.Status != "healthy" {
+	if h.statuses.Leaving() || b.Status != "healthy" {
 		return nil, status.New(status.Unavailable, "not_ready", "this node does not want requests now")
 	}
-	if what := h.board.Awaited(); what != "" {
+	if what := h.statuses.Awaited(); what != "" {
 		return nil, status.New(status.Unavailable, "not_ready", "this node waits for %s", what)
 	}
 	return out, nil

@@ -44,7 +44,7 @@ func TestHealthOfANode(t *testing.T) {
 	}, modulestest.Elsewhere(orderfx.Module()), modulestest.Together())
 }
 
-func TestHealthFollowsTheBoard(t *testing.T) {
+func TestHealthFollowsModuleStatus(t *testing.T) {
 	t.Parallel()
 	board := modules.NewStatusTable()
 	a, err := web.New(web.Params{

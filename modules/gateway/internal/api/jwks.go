@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// maxKeySet bounds what is read of an issuer's answer, in bytes.
-const maxKeySet = 64<<10 + 1
+// maxKeySetSize bounds what is read of an issuer's answer, in bytes.
+const maxKeySetSize = 64<<10 + 1
 
 // NewFetcher returns a function that downloads the key set of an external issuer. It follows no redirects, because the operator
 // trusts only the configured URL. Roots are the trusted certificate authorities; nil means those of the system.
@@ -42,5 +42,5 @@ func fetch(ctx context.Context, client *http.Client, url string) ([]byte, error)
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s answers %s", url, resp.Status)
 	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxKeySet))
+	return io.ReadAll(io.LimitReader(resp.Body, maxKeySetSize))
 }

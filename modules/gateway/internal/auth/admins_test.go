@@ -16,20 +16,20 @@ import (
 
 // accounts answers as the user module does, to the account itself.
 type accounts struct {
-	answer func() (user.User, error)
-	asked  int
+	respond func() (user.User, error)
+	calls   int
 }
 
 func (a *accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error) {
-	a.asked++
+	a.calls++
 	if contract.PrincipalOf(ctx).Subject != r.ID || contract.PrincipalOf(ctx).Admin() {
 		return user.User{}, status.New(status.PermissionDenied, "", "not the account itself")
 	}
-	return a.answer()
+	return a.respond()
 }
 
-// TestAdminWhoIsNoneAnyMore loses the role within five seconds, with the token that has it.
-func TestAdminWhoIsNoneAnyMore(t *testing.T) {
+// TestDemotedAdminLosesRole loses the role within five seconds, with the token that has it.
+func TestDemotedAdminLosesRole(t *testing.T) {
 	t.Parallel()
 	is := func() (user.User, error) { return user.User{Roles: []string{contract.RoleAdmin}}, nil }
 	for what, then := range map[string]func() (user.User, error){
@@ -39,10 +39,10 @@ func TestAdminWhoIsNoneAnyMore(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := &accounts{answer: is}
-				own := runs(t, auth.NewKeyring(answering(with(key)), t.TempDir()+"/keys.json", every, discard, time.Now))
-				g := auth.New(auth.Params{Keys: own, Admins: auth.NewAdmins(a, time.Now), Remembered: 10, Now: time.Now})
-				token := good().claim("roles", []string{"admin"}).lastingFrom(time.Now(), time.Hour).signed()
+				a := &accounts{respond: is}
+				own := startForTest(t, auth.NewKeyring(newKeySource(returnKeys(userKey)), t.TempDir()+"/keys.json", keyRefreshInterval, discard, time.Now))
+				g := auth.New(auth.Params{Keys: own, Admins: auth.NewAdminChecker(a, time.Now), CacheSize: 10, Now: time.Now})
+				token := validToken().claim("roles", []string{"admin"}).lastingFrom(time.Now(), time.Hour).signed()
 				admin := func() bool {
 					p, err := g.Authenticate(t.Context(), token)
 					require.NoError(t, err)
@@ -51,15 +51,15 @@ func TestAdminWhoIsNoneAnyMore(t *testing.T) {
 				for range 100 {
 					require.True(t, admin())
 				}
-				require.Equal(t, 1, a.asked)
-				a.answer = func() (user.User, error) { return user.User{}, status.New(status.Unavailable, "", "away") }
-				pass(time.Minute)
+				require.Equal(t, 1, a.calls)
+				a.respond = func() (user.User, error) { return user.User{}, status.New(status.Unavailable, "", "away") }
+				advanceTime(time.Minute)
 				require.True(t, admin(), "nobody can be demoted meanwhile")
-				a.answer = then
-				pass(5 * time.Second)
+				a.respond = then
+				advanceTime(5 * time.Second)
 				require.False(t, admin())
-				a.answer = is
-				pass(5 * time.Second)
+				a.respond = is
+				advanceTime(5 * time.Second)
 				require.True(t, admin(), "again")
 			})
 		})

@@ -19,42 +19,42 @@ import (
 
 // How long what was said of an API key is believed, from when it was asked: a revocation holds everywhere by then.
 const (
-	answerLife = 5 * time.Second
-	renewAfter = answerLife / 2         // so that a key in use is asked for again before anybody waits
-	renewAgain = 250 * time.Millisecond // when that could not be told
+	replyTTL        = 5 * time.Second
+	renewAfter      = replyTTL / 2           // so that a key in use is asked for again before anybody waits
+	renewRetryDelay = 250 * time.Millisecond // when that could not be told
 )
 
-// refusedKeys is how many refused keys are remembered, to the nearest doubling, apart from good ones: anybody can make
+// rejectedKeyCacheSize is how many refused keys are remembered, to the nearest doubling, apart from good ones: anybody can make
 // up as many as they like.
-const refusedKeys = 4096
+const rejectedKeyCacheSize = 4096
 
-// KeyChecker is what Programs asks of the user module.
-type KeyChecker interface {
+// APIKeyChecker is what Programs asks of the user module.
+type APIKeyChecker interface {
 	CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
 }
 
-// ProgramsParams are what NewPrograms needs.
-type ProgramsParams struct {
-	Users KeyChecker
-	// Remembered is how many good keys are remembered, to the nearest doubling.
-	Remembered int
-	// Questions is how many keys are asked for at once, at least 2. A quarter of that, at least one, is kept for keys
+// APIKeysParams are what NewAPIKeys needs.
+type APIKeysParams struct {
+	Users APIKeyChecker
+	// CacheSize is how many good keys are remembered, to the nearest doubling.
+	CacheSize int
+	// MaxChecks is how many keys are asked for at once, at least 2. A quarter of that, at least one, is kept for keys
 	// that have been good before.
-	Questions int
+	MaxChecks int
 	Log       *slog.Logger
 	Now       func() time.Time
 }
 
-// Programs tells whom API keys stand for. It asks the user module and remembers the answer for moments.
+// APIKeys tells whom API keys stand for. It asks the user module and remembers the answer for moments.
 //
 // Its goroutines ask, between Start and Stop; whoever needs an answer waits for it as long as the own request lasts.
-type Programs struct {
-	users KeyChecker
+type APIKeys struct {
+	users APIKeyChecker
 	log   *slog.Logger
 	now   func() time.Time
 
-	good    *cache[*program]
-	refused *cache[refused]
+	validKeys    *cache[*validKey]
+	rejectedKeys *cache[rejectedKey]
 
 	// checks merges concurrent checks of one key, by its digest.
 	checks singleflight.Group
@@ -69,36 +69,36 @@ type Programs struct {
 	cancel context.CancelFunc
 }
 
-// program is a key that was good when it was asked for.
-type program struct {
+// validKey is a key that was good when it was asked for.
+type validKey struct {
 	principal contract.Principal
-	expires   time.Time // zero for never
-	asked     time.Time
-	// renewAt is at which age the next use has it asked for again.
-	renewAt atomic.Int64
+	expiresAt time.Time // zero for never
+	checkedAt time.Time
+	// renewAtAge is at which age the next use has it asked for again.
+	renewAtAge atomic.Int64
 }
 
-// refused is a key that was not good when it was asked for.
-type refused struct {
-	err   error
-	asked time.Time
+// rejectedKey is a key that was not good when it was asked for.
+type rejectedKey struct {
+	err       error
+	checkedAt time.Time
 }
 
-// NewPrograms returns programs that nobody asks for until Start.
-func NewPrograms(p ProgramsParams) *Programs {
-	slots := max(p.Questions, 2)
+// NewAPIKeys returns programs that nobody asks for until Start.
+func NewAPIKeys(p APIKeysParams) *APIKeys {
+	slots := max(p.MaxChecks, 2)
 	reserved := max(slots/4, 1)
-	return &Programs{
+	return &APIKeys{
 		users: p.Users, log: p.Log, now: p.Now,
-		good: newCache[*program](p.Remembered), refused: newCache[refused](refusedKeys),
+		validKeys: newCache[*validKey](p.CacheSize), rejectedKeys: newCache[rejectedKey](rejectedKeyCacheSize),
 		reservedSlots: make(chan struct{}, reserved), sharedSlots: make(chan struct{}, slots-reserved),
 	}
 }
 
 // Start allows calls to the user module. Until then, checks wait.
-func (p *Programs) Start(ctx context.Context) error {
-	p.ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	for _, slots := range []chan struct{}{p.reservedSlots, p.sharedSlots} {
+func (a *APIKeys) Start(ctx context.Context) error {
+	a.ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	for _, slots := range []chan struct{}{a.reservedSlots, a.sharedSlots} {
 		for range cap(slots) {
 			slots <- struct{}{}
 		}
@@ -107,65 +107,65 @@ func (p *Programs) Start(ctx context.Context) error {
 }
 
 // Stop cancels the running checks and waits until they have ended.
-func (p *Programs) Stop() {
-	p.running.Close()
-	p.cancel()
-	<-p.running.Idle()
+func (a *APIKeys) Stop() {
+	a.running.Close()
+	a.cancel()
+	<-a.running.Idle()
 }
 
 // Authenticate answers Unauthenticated "invalid_api_key" or "api_key_expired" for a key that is not good, and
 // Unavailable "api_keys_unchecked" while nobody can tell.
-func (p *Programs) Authenticate(ctx context.Context, text string) (contract.Principal, error) {
-	d := digestOf(text) // as the user module does it, so that what is remembered need not be taken apart
-	now := p.now()
-	k, known := p.good.get(d)
-	if known && now.Sub(k.asked) < answerLife {
-		// The swap lets only one request per renewAgain start a renewal.
-		if age, due := now.Sub(k.asked), k.renewAt.Load(); int64(age) >= due && k.renewAt.CompareAndSwap(due, int64(age+renewAgain)) {
-			go p.renew(k.principal.Key, d)
+func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Principal, error) {
+	d := tokenDigest(text) // as the user module does it, so that what is remembered need not be taken apart
+	now := a.now()
+	k, wasValid := a.validKeys.get(d)
+	if wasValid && now.Sub(k.checkedAt) < replyTTL {
+		// The swap lets only one request per renewRetryDelay start a renewal.
+		if age, due := now.Sub(k.checkedAt), k.renewAtAge.Load(); int64(age) >= due && k.renewAtAge.CompareAndSwap(due, int64(age+renewRetryDelay)) {
+			go a.renew(k.principal.Key, d)
 		}
-		return k.at(now)
+		return k.principalAt(now)
 	}
-	if r, ok := p.refused.get(d); ok && !known && now.Sub(r.asked) < answerLife {
+	if r, ok := a.rejectedKeys.get(d); ok && !wasValid && now.Sub(r.checkedAt) < replyTTL {
 		return contract.Principal{}, r.err
 	}
 	id, sum, ok := user.ParseAPIKey(text)
 	if !ok {
-		return contract.Principal{}, errNoKey
+		return contract.Principal{}, errInvalidAPIKey
 	}
-	k, err := p.ask(ctx, id, digest(sum), known)
+	k, err := a.awaitCheck(ctx, id, digest(sum), wasValid)
 	if err != nil {
 		return contract.Principal{}, err
 	}
-	return k.at(p.now())
+	return k.principalAt(a.now())
 }
 
-// at returns the principal at a time: an expiry holds at once, however young the answer is.
-func (k *program) at(now time.Time) (contract.Principal, error) {
-	if !k.expires.IsZero() && !now.Before(k.expires) {
-		return contract.Principal{}, errKeyExpired
+// principalAt returns the principal at a time: an expiry holds at once, however young the answer is.
+func (k *validKey) principalAt(now time.Time) (contract.Principal, error) {
+	if !k.expiresAt.IsZero() && !now.Before(k.expiresAt) {
+		return contract.Principal{}, errAPIKeyExpired
 	}
 	return k.principal, nil
 }
 
 // What the user module would say of such keys.
 var (
-	errNoKey = status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
-			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
-	errKeyExpired = status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
-			With(status.DetailHint, "the operator can create another: holon apikey create")
+	errInvalidAPIKey = status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
+				With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
+	errAPIKeyExpired = status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
+				With(status.DetailHint, "the operator can create another: holon apikey create")
 )
 
-// unchecked is what those get whose key nobody can tell about. It is never Unauthenticated, which has clients throw good
+// apiKeysUnavailable is what those get whose key nobody can tell about. It is never Unauthenticated, which has clients throw good
 // keys away.
-func unchecked(why error) error {
+func apiKeysUnavailable(cause error) error {
 	return status.New(status.Unavailable, "api_keys_unchecked", "API keys cannot be checked: module user does not answer").
-		With(status.DetailRetryAfter, "1").WithCause(why)
+		With(status.DetailRetryAfter, "1").WithCause(cause)
 }
 
 // checkResult is the outcome of one call to the user module. All requests that waited for the call share it.
 type checkResult struct {
-	key *program
+	key *validKey
 	err error
 	// calls is the call's entry for the journals of those requests.
 	calls contract.Tree
@@ -173,18 +173,18 @@ type checkResult struct {
 
 // renew checks a cached key again before its entry expires, so that no request has to wait. If no slot becomes free in time, a
 // later request tries again.
-func (p *Programs) renew(id string, d digest) {
-	ctx, cancel := context.WithTimeout(context.Background(), renewAgain)
+func (a *APIKeys) renew(id string, d digest) {
+	ctx, cancel := context.WithTimeout(context.Background(), renewRetryDelay)
 	defer cancel()
-	_, _ = p.ask(ctx, id, d, true) // the result goes into the cache
+	_, _ = a.awaitCheck(ctx, id, d, true) // the result goes into the cache
 }
 
-// ask joins the running check of a key, or starts one, and waits for the result until ctx ends.
-func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*program, error) {
+// awaitCheck joins the running check of a key, or starts one, and waits for the result until ctx ends.
+func (a *APIKeys) awaitCheck(ctx context.Context, id string, d digest, wasValid bool) (*validKey, error) {
 	for began := time.Now(); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
-		case shared := <-p.checks.DoChan(string(d[:]), func() (any, error) { return p.check(ctx, id, d, known) }):
+		case shared := <-a.checks.DoChan(string(d[:]), func() (any, error) { return a.check(ctx, id, d, wasValid) }):
 			// An error means that the request which started the check ended before it got a slot. The loop then starts a new check.
 			if shared.Err == nil {
 				result := shared.Val.(checkResult)
@@ -193,38 +193,38 @@ func (p *Programs) ask(ctx context.Context, id string, d digest, known bool) (*p
 			}
 		}
 	}
-	return nil, unchecked(ctx.Err())
+	return nil, apiKeysUnavailable(ctx.Err())
 }
 
 // check waits for a slot and calls the user module. ctx limits only the wait, and the only error is that of ctx.
-func (p *Programs) check(ctx context.Context, id string, d digest, known bool) (checkResult, error) {
-	if !p.running.Begin() {
-		return checkResult{err: unchecked(errStopped)}, nil
+func (a *APIKeys) check(ctx context.Context, id string, d digest, wasValid bool) (checkResult, error) {
+	if !a.running.Begin() {
+		return checkResult{err: apiKeysUnavailable(errStopped)}, nil
 	}
-	defer p.running.End()
+	defer a.running.End()
 	var reserved chan struct{}
-	if known {
-		reserved = p.reservedSlots
+	if wasValid {
+		reserved = a.reservedSlots
 	}
 	select {
 	case slot := <-reserved:
 		defer func() { reserved <- slot }()
-	case slot := <-p.sharedSlots:
-		defer func() { p.sharedSlots <- slot }()
+	case slot := <-a.sharedSlots:
+		defer func() { a.sharedSlots <- slot }()
 	case <-ctx.Done():
 		return checkResult{}, ctx.Err()
 	}
-	if p.running.Closed() {
-		return checkResult{err: unchecked(errStopped)}, nil
+	if a.running.Closed() {
+		return checkResult{err: apiKeysUnavailable(errStopped)}, nil
 	}
-	asked := p.now()
-	measured, journal := contract.WithJournal(p.ctx, time.Now())
+	checkedAt := a.now()
+	measured, journal := contract.WithJournal(a.ctx, time.Now())
 	journal.Measure()
-	reply, err := callSafely(measured, askTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
-		return p.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: d[:]})
+	reply, err := callSafely(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
+		return a.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: d[:]})
 	})
 	result := checkResult{calls: journal.End()}
-	result.key, result.err = p.settle(id, d, asked, reply, err)
+	result.key, result.err = a.cacheReply(id, d, checkedAt, reply, err)
 	return result, nil
 }
 
@@ -239,30 +239,30 @@ func (r checkResult) addToJournal(ctx context.Context, began time.Time) {
 	}
 }
 
-// settle remembers an answer and hands it to those who wait. An answer that comes too late to be believed is none.
-func (p *Programs) settle(id string, d digest, asked time.Time, reply user.CheckAPIKeyReply, err error) (*program, error) {
-	late := p.now().Sub(asked) >= answerLife
+// cacheReply remembers an answer and hands it to those who wait. An answer that comes too late to be believed is none.
+func (a *APIKeys) cacheReply(id string, d digest, checkedAt time.Time, reply user.CheckAPIKeyReply, err error) (*validKey, error) {
+	late := a.now().Sub(checkedAt) >= replyTTL
 	switch {
 	case status.CodeOf(err) == status.Unauthenticated:
-		p.good.drop(d)
-		p.refused.put(d, refused{err, asked})
+		a.validKeys.remove(d)
+		a.rejectedKeys.put(d, rejectedKey{err, checkedAt})
 		return nil, err
 	case err != nil || late || reply.Subject == "" || reply.Key != id:
 		err = cmp.Or(err, errors.New("the answer came too late, or is about another key"))
-		p.log.Debug("API key not checked", "key", id, "err", err)
-		if k, ok := p.good.get(d); ok {
-			k.renewAt.Store(int64(p.now().Sub(k.asked) + renewAgain))
+		a.log.Debug("API key not checked", "key", id, "err", err)
+		if k, ok := a.validKeys.get(d); ok {
+			k.renewAtAge.Store(int64(a.now().Sub(k.checkedAt) + renewRetryDelay))
 		}
-		return nil, unchecked(err)
+		return nil, apiKeysUnavailable(err)
 	}
-	k := &program{
+	k := &validKey{
 		principal: contract.Principal{Subject: reply.Subject, Scopes: slices.Clone(reply.Scopes), Key: reply.Key},
-		expires:   reply.ExpiresAt, asked: asked,
+		expiresAt: reply.ExpiresAt, checkedAt: checkedAt,
 	}
-	k.renewAt.Store(int64(renewAfter))
-	if _, before := p.good.get(d); !before {
-		p.log.Info("API key in use", "audit", "api_key", "key", reply.Key, "owner", reply.Subject, "scopes", reply.Scopes)
+	k.renewAtAge.Store(int64(renewAfter))
+	if _, wasCached := a.validKeys.get(d); !wasCached {
+		a.log.Info("API key in use", "audit", "api_key", "key", reply.Key, "owner", reply.Subject, "scopes", reply.Scopes)
 	}
-	p.good.put(d, k)
+	a.validKeys.put(d, k)
 	return k, nil
 }

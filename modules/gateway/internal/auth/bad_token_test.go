@@ -14,50 +14,50 @@ import (
 // badTokens are the malformed ones and those that are well made and say something wrong.
 func badTokens() map[string]string {
 	bad := malformed()
-	for what, token := range map[string]forge{
-		"no algorithm":            good().head("alg", nil),
-		"algorithm none":          good().head("alg", "none"),
-		"algorithm None":          good().head("alg", "None"),
-		"algorithm HS256":         good().head("alg", "HS256"),
-		"algorithm RS256":         good().head("alg", "RS256"),
-		"algorithm ES256":         good().head("alg", "ES256"),
-		"algorithm in lower case": good().head("alg", "eddsa"),
-		"algorithm Ed25519":       good().head("alg", "Ed25519"),
-		"algorithms":              good().head("alg", []string{"EdDSA"}),
-		"no key id":               good().head("kid", nil),
-		"empty key id":            good().head("kid", ""),
-		"unknown key id":          good().head("kid", "key-2"),
-		"key id a path":           good().head("kid", "../keys.json"),
-		"key id a number":         good().head("kid", 1),
-		"key id a list":           good().head("kid", []string{key.id}),
-		"key id in capitals only": good().head("kid", nil).head("KID", key.id),
-		"critical extensions":     good().head("crit", []string{"exp"}),
-		"no critical extensions":  good().head("crit", []string{}),
-		"no issuer":               good().claim("iss", nil),
-		"another issuer":          good().claim("iss", "holon.example.com"),
-		"issuer in capitals":      good().claim("iss", "Holon"),
-		"issuer a list":           good().claim("iss", []string{"holon"}),
-		"no audience":             good().claim("aud", nil),
-		"another audience":        good().claim("aud", "shop"),
-		"other audiences":         good().claim("aud", []string{"shop", "holon.example.com"}),
-		"empty audience":          good().claim("aud", []string{}),
-		"audience a number":       good().claim("aud", 1),
-		"no subject":              good().claim("sub", nil),
-		"empty subject":           good().claim("sub", ""),
-		"subject a number":        good().claim("sub", 1),
-		"subject only in capital": good().claim("sub", nil).claim("Sub", "ada"),
-		"roles a text":            good().claim("roles", "admin"),
-		"no expiry":               good().claim("exp", nil),
-		"expiry a word":           good().claim("exp", "never"),
-		"expiry before its issue": good().lasting(0, -time.Hour),
-		"expiry beyond all time":  good().claim("exp", 1e300),
-		"expiry below all time":   good().claim("exp", -1e300),
-		"no time of issue":        good().claim("iat", nil),
-		"issued too far ahead":    good().lasting(31*time.Second, time.Hour),
-		"issued before all time":  good().claim("iat", -1e300),
-		"not before too far":      good().claim("nbf", start.Add(31*time.Second).Unix()),
-		"good for too long":       good().lasting(0, 24*time.Hour+time.Second),
-		"good for years":          good().lasting(0, 20*365*24*time.Hour),
+	for what, token := range map[string]tokenBuilder{
+		"no algorithm":            validToken().head("alg", nil),
+		"algorithm none":          validToken().head("alg", "none"),
+		"algorithm None":          validToken().head("alg", "None"),
+		"algorithm HS256":         validToken().head("alg", "HS256"),
+		"algorithm RS256":         validToken().head("alg", "RS256"),
+		"algorithm ES256":         validToken().head("alg", "ES256"),
+		"algorithm in lower case": validToken().head("alg", "eddsa"),
+		"algorithm Ed25519":       validToken().head("alg", "Ed25519"),
+		"algorithms":              validToken().head("alg", []string{"EdDSA"}),
+		"no key id":               validToken().head("kid", nil),
+		"empty key id":            validToken().head("kid", ""),
+		"unknown key id":          validToken().head("kid", "key-2"),
+		"key id a path":           validToken().head("kid", "../keys.json"),
+		"key id a number":         validToken().head("kid", 1),
+		"key id a list":           validToken().head("kid", []string{userKey.id}),
+		"key id in capitals only": validToken().head("kid", nil).head("KID", userKey.id),
+		"critical extensions":     validToken().head("crit", []string{"exp"}),
+		"no critical extensions":  validToken().head("crit", []string{}),
+		"no issuer":               validToken().claim("iss", nil),
+		"another issuer":          validToken().claim("iss", "holon.example.com"),
+		"issuer in capitals":      validToken().claim("iss", "Holon"),
+		"issuer a list":           validToken().claim("iss", []string{"holon"}),
+		"no audience":             validToken().claim("aud", nil),
+		"another audience":        validToken().claim("aud", "shop"),
+		"other audiences":         validToken().claim("aud", []string{"shop", "holon.example.com"}),
+		"empty audience":          validToken().claim("aud", []string{}),
+		"audience a number":       validToken().claim("aud", 1),
+		"no subject":              validToken().claim("sub", nil),
+		"empty subject":           validToken().claim("sub", ""),
+		"subject a number":        validToken().claim("sub", 1),
+		"subject only in capital": validToken().claim("sub", nil).claim("Sub", "ada"),
+		"roles a text":            validToken().claim("roles", "admin"),
+		"no expiry":               validToken().claim("exp", nil),
+		"expiry a word":           validToken().claim("exp", "never"),
+		"expiry before its issue": validToken().lasting(0, -time.Hour),
+		"expiry beyond all time":  validToken().claim("exp", 1e300),
+		"expiry below all time":   validToken().claim("exp", -1e300),
+		"no time of issue":        validToken().claim("iat", nil),
+		"issued too far ahead":    validToken().lasting(31*time.Second, time.Hour),
+		"issued before all time":  validToken().claim("iat", -1e300),
+		"not before too far":      validToken().claim("nbf", start.Add(31*time.Second).Unix()),
+		"good for too long":       validToken().lasting(0, 24*time.Hour+time.Second),
+		"good for years":          validToken().lasting(0, 20*365*24*time.Hour),
 	} {
 		bad[what] = token.signed()
 	}
@@ -66,13 +66,13 @@ func badTokens() map[string]string {
 
 func TestBadTokens(t *testing.T) {
 	t.Parallel()
-	g, _ := newGatekeeper(t)
-	_, err := g.Authenticate(t.Context(), good().signed())
+	g, _ := newAuthenticator(t)
+	_, err := g.Authenticate(t.Context(), validToken().signed())
 	require.NoError(t, err, "the token that all others are made of")
 	for what, token := range badTokens() {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			require.NotEqual(t, good().signed(), token, "the row changes nothing")
+			require.NotEqual(t, validToken().signed(), token, "the row changes nothing")
 			for range 2 {
 				p, err := g.Authenticate(t.Context(), token)
 				e := modulestest.Refused(t, err, status.Unauthenticated, "")
@@ -85,11 +85,11 @@ func TestBadTokens(t *testing.T) {
 
 func TestExpiredToken(t *testing.T) {
 	t.Parallel()
-	g, _ := newGatekeeper(t)
-	for what, token := range map[string]forge{
-		"at the leeway's end": good().lasting(-time.Hour, -30*time.Second),
-		"long ago":            good().lasting(-48*time.Hour, -47*time.Hour),
-		"at once":             good().lasting(-time.Hour, -time.Hour),
+	g, _ := newAuthenticator(t)
+	for what, token := range map[string]tokenBuilder{
+		"at the leeway's end": validToken().lasting(-time.Hour, -30*time.Second),
+		"long ago":            validToken().lasting(-48*time.Hour, -47*time.Hour),
+		"at once":             validToken().lasting(-time.Hour, -time.Hour),
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

@@ -15,27 +15,27 @@ import (
 // one pays.
 func BenchmarkAuthenticate(b *testing.B) {
 	now := time.Now()
-	is := runs(b, newIssuers(b, saying(published(allKeys()...)), b.TempDir(), time.Now, acme()))
-	own := runs(b, auth.NewKeyring(answering(with(key)), b.TempDir()+"/keys.json", every, discard, time.Now))
-	programs := runs(b, auth.NewPrograms(auth.ProgramsParams{Users: newDesk(1), Remembered: 100, Questions: 8, Log: discard, Now: time.Now}))
+	is := startForTest(b, newIssuers(b, returnBody(published(allKeys()...)), b.TempDir(), time.Now, acme()))
+	own := startForTest(b, auth.NewKeyring(newKeySource(returnKeys(userKey)), b.TempDir()+"/keys.json", keyRefreshInterval, discard, time.Now))
+	programs := startForTest(b, auth.NewAPIKeys(auth.APIKeysParams{Users: newKeyChecker(1), CacheSize: 100, MaxChecks: 8, Log: discard, Now: time.Now}))
 	list := &revocationList{}
 	for i := range 10_000 { // all of them after the token, which is the slow case
 		list.add(user.Revocation{Seq: now.UnixMicro() + 1 + int64(i), User: "other", Session: strconv.Itoa(i)})
 	}
-	revocations := runs(b, auth.NewRevocations(auth.RevocationsParams{
+	revocations := startForTest(b, auth.NewRevocations(auth.RevocationsParams{
 		List: list.list, Keys: own, Path: b.TempDir() + "/revocations.jsonl", Log: discard, Now: time.Now}))
 	scopes := []string{"openid", "module:order", "module:user"}
 	tokens := []struct{ what, token string }{
-		{"own", good().lastingFrom(now, time.Hour).signed()},
-		{"EdDSA", visa(edKey, now).claim("scope", scopes).by(edKey)},
-		{"ES256", visa(ecKey(), now).claim("scope", scopes).by(ecKey())},
-		{"ES384", visa(ec3Key(), now).claim("scope", scopes).by(ec3Key())},
-		{"RS256", visa(rsaKey(), now).claim("scope", scopes).by(rsaKey())},
+		{"own", validToken().lastingFrom(now, time.Hour).signed()},
+		{"EdDSA", acmeToken(edKey, now).claim("scope", scopes).by(edKey)},
+		{"ES256", acmeToken(ecKey(), now).claim("scope", scopes).by(ecKey())},
+		{"ES384", acmeToken(ec3Key(), now).claim("scope", scopes).by(ec3Key())},
+		{"RS256", acmeToken(rsaKey(), now).claim("scope", scopes).by(rsaKey())},
 		{"key", apiKey(1)},
 	}
 	for _, row := range tokens {
 		b.Run("cached "+row.what, func(b *testing.B) {
-			g := auth.New(auth.Params{Keys: own, Issuers: is, Programs: programs, Revocations: revocations, Remembered: 100, Now: time.Now})
+			g := auth.New(auth.Params{Keys: own, Issuers: is, APIKeys: programs, Revocations: revocations, CacheSize: 100, Now: time.Now})
 			_, err := g.Authenticate(b.Context(), row.token)
 			require.NoError(b, err)
 			b.ReportAllocs()
@@ -48,10 +48,10 @@ func BenchmarkAuthenticate(b *testing.B) {
 	}
 	for _, row := range tokens[:5] {
 		b.Run("first "+row.what, func(b *testing.B) {
-			g := auth.New(auth.Params{Keys: own, Issuers: is, Remembered: 0, Now: time.Now})
+			g := auth.New(auth.Params{Keys: own, Issuers: is, CacheSize: 0, Now: time.Now})
 			b.ReportAllocs()
 			for b.Loop() {
-				g.Forget()
+				g.ClearCache()
 				if _, err := g.Authenticate(b.Context(), row.token); err != nil {
 					b.Fatal(err)
 				}

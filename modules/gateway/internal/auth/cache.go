@@ -11,21 +11,21 @@ import (
 // digest stands for a token in a cache: a dump of the process's memory should not hold a list of good tokens.
 type digest [sha256.Size]byte
 
-// digestOf copies the token to where it costs nothing, unless it is a long one.
-func digestOf(token string) digest {
+// tokenDigest copies the token to where it costs nothing, unless it is a long one.
+func tokenDigest(token string) digest {
 	var b [1 << 10]byte
 	return sha256.Sum256(append(b[:0], token...))
 }
 
-// entry is a token that was checked. It is good until its time or until its issuer's ring has its key no more.
-type entry struct {
-	principal contract.Principal
-	ring      *ring
-	keyID     string
-	key       *key
-	good      time.Time
+// verifiedToken is a token that was checked. It is good until its time or until its issuer's ring has its key no more.
+type verifiedToken struct {
+	principal  contract.Principal
+	keys       *keyCache
+	keyID      string
+	key        *publicKey
+	validUntil time.Time
 	// origin is nil for the tokens of other issuers, which cannot be revoked.
-	origin *origin
+	origin *tokenOrigin
 }
 
 // cache remembers what was found out, because that costs more than everything else the gateway does. It is two maps:
@@ -37,59 +37,59 @@ type entry struct {
 type cache[V any] struct {
 	size int
 
-	mu         sync.RWMutex
-	young, old map[digest]V
+	mu                sync.RWMutex
+	current, previous map[digest]V
 }
 
 func newCache[V any](size int) *cache[V] {
-	return &cache[V]{size: size, young: make(map[digest]V), old: make(map[digest]V)}
+	return &cache[V]{size: size, current: make(map[digest]V), previous: make(map[digest]V)}
 }
 
 func (c *cache[V]) get(d digest) (V, bool) {
 	c.mu.RLock()
-	v, young := c.young[d]
-	if young {
+	v, inCurrent := c.current[d]
+	if inCurrent {
 		c.mu.RUnlock()
 		return v, true
 	}
-	v, old := c.old[d]
+	v, inPrevious := c.previous[d]
 	c.mu.RUnlock()
-	if old {
-		return c.rejuvenate(d)
+	if inPrevious {
+		return c.promote(d)
 	}
 	return v, false
 }
 
-// rejuvenate looks again, under the lock: in between it may have been dropped or replaced.
-func (c *cache[V]) rejuvenate(d digest) (V, bool) {
+// promote looks again, under the lock: in between it may have been dropped or replaced.
+func (c *cache[V]) promote(d digest) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if v, young := c.young[d]; young {
+	if v, inCurrent := c.current[d]; inCurrent {
 		return v, true
 	}
-	v, old := c.old[d]
-	if old {
-		c.add(d, v)
+	v, inPrevious := c.previous[d]
+	if inPrevious {
+		c.addLocked(d, v)
 	}
-	return v, old
+	return v, inPrevious
 }
 
 func (c *cache[V]) put(d digest, v V) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.add(d, v)
+	c.addLocked(d, v)
 }
 
-func (c *cache[V]) drop(d digest) {
+func (c *cache[V]) remove(d digest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.young, d)
-	delete(c.old, d)
+	delete(c.current, d)
+	delete(c.previous, d)
 }
 
-func (c *cache[V]) add(d digest, v V) {
-	if _, there := c.young[d]; !there && len(c.young) >= c.size {
-		c.old, c.young = c.young, make(map[digest]V)
+func (c *cache[V]) addLocked(d digest, v V) {
+	if _, exists := c.current[d]; !exists && len(c.current) >= c.size {
+		c.previous, c.current = c.current, make(map[digest]V)
 	}
-	c.young[d] = v
+	c.current[d] = v
 }

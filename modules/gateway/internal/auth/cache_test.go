@@ -17,49 +17,49 @@ import (
 )
 
 // tokenOf is a good token of somebody.
-func tokenOf(subject string) string { return good().claim("sub", subject).signed() }
+func tokenOf(subject string) string { return validToken().claim("sub", subject).signed() }
 
 func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 	t.Parallel()
 	const size = 50
 	c := &clock{}
-	ring, _ := newRing(t, answering(with(key)), c.now)
-	g := auth.NewGatekeeper(started(t, ring), size, c.now)
+	ring, _ := newKeyring(t, newKeySource(returnKeys(userKey)), c.now)
+	g := auth.NewUserTokenAuthenticator(started(t, ring), size, c.now)
 	for i := range 500 {
 		for _, subject := range []string{"regular", fmt.Sprint("guest", i)} {
 			p, err := g.Authenticate(t.Context(), tokenOf(subject))
 			require.NoError(t, err)
 			require.Equal(t, subject, p.Subject)
 		}
-		require.LessOrEqual(t, g.Remembered(), 2*size)
+		require.LessOrEqual(t, g.CacheLen(), 2*size)
 	}
-	require.True(t, g.Remembers(tokenOf("regular")))
-	require.False(t, g.Remembers(tokenOf("guest0")))
-	require.GreaterOrEqual(t, g.Remembered(), size)
+	require.True(t, g.IsCached(tokenOf("regular")))
+	require.False(t, g.IsCached(tokenOf("guest0")))
+	require.GreaterOrEqual(t, g.CacheLen(), size)
 }
 
-func TestCacheForgetsNothingThatMatters(t *testing.T) {
+func TestCacheOmitsInvalidTokens(t *testing.T) {
 	t.Parallel()
 	t.Run("refused tokens are not remembered", func(t *testing.T) {
 		t.Parallel()
-		g, _ := newGatekeeper(t)
+		g, _ := newAuthenticator(t)
 		for _, token := range badTokens() {
 			_, err := g.Authenticate(t.Context(), token)
 			require.Error(t, err)
 		}
-		require.Zero(t, g.Remembered())
+		require.Zero(t, g.CacheLen())
 	})
 	t.Run("a token expires out of it", func(t *testing.T) {
 		t.Parallel()
-		g, c := newGatekeeper(t)
-		token := good().signed()
+		g, c := newAuthenticator(t)
+		token := validToken().signed()
 		for _, wait := range []time.Duration{0, time.Hour, 30*time.Second - 1} {
-			c.pass(wait)
+			c.advance(wait)
 			_, err := g.Authenticate(t.Context(), token)
 			require.NoError(t, err)
 		}
-		require.True(t, g.Remembers(token))
-		c.pass(1)
+		require.True(t, g.IsCached(token))
+		c.advance(1)
 		_, err := g.Authenticate(t.Context(), token)
 		modulestest.Refused(t, err, status.Unauthenticated, "token_expired")
 	})
@@ -68,31 +68,31 @@ func TestCacheForgetsNothingThatMatters(t *testing.T) {
 func TestCacheFollowsTheKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := answering(with(key))
-		ring, _ := newRing(t, s, time.Now)
-		g := auth.NewGatekeeper(started(t, ring), 100, func() time.Time { return start })
-		token := good().signed()
+		s := newKeySource(returnKeys(userKey))
+		ring, _ := newKeyring(t, s, time.Now)
+		g := auth.NewUserTokenAuthenticator(started(t, ring), 100, func() time.Time { return start })
+		token := validToken().signed()
 		authenticate := func() error { _, err := g.Authenticate(t.Context(), token); return err }
 		require.NoError(t, authenticate())
 
-		s.willAnswer(with(stranger))
-		pass(every + time.Second)
-		require.True(t, g.Remembers(token))
+		s.respondWith(returnKeys(unknownKey))
+		advanceTime(keyRefreshInterval + time.Second)
+		require.True(t, g.IsCached(token))
 		modulestest.Refused(t, authenticate(), status.Unauthenticated, "invalid_token")
 
-		s.willAnswer(with(stranger, key))
-		pass(every + time.Second)
+		s.respondWith(returnKeys(unknownKey, userKey))
+		advanceTime(keyRefreshInterval + time.Second)
 		require.NoError(t, authenticate(), "a key that was gone by mistake is good again")
 	})
 }
 
 // A small cache, many tokens and a key that comes and goes: whatever the order, nobody is taken for another.
-func TestCacheUsedAtOnce(t *testing.T) {
+func TestCacheConcurrentUse(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	c, s := &clock{}, answering(with(key))
+	c, s := &clock{}, newKeySource(returnKeys(userKey))
 	ring := started(t, auth.NewKeyring(s, t.TempDir()+"/keys.json", time.Millisecond, discard, time.Now))
-	g := auth.NewGatekeeper(ring, 5, c.now)
+	g := auth.NewUserTokenAuthenticator(ring, 5, c.now)
 	tokens := make(map[string]string)
 	for i := range 40 {
 		subject := fmt.Sprint("user", i)
@@ -112,23 +112,23 @@ func TestCacheUsedAtOnce(t *testing.T) {
 					}
 				}
 				if worker == 0 {
-					s.willAnswer([]answer{with(key, stranger), with(stranger)}[c.now().Minute()%2])
-					c.pass(time.Minute)
+					s.respondWith([]keysFunc{returnKeys(userKey, unknownKey), returnKeys(unknownKey)}[c.now().Minute()%2])
+					c.advance(time.Minute)
 				}
 			}
 		})
 	}
 	all.Wait()
-	require.LessOrEqual(t, g.Remembered(), 10)
+	require.LessOrEqual(t, g.CacheLen(), 10)
 }
 
 // What is known of a token does not depend on whether the user module is there.
-func TestNoKeysIsNobodysFault(t *testing.T) {
+func TestNoKeysIsUnavailable(t *testing.T) {
 	t.Parallel()
-	ring, _ := newRing(t, answering(away), time.Now)
-	g := auth.NewGatekeeper(started(t, ring), 5, (&clock{}).now)
-	for what, token := range map[string]forge{
-		"good": good(), "expired": good().lasting(-2*time.Hour, -time.Hour), "of an unknown key": good().head("kid", "x"),
+	ring, _ := newKeyring(t, newKeySource(returnUnavailable), time.Now)
+	g := auth.NewUserTokenAuthenticator(started(t, ring), 5, (&clock{}).now)
+	for what, token := range map[string]tokenBuilder{
+		"good": validToken(), "expired": validToken().lasting(-2*time.Hour, -time.Hour), "of an unknown key": validToken().head("kid", "x"),
 	} {
 		t.Run(what, func(t *testing.T) {
 			p, err := g.Authenticate(t.Context(), token.signed())

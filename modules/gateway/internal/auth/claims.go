@@ -17,7 +17,7 @@ import (
 // claims are a token's. Those with a meaning of our own are read from all by their exact names.
 type claims struct {
 	jwt.RegisteredClaims
-	all map[string]json.RawMessage
+	raw map[string]json.RawMessage
 }
 
 // UnmarshalJSON reads the claims. Times must be numbers: the JWT library takes texts for numbers, too, and
@@ -26,35 +26,35 @@ func (c *claims) UnmarshalJSON(raw []byte) error {
 	if err := json.Unmarshal(raw, &c.RegisteredClaims); err != nil {
 		return err
 	}
-	if err := json.Unmarshal(raw, &c.all); err != nil {
+	if err := json.Unmarshal(raw, &c.raw); err != nil {
 		return err
 	}
 	for _, name := range []string{"exp", "nbf", "iat"} {
-		if value, ok := c.all[name]; ok && !isTime(value) {
+		if value, ok := c.raw[name]; ok && !isValidTimestamp(value) {
 			return fmt.Errorf("%s is no number of seconds", name)
 		}
 	}
 	return nil
 }
 
-// isTime reports whether a value is a number from 0 to the year 33658. It may have a fraction and an exponent.
-func isTime(value json.RawMessage) bool {
+// isValidTimestamp reports whether a value is a number from 0 to the year 33658. It may have a fraction and an exponent.
+func isValidTimestamp(value json.RawMessage) bool {
 	seconds, err := strconv.ParseFloat(string(value), 64)
 	return err == nil && !math.Signbit(seconds) && seconds < 1e12
 }
 
-// named returns a claim by its name or, where there is none of that name, by its path: realm_access.roles is roles in
+// find returns a claim by its name or, where there is none of that name, by its path: realm_access.roles is roles in
 // realm_access. It is nil for a claim that is not there.
-func (c *claims) named(name string) json.RawMessage {
-	return within(c.all, name, maxPath)
+func (c *claims) find(name string) json.RawMessage {
+	return findByPath(c.raw, name, maxClaimDepth)
 }
 
-// maxPath is how deep a claim may lie.
-const maxPath = 5
+// maxClaimDepth is how deep a claim may lie.
+const maxClaimDepth = 5
 
-// within finds a claim by its path in an object. A name on the way may have dots itself, as clients of Keycloak do.
-func within(in map[string]json.RawMessage, path string, deep int) json.RawMessage {
-	if raw, ok := in[path]; ok || deep == 0 {
+// findByPath finds a claim by its path in an object. A name on the way may have dots itself, as clients of Keycloak do.
+func findByPath(object map[string]json.RawMessage, path string, maxDepth int) json.RawMessage {
+	if raw, ok := object[path]; ok || maxDepth == 0 {
 		return raw
 	}
 	for at := range len(path) {
@@ -62,18 +62,18 @@ func within(in map[string]json.RawMessage, path string, deep int) json.RawMessag
 			continue
 		}
 		var next map[string]json.RawMessage
-		if raw := in[path[:at]]; raw == nil || json.Unmarshal(raw, &next) != nil {
+		if raw := object[path[:at]]; raw == nil || json.Unmarshal(raw, &next) != nil {
 			continue
 		}
-		if found := within(next, path[at+1:], deep-1); found != nil {
+		if found := findByPath(next, path[at+1:], maxDepth-1); found != nil {
 			return found
 		}
 	}
 	return nil
 }
 
-// list returns the texts of a claim that is a list or one text, none for a claim that is not there.
-func (c *claims) list(name string) ([]string, error) {
+// stringList returns the texts of a claim that is a list or one text, none for a claim that is not there.
+func (c *claims) stringList(name string) ([]string, error) {
 	items, err := c.items(name)
 	if items == nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (c *claims) list(name string) ([]string, error) {
 
 // items decodes a claim as a list. A single value becomes a list of one, and a missing or null claim an empty list.
 func (c *claims) items(name string) ([]any, error) {
-	raw := c.named(name)
+	raw := c.find(name)
 	if raw == nil {
 		return nil, nil
 	}
@@ -114,7 +114,7 @@ func (c *claims) roles(name string) (roles []string, err error) {
 			roles = append(roles, item)
 		case map[string]any:
 			for role, grant := range item {
-				if grants(grant) {
+				if grantsRole(grant) {
 					roles = append(roles, role)
 				}
 			}
@@ -125,8 +125,8 @@ func (c *claims) roles(name string) (roles []string, err error) {
 	return roles, err
 }
 
-// grants reports whether the value under a role's name gives the role: true, or the organisations that have granted it.
-func grants(value any) bool {
+// grantsRole reports whether the value under a role's name gives the role: true, or the organisations that have granted it.
+func grantsRole(value any) bool {
 	switch v := value.(type) {
 	case bool:
 		return v
@@ -141,50 +141,50 @@ func grants(value any) bool {
 // scopes returns the scopes of a claim: a list, or a text with blanks between (RFC 6749, 3.3). A scope of a list that
 // has a blank inside would become two as soon as somebody writes them all in one line.
 func (c *claims) scopes(name string) ([]string, error) {
-	texts, err := c.list(name)
+	texts, err := c.stringList(name)
 	if err != nil {
 		return nil, err
 	}
-	if len(texts) == 1 && c.named(name)[0] == '"' {
+	if len(texts) == 1 && c.find(name)[0] == '"' {
 		texts = slices.DeleteFunc(strings.Split(texts[0], " "), func(s string) bool { return s == "" })
 	}
 	if len(texts) == 0 {
 		return nil, nil
 	}
 	for _, s := range texts {
-		if s == "" || !printable(s) || strings.ContainsAny(s, ` "\`) {
+		if s == "" || !isPrintableASCII(s) || strings.ContainsAny(s, ` "\`) {
 			return nil, fmt.Errorf("%.40q is no scope", s)
 		}
 	}
 	return texts, nil
 }
 
-// printable reports whether a text is of printable ASCII alone, which means the same in every header, log and name.
-func printable(text string) bool {
+// isPrintableASCII reports whether a text is of printable ASCII alone, which means the same in every header, log and name.
+func isPrintableASCII(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// claimNames are the claims that the JWT library reads. The JSON decoder would take them in capitals too; a JWT's names
+// registeredClaims are the claims that the JWT library reads. The JSON decoder would take them in capitals too; a JWT's names
 // mean something only as they are.
-var claimNames = map[string]bool{
+var registeredClaims = map[string]bool{
 	"iss": true, "sub": true, "aud": true, "exp": true, "nbf": true, "iat": true, "jti": true,
 }
 
-// wellFormed refuses what the parser lets pass and other programs may read in another way: line breaks inside the
+// unverifiedIssuer refuses what the parser lets pass and other programs may read in another way: line breaks inside the
 // base64 and, in header and claims, anything but a JSON object with distinct names. It returns what the claims say in
 // iss, in which nobody is to believe yet.
-func wellFormed(token string) (iss string, err error) {
+func unverifiedIssuer(token string) (iss string, err error) {
 	if strings.ContainsAny(token, "\r\n") {
 		return "", errors.New("it contains line breaks")
 	}
-	header, rest, _ := strings.Cut(token, ".")
-	body, _, _ := strings.Cut(rest, ".")
+	header, remainder, _ := strings.Cut(token, ".")
+	body, _, _ := strings.Cut(remainder, ".")
 	var raw []byte
 	for _, segment := range []string{header, body} {
 		if raw, err = base64.RawURLEncoding.DecodeString(segment); err != nil {
 			return "", err
 		}
-		if err := distinct(raw); err != nil {
+		if err := checkMemberNames(raw); err != nil {
 			return "", err
 		}
 	}
@@ -195,8 +195,8 @@ func wellFormed(token string) (iss string, err error) {
 	return c.Issuer, err
 }
 
-// distinct looks at the names of an object; whether all of it is JSON is seen when it is decoded.
-func distinct(raw []byte) error {
+// checkMemberNames looks at the names of an object; whether all of it is JSON is seen when it is decoded.
+func checkMemberNames(raw []byte) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	if first, err := d.Token(); err != nil || first != json.Delim('{') {
 		return errors.New("a segment is not a JSON object")
@@ -212,7 +212,7 @@ func distinct(raw []byte) error {
 		switch {
 		case seen[name]:
 			return fmt.Errorf("%.16q stands in it twice", name)
-		case name != folded && claimNames[folded]:
+		case name != folded && registeredClaims[folded]:
 			return fmt.Errorf("%.16q is no way to write %s", name, folded)
 		}
 		seen[name] = true

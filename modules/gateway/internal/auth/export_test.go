@@ -7,39 +7,39 @@ import (
 	"time"
 )
 
-// NewGatekeeper returns a gatekeeper for holon's own tokens alone.
-func NewGatekeeper(keys *Keyring, remembered int, now func() time.Time) *Gatekeeper {
-	return New(Params{Keys: keys, Remembered: remembered, Now: now})
+// NewUserTokenAuthenticator returns a gatekeeper for holon's own tokens alone.
+func NewUserTokenAuthenticator(keys *Keyring, remembered int, now func() time.Time) *Authenticator {
+	return New(Params{Keys: keys, CacheSize: remembered, Now: now})
 }
 
-// Remembers reports whether a token would be looked up and not checked.
-func (g *Gatekeeper) Remembers(token string) bool {
-	c, d := g.cache, digestOf(token)
+// IsCached reports whether a token would be looked up and not checked.
+func (a *Authenticator) IsCached(token string) bool {
+	c, d := a.cache, tokenDigest(token)
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	_, young := c.young[d]
-	_, old := c.old[d]
+	_, young := c.current[d]
+	_, old := c.previous[d]
 	return young || old
 }
 
-// Trusts reports whether a token would not be checked again: it is remembered and its key is what it was.
-func (g *Gatekeeper) Trusts(token string) bool {
-	e, ok := g.cache.get(digestOf(token))
-	return ok && e.ring.holds(e.keyID, e.key, g.now())
+// SkipsVerification reports whether a token would not be checked again: it is remembered and its key is what it was.
+func (a *Authenticator) SkipsVerification(token string) bool {
+	e, ok := a.cache.get(tokenDigest(token))
+	return ok && e.keys.hasKey(e.keyID, e.key, a.now())
 }
 
-// Remembered is how many tokens the cache holds.
-func (g *Gatekeeper) Remembered() int { return g.cache.len() }
+// CacheLen is how many tokens the cache holds.
+func (a *Authenticator) CacheLen() int { return a.cache.len() }
 
 func (c *cache[V]) len() int {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return len(c.young) + len(c.old)
+	return len(c.current) + len(c.previous)
 }
 
-// Remembered is how many good and refused keys are remembered, and how many questions are pending.
-func (p *Programs) Remembered() (good, refused, pending int) {
-	return p.good.len(), p.refused.len(), p.running.Count()
+// Sizes is how many good and refused keys are remembered, and how many questions are pending.
+func (a *APIKeys) Sizes() (good, refused, pending int) {
+	return a.validKeys.len(), a.rejectedKeys.len(), a.running.Count()
 }
 
 // ParseJWKS is parseJWKS with what matters of its answer.
@@ -52,21 +52,21 @@ func ParseJWKS(raw []byte, algorithms []string) (keys map[string]crypto.PublicKe
 	return keys, s.skipped, err
 }
 
-// Forget empties the gatekeeper's cache.
-func (g *Gatekeeper) Forget() { g.cache = newCache[entry](g.cache.size) }
+// ClearCache empties the gatekeeper's cache.
+func (a *Authenticator) ClearCache() { a.cache = newCache[verifiedToken](a.cache.size) }
 
 // Key returns the public key of an id. Without any keys it asks, and answers Unavailable when nobody can tell;
 // an id that is unknown even after asking is Unauthenticated.
 func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error) {
-	found, err := k.ring.key(ctx, id)
+	found, err := k.keys.keyByID(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	return found.public.(ed25519.PublicKey), nil
 }
 
-// Holds reports whether the key is good now, without asking.
-func (k *Keyring) Holds(id string) bool {
-	_, ok := k.ring.held()[id]
+// HasKey reports whether the key is good now, without asking.
+func (k *Keyring) HasKey(id string) bool {
+	_, ok := k.keys.currentKeys()[id]
 	return ok
 }

@@ -17,16 +17,16 @@ import (
 // FuzzAuthenticate takes any text for a token: it must not panic, and only what the key has signed may pass. Then it
 // signs the text's two halves as header and claims: who passes must be exactly who the claims say.
 func FuzzAuthenticate(f *testing.F) {
-	ring := auth.NewKeyring(answering(with(key)), f.TempDir()+"/keys.json", every, discard, (&clock{}).now)
+	ring := auth.NewKeyring(newKeySource(returnKeys(userKey)), f.TempDir()+"/keys.json", keyRefreshInterval, discard, (&clock{}).now)
 	require.NoError(f, ring.Start(f.Context()))
 	f.Cleanup(ring.Stop)
-	g := auth.NewGatekeeper(ring, 100, (&clock{}).now)
+	g := auth.NewUserTokenAuthenticator(ring, 100, (&clock{}).now)
 
-	genuine := good().signed()
+	genuine := validToken().signed()
 	f.Add(genuine)
-	f.Add(text(good().header) + "." + text(good().claims))
-	f.Add(text(good().header) + "." + text(good().claim("roles", []string{"admin"}).claims))
-	f.Add(text(good().header) + `.{"sub":"eve",` + text(good().claims)[1:])
+	f.Add(text(validToken().header) + "." + text(validToken().claims))
+	f.Add(text(validToken().header) + "." + text(validToken().claim("roles", []string{"admin"}).claims))
+	f.Add(text(validToken().header) + `.{"sub":"eve",` + text(validToken().claims)[1:])
 	for _, token := range badTokens() {
 		f.Add(token)
 	}
@@ -35,7 +35,7 @@ func FuzzAuthenticate(f *testing.F) {
 			require.Equal(t, genuine, token, "only this one was ever signed")
 		}
 		header, claims, _ := strings.Cut(token, ".")
-		p, err := g.Authenticate(t.Context(), sign(header, claims, key))
+		p, err := g.Authenticate(t.Context(), sign(header, claims, userKey))
 		if err != nil {
 			require.Empty(t, p.Subject)
 			return
@@ -57,18 +57,18 @@ func FuzzAuthenticate(f *testing.F) {
 // FuzzOutside takes any text's two halves as header and claims and signs them with an outside issuer's key: who passes
 // must be exactly who the claims say, behind the issuer's name, with no role that was not to be taken over.
 func FuzzOutside(f *testing.F) {
-	is := runs(f, newIssuers(f, saying(published(edKey)), f.TempDir(), (&clock{}).now, acme()))
-	g := gate(f, is, (&clock{}).now)
-	ok := visa(edKey, start)
-	for _, good := range []forge{
+	is := startForTest(f, newIssuers(f, returnBody(published(edKey)), f.TempDir(), (&clock{}).now, acme()))
+	g := authenticatorFor(f, is, (&clock{}).now)
+	ok := acmeToken(edKey, start)
+	for _, good := range []tokenBuilder{
 		ok, ok.claim("roles", []string{"admin", "root"}), ok.claim("roles", "clerk"), ok.claim("scope", "a b"), ok.claim("scope", []string{"a"}),
 	} {
 		f.Add(text(good.header) + "." + text(good.claims))
 	}
-	for _, bad := range []map[string]string{confused(), foreign(), crooked()} {
+	for _, bad := range []map[string]string{algorithmConfusionTokens(), tokensWithBadClaims(), malformedExternalTokens()} {
 		for _, token := range bad {
-			header, rest, _ := strings.Cut(token, ".")
-			claims, _, _ := strings.Cut(rest, ".")
+			header, remainder, _ := strings.Cut(token, ".")
+			claims, _, _ := strings.Cut(remainder, ".")
 			raw, _ := base64.RawURLEncoding.DecodeString(header)
 			body, _ := base64.RawURLEncoding.DecodeString(claims)
 			f.Add(string(raw) + "." + string(body))

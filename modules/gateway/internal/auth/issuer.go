@@ -15,9 +15,9 @@ import (
 
 // Bounds of an issuer's settings.
 const (
-	maxIssuerName = 32 // it is in every subject, and in a file's name
-	minLifetime   = time.Minute
-	maxLifetimes  = 31 * 24 * time.Hour // what is good for longer is a key, and cannot be taken back
+	maxIssuerNameLength = 32 // it is in every subject, and in a file's name
+	minLifetimeLimit    = time.Minute
+	maxLifetimeLimit    = 31 * 24 * time.Hour // what is good for longer is a key, and cannot be taken back
 )
 
 // Issuer is somebody outside whose tokens the gateway takes, on these terms.
@@ -40,18 +40,18 @@ type Issuer struct {
 // Defaults sets what an issuer has that says nothing.
 func (i *Issuer) Defaults() {
 	i.Algorithms = []string{algEdDSA, algES256, algRS256}
-	i.AudienceClaim, i.RolesClaim, i.ScopesClaim = audienceClaim, "roles", "scope"
+	i.AudienceClaim, i.RolesClaim, i.ScopesClaim = defaultAudienceClaim, "roles", "scope"
 	i.MaxLifetime = 24 * time.Hour
 }
 
-var issuerName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
+var issuerNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
 
 // Validate refuses what would not work, each fault with the setting's name in front.
 func (i *Issuer) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !issuerName.MatchString(i.Name) || len(i.Name) > maxIssuerName {
-		bad("name must be 1 to %d lower-case letters, digits and inner dashes, not %q", maxIssuerName, i.Name)
+	if !issuerNamePattern.MatchString(i.Name) || len(i.Name) > maxIssuerNameLength {
+		bad("name must be 1 to %d lower-case letters, digits and inner dashes, not %q", maxIssuerNameLength, i.Name)
 	} else if i.Name == user.Issuer {
 		bad("name must not be %s, which is this system's own", user.Issuer)
 	}
@@ -61,7 +61,7 @@ func (i *Issuer) Validate() error {
 	if i.Audience == "" {
 		bad("audience must be what the tokens say in aud: without it tokens for other services would be good here")
 	}
-	if err := checkAddress(i.JWKS, i.InsecureJWKS); err != nil {
+	if err := validateJWKSURL(i.JWKS, i.InsecureJWKS); err != nil {
 		bad("jwks %w, not %q", err, i.JWKS)
 	}
 	if len(i.Algorithms) == 0 {
@@ -78,14 +78,14 @@ func (i *Issuer) Validate() error {
 	if slices.Contains(i.Roles, "") {
 		bad("roles must be names")
 	}
-	if i.MaxLifetime < minLifetime || i.MaxLifetime > maxLifetimes {
-		bad("max_lifetime must be between %s and %s, not %s", minLifetime, maxLifetimes, i.MaxLifetime)
+	if i.MaxLifetime < minLifetimeLimit || i.MaxLifetime > maxLifetimeLimit {
+		bad("max_lifetime must be between %s and %s, not %s", minLifetimeLimit, maxLifetimeLimit, i.MaxLifetime)
 	}
 	return errors.Join(errs...)
 }
 
-// Distinct refuses a list in which two issuers could be taken for each other.
-func Distinct(list []Issuer) error {
+// ValidateDistinct refuses a list in which two issuers could be taken for each other.
+func ValidateDistinct(list []Issuer) error {
 	names, issuers := make(map[string]bool), make(map[string]bool)
 	for _, i := range list {
 		switch {
@@ -99,24 +99,24 @@ func Distinct(list []Issuer) error {
 	return nil
 }
 
-// audienceClaim is the claim of RFC 7519.
-const audienceClaim = "aud"
+// defaultAudienceClaim is the claim of RFC 7519.
+const defaultAudienceClaim = "aud"
 
-// checkAddress holds that nobody on the way can change the keys, unless the operator trusts everybody there.
-func checkAddress(text string, insecure bool) error {
+// validateJWKSURL holds that nobody on the way can change the keys, unless the operator trusts everybody there.
+func validateJWKSURL(text string, insecure bool) error {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Hostname() == "" || u.Opaque != "":
 		return errors.New("must be an https address")
 	case u.User != nil || u.Fragment != "":
 		return errors.New("must be an address without a user or a fragment")
-	case u.Scheme == "https", u.Scheme == "http" && (insecure || loopback(u.Hostname())):
+	case u.Scheme == "https", u.Scheme == "http" && (insecure || isLoopbackHost(u.Hostname())):
 		return nil
 	}
 	return errors.New("must be an https address; http is only for this machine (127.0.0.1, [::1], localhost), or with insecure_jwks: true where you trust the network between")
 }
 
-func loopback(host string) bool {
+func isLoopbackHost(host string) bool {
 	addr, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && addr.IsLoopback()
 }

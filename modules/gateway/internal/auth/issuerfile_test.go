@@ -15,13 +15,13 @@ import (
 	"holon/transport/status"
 )
 
-// afterARun returns a folder in which a run of three hours has kept acme's keys.
-func afterARun(t *testing.T) (dir string) {
+// dirWithSavedKeys returns a folder in which a run of three hours has kept acme's keys.
+func dirWithSavedKeys(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	is := newIssuers(t, saying(published(edKey)), dir, time.Now, acme())
+	is := newIssuers(t, returnBody(published(edKey)), dir, time.Now, acme())
 	require.NoError(t, is.Start(t.Context()))
-	pass(3 * time.Hour)
+	advanceTime(3 * time.Hour)
 	is.Stop()
 	return dir
 }
@@ -29,7 +29,7 @@ func afterARun(t *testing.T) (dir string) {
 func TestRestartDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		dir := afterARun(t)
+		dir := dirWithSavedKeys(t)
 		info, err := os.Stat(filepath.Join(dir, "keys-acme.json"))
 		require.NoError(t, err)
 		require.Equal(t, os.FileMode(0o600), info.Mode())
@@ -38,38 +38,38 @@ func TestRestartDuringAnOutage(t *testing.T) {
 		require.Len(t, entries, 1)
 
 		for _, restarted := range []time.Duration{0, 10 * time.Hour, 10 * time.Hour} { // of keys up to 5 minutes old
-			pass(restarted)
-			g := gate(t, runs(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
+			advanceTime(restarted)
+			g := authenticatorFor(t, startForTest(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
 			require.NoError(t, authenticate(t, g, edKey))
 		}
-		g := gate(t, runs(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
-		pass(3 * time.Hour)
+		g := authenticatorFor(t, startForTest(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
+		advanceTime(3 * time.Hour)
 		require.NoError(t, authenticate(t, g, edKey), "23 hours")
-		pass(time.Hour)
+		advanceTime(time.Hour)
 		modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
-		g = gate(t, runs(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
+		g = authenticatorFor(t, startForTest(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
 		modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 	})
 }
 
 // A restart makes keys no younger, however often there is one.
-func TestRestartsDoNotRejuvenateKeys(t *testing.T) {
+func TestRestartsDoNotResetKeyAge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		dir := afterARun(t)
+		dir := dirWithSavedKeys(t)
 		for range 25 {
 			is := newIssuers(t, down, dir, time.Now, acme())
 			require.NoError(t, is.Start(t.Context()))
-			pass(time.Hour)
+			advanceTime(time.Hour)
 			is.Stop()
 		}
-		g := gate(t, runs(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
+		g := authenticatorFor(t, startForTest(t, newIssuers(t, down, dir, time.Now, acme())), time.Now)
 		modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 	})
 }
 
 // What is kept is taken only if it is this issuer's, whole, and of a time that can be told.
-func TestKeptKeysThatAreNotTaken(t *testing.T) {
+func TestInvalidSavedKeysAreIgnored(t *testing.T) {
 	t.Parallel()
 	rewrite := func(change func(object)) func(t *testing.T, path string) {
 		return func(t *testing.T, path string) {
@@ -103,14 +103,14 @@ func TestKeptKeysThatAreNotTaken(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				dir, i := afterARun(t), acme()
+				dir, i := dirWithSavedKeys(t), acme()
 				if row.damage != nil {
 					row.damage(t, filepath.Join(dir, "keys-acme.json"))
 				}
 				if row.issuer != nil {
 					row.issuer(&i)
 				}
-				is := runs(t, newIssuers(t, down, dir, time.Now, i))
+				is := startForTest(t, newIssuers(t, down, dir, time.Now, i))
 				synctest.Wait()
 				require.Zero(t, is.States()[0].Keys)
 			})

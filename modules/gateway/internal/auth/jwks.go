@@ -18,35 +18,35 @@ import (
 
 // Bounds of a set of keys.
 const (
-	maxJWKS = 64 << 10 // bytes
-	maxKeys = 100
+	maxJWKSSize = 64 << 10 // bytes
+	maxJWKSKeys = 100
 )
 
 // parseJWKS reads a set of keys (RFC 7517) for an issuer that signs by these algorithms. Keys that are of no use are
 // skipped, as the RFC wants it; a set with no other is refused, so that whoever has a better one keeps it.
-func parseJWKS(raw []byte, algorithms []string) (keyset, error) {
-	if len(raw) > maxJWKS {
-		return keyset{}, fmt.Errorf("the key set is over %d bytes", maxJWKS)
+func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
+	if len(raw) > maxJWKSSize {
+		return keySet{}, fmt.Errorf("the key set is over %d bytes", maxJWKSSize)
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(raw, &set); err != nil {
-		return keyset{}, fmt.Errorf("key set: %w", err)
+		return keySet{}, fmt.Errorf("key set: %w", err)
 	}
-	if len(set.Keys) > maxKeys {
-		return keyset{}, fmt.Errorf("the key set has %d keys, over %d", len(set.Keys), maxKeys)
+	if len(set.Keys) > maxJWKSKeys {
+		return keySet{}, fmt.Errorf("the key set has %d keys, over %d", len(set.Keys), maxJWKSKeys)
 	}
-	s := keyset{keys: make(map[string]*key), raw: raw}
-	var why error
-	for _, one := range set.Keys {
-		id, k, err := parseJWK(one)
+	s := keySet{keys: make(map[string]*publicKey), raw: raw}
+	var lastErr error
+	for _, rawKey := range set.Keys {
+		id, k, err := parseJWK(rawKey)
 		if id == "" && err == nil {
 			id = "unnamed " + string(k.kind) // there may be one of each kind
 		}
 		switch {
 		case err != nil:
-		case !slices.ContainsFunc(algorithms, k.fits):
+		case !slices.ContainsFunc(algorithms, k.allowsAlgorithm):
 			err = fmt.Errorf("key %.40q is for no algorithm of this issuer", id)
 		case s.keys[id] != nil:
 			err = fmt.Errorf("key %.40q is there twice", id)
@@ -54,23 +54,23 @@ func parseJWKS(raw []byte, algorithms []string) (keyset, error) {
 			s.keys[id] = k
 			continue
 		}
-		why = err
+		lastErr = err
 		s.skipped++
 	}
-	if len(s.keys) == 0 && why != nil {
-		return keyset{}, fmt.Errorf("the key set has no key of use among %d: %w", s.skipped, why)
+	if len(s.keys) == 0 && lastErr != nil {
+		return keySet{}, fmt.Errorf("the key set has no key of use among %d: %w", s.skipped, lastErr)
 	}
 	if len(s.keys) == 0 {
-		return keyset{}, fmt.Errorf("the key set is empty")
+		return keySet{}, fmt.Errorf("the key set is empty")
 	}
 	return s, nil
 }
 
 // Bounds of RSA: a short modulus can be factored, a long one makes every token a burden.
 const (
-	minModulus  = 2048 // bits
-	maxModulus  = 8192
-	maxExponent = 1<<31 - 1
+	minModulusBits = 2048 // bits
+	maxModulusBits = 8192
+	maxExponent    = 1<<31 - 1
 )
 
 // jwk is a key as RFC 7517 writes it, with the parameters of RFC 7518 and 8037.
@@ -90,7 +90,7 @@ type jwk struct {
 }
 
 // parseJWK returns a key that may check signatures, with its id.
-func parseJWK(raw []byte) (id string, k *key, err error) {
+func parseJWK(raw []byte) (id string, k *publicKey, err error) {
 	var j jwk
 	if err := json.Unmarshal(raw, &j); err != nil {
 		return "", nil, err
@@ -103,13 +103,13 @@ func parseJWK(raw []byte) (id string, k *key, err error) {
 	}
 	switch {
 	case j.Type == "OKP" && j.Curve == "Ed25519":
-		k, err = j.ed25519()
+		k, err = j.ed25519Key()
 	case j.Type == "EC" && j.Curve == "P-256":
-		k, err = j.ecdsa(kindP256, elliptic.P256(), 32)
+		k, err = j.ecdsaKey(kindP256, elliptic.P256(), 32)
 	case j.Type == "EC" && j.Curve == "P-384":
-		k, err = j.ecdsa(kindP384, elliptic.P384(), 48)
+		k, err = j.ecdsaKey(kindP384, elliptic.P384(), 48)
 	case j.Type == "RSA":
-		k, err = j.rsa()
+		k, err = j.rsaKey()
 	default: // shared secrets (oct) among others
 		err = fmt.Errorf("there is no use for type %.16q with curve %.16q", j.Type, j.Curve)
 	}
@@ -120,20 +120,20 @@ func parseJWK(raw []byte) (id string, k *key, err error) {
 	return j.ID, k, nil
 }
 
-func (j *jwk) ed25519() (*key, error) {
-	x, err := octets(j.X, ed25519.PublicKeySize)
+func (j *jwk) ed25519Key() (*publicKey, error) {
+	x, err := decodeParameter(j.X, ed25519.PublicKeySize)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkEdwards(x); err != nil {
+	if err := validateEd25519Point(x); err != nil {
 		return nil, err
 	}
-	return &key{public: ed25519.PublicKey(x), kind: kindEd25519}, nil
+	return &publicKey{public: ed25519.PublicKey(x), kind: kindEd25519}, nil
 }
 
-func (j *jwk) ecdsa(k kind, curve elliptic.Curve, size int) (*key, error) {
-	x, errX := octets(j.X, size)
-	y, errY := octets(j.Y, size)
+func (j *jwk) ecdsaKey(k keyKind, curve elliptic.Curve, size int) (*publicKey, error) {
+	x, errX := decodeParameter(j.X, size)
+	y, errY := decodeParameter(j.Y, size)
 	if err := errors.Join(errX, errY); err != nil {
 		return nil, err
 	}
@@ -141,28 +141,28 @@ func (j *jwk) ecdsa(k kind, curve elliptic.Curve, size int) (*key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &key{public: public, kind: k}, nil
+	return &publicKey{public: public, kind: k}, nil
 }
 
-func (j *jwk) rsa() (*key, error) {
-	n, errN := octets(j.N, 0)
-	e, errE := octets(j.E, 0)
+func (j *jwk) rsaKey() (*publicKey, error) {
+	n, errN := decodeParameter(j.N, 0)
+	e, errE := decodeParameter(j.E, 0)
 	if err := errors.Join(errN, errE); err != nil {
 		return nil, err
 	}
 	modulus, exponent := new(big.Int).SetBytes(n), new(big.Int).SetBytes(e)
 	bits := modulus.BitLen()
 	switch {
-	case bits < minModulus || bits > maxModulus || modulus.Bit(0) == 0:
-		return nil, fmt.Errorf("a modulus of %d bits is no good one: %d to %d, odd", bits, minModulus, maxModulus)
+	case bits < minModulusBits || bits > maxModulusBits || modulus.Bit(0) == 0:
+		return nil, fmt.Errorf("a modulus of %d bits is no good one: %d to %d, odd", bits, minModulusBits, maxModulusBits)
 	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0: // 1 signs by itself
 		return nil, fmt.Errorf("the exponent must be odd and from 3 to %d", maxExponent)
 	}
-	return &key{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil
+	return &publicKey{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil
 }
 
-// octets decodes a parameter, of a size where one is given.
-func octets(text string, size int) ([]byte, error) {
+// decodeParameter decodes a parameter, of a size where one is given.
+func decodeParameter(text string, size int) ([]byte, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil {
 		return nil, err
@@ -173,9 +173,9 @@ func octets(text string, size int) ([]byte, error) {
 	return raw, nil
 }
 
-// checkEdwards rejects bytes that are not the canonical encoding of a point on edwards25519. It also rejects points of low order,
+// validateEd25519Point rejects bytes that are not the canonical encoding of a point on edwards25519. It also rejects points of low order,
 // such as all zeros, because anybody can forge signatures for them. crypto/ed25519 does not check keys in this way.
-func checkEdwards(encoded []byte) error {
+func validateEd25519Point(encoded []byte) error {
 	point, err := new(edwards25519.Point).SetBytes(encoded)
 	switch {
 	case err != nil:

@@ -66,8 +66,8 @@ func uselessKeys() map[string]string {
 		"no point":                set(ed, "x", nil),
 		"point in standard code":  set(ed, "x", strings.Repeat("+", 43)),
 		"padded":                  set(ed, "x", ed["x"].(string)+"="),
-		"loose bits":              set(ed, "x", loose(ed["x"].(string))),
-		"point off the curve":     set(ed, "x", hexed("0200000000000000000000000000000000000000000000000000000000000000")),
+		"loose bits":              set(ed, "x", setPaddingBit(ed["x"].(string))),
+		"point off the curve":     set(ed, "x", hexToBase64("0200000000000000000000000000000000000000000000000000000000000000")),
 		"point beyond the prime":  set(ed, "x", encode(strings.Repeat("\xff", 32))),
 		"EC point off the curve":  set(ec, "y", ec["x"]),
 		"EC point at infinity":    set(set(ec, "x", encode(strings.Repeat("\x00", 32))), "y", encode(strings.Repeat("\x00", 32))),
@@ -86,7 +86,7 @@ func uselessKeys() map[string]string {
 		"good, but there twice":   edKey.jwk(),
 	}
 	for i, low := range lowOrder {
-		useless[fmt.Sprint("low order ", i)] = set(ed, "x", hexed(low))
+		useless[fmt.Sprint("low order ", i)] = set(ed, "x", hexToBase64(low))
 	}
 	texts := map[string]string{"null": "null", "a list": "[]", "a text": `"key"`, "a number": "7"}
 	for what, k := range useless {
@@ -95,10 +95,12 @@ func uselessKeys() map[string]string {
 	return texts
 }
 
-// loose sets a bit that says nothing, in the last character of 32 bytes.
-func loose(s string) string { return s[:len(s)-1] + string(s[len(s)-1]+1) }
+// setPaddingBit sets a bit that says nothing, in the last character of 32 bytes.
+func setPaddingBit(s string) string { return s[:len(s)-1] + string(s[len(s)-1]+1) }
 
-func hexed(s string) string { return base64.RawURLEncoding.EncodeToString(must(hex.DecodeString(s))) }
+func hexToBase64(s string) string {
+	return base64.RawURLEncoding.EncodeToString(must(hex.DecodeString(s)))
+}
 
 // lowOrder are all points of edwards25519 under which anybody can sign, in every way to write them.
 var lowOrder = []string{
@@ -132,7 +134,7 @@ func TestUselessKeysAreSkipped(t *testing.T) {
 }
 
 // Ed25519 keys are points, and every second text of 32 bytes is one: the check must not take those away.
-func TestGoodPointsAreTaken(t *testing.T) {
+func TestValidPointsAreAccepted(t *testing.T) {
 	t.Parallel()
 	for i := range 200 {
 		s := edSigner(fmt.Sprint("key", i))
@@ -207,9 +209,9 @@ func FuzzJWKS(f *testing.F) {
 			require.Equal(t, public, again)
 		}
 		// What is kept on disk must come back as it was.
-		var kept struct{ Set json.RawMessage }
-		require.NoError(t, json.Unmarshal(must(json.Marshal(object{"set": json.RawMessage(raw)})), &kept))
-		again, _, err := auth.ParseJWKS(kept.Set, auth.Algorithms())
+		var saved struct{ Set json.RawMessage }
+		require.NoError(t, json.Unmarshal(must(json.Marshal(object{"set": json.RawMessage(raw)})), &saved))
+		again, _, err := auth.ParseJWKS(saved.Set, auth.Algorithms())
 		require.NoError(t, err)
 		require.Equal(t, keys, again)
 	})

@@ -14,35 +14,35 @@ const (
 // Algorithms returns all that an issuer's list may name.
 func Algorithms() []string { return []string{algEdDSA, algES256, algES384, algRS256, algPS256} }
 
-// kind is what a key is: a curve, or RSA.
-type kind string
+// keyKind is what a key is: a curve, or RSA.
+type keyKind string
 
 const (
-	kindEd25519 kind = "Ed25519"
-	kindP256    kind = "P-256"
-	kindP384    kind = "P-384"
-	kindRSA     kind = "RSA"
+	kindEd25519 keyKind = "Ed25519"
+	kindP256    keyKind = "P-256"
+	kindP384    keyKind = "P-384"
+	kindRSA     keyKind = "RSA"
 )
 
 // keyKinds has the only kind of key that each algorithm may be used with.
-var keyKinds = map[string]kind{algEdDSA: kindEd25519, algES256: kindP256, algES384: kindP384, algRS256: kindRSA, algPS256: kindRSA}
+var keyKinds = map[string]keyKind{algEdDSA: kindEd25519, algES256: kindP256, algES384: kindP384, algRS256: kindRSA, algPS256: kindRSA}
 
-// key is a public key. It is never changed, and a ring gives out the same one for as long as its issuer publishes it.
-type key struct {
+// publicKey is a public key. It is never changed, and a ring gives out the same one for as long as its issuer publishes it.
+type publicKey struct {
 	public crypto.PublicKey
-	kind   kind
+	kind   keyKind
 	// alg is the one algorithm the key is for, "" for any of its kind.
 	alg string
 }
 
-// fits reports whether a token of this algorithm may be checked by the key. The algorithm is the token's own word, so
+// allowsAlgorithm reports whether a token of this algorithm may be checked by the key. The algorithm is the token's own word, so
 // nothing but this may choose how a key is used (RFC 8725, 3.1).
-func (k *key) fits(alg string) bool {
+func (k *publicKey) allowsAlgorithm(alg string) bool {
 	return keyKinds[alg] == k.kind && (k.alg == "" || k.alg == alg)
 }
 
 // equal reports whether both are the same key for the same use.
-func (k *key) equal(other *key) bool {
+func (k *publicKey) equal(other *publicKey) bool {
 	same, ok := k.public.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && k.kind == other.kind && k.alg == other.alg && same.Equal(other.public)
 }

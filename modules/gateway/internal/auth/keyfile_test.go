@@ -17,8 +17,8 @@ import (
 
 var discard = slog.New(slog.DiscardHandler)
 
-// kept are the ids of the keys in a file.
-func kept(t *testing.T, path string) (ids []string) {
+// savedKeyIDs are the ids of the keys in a file.
+func savedKeyIDs(t *testing.T, path string) (ids []string) {
 	t.Helper()
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -33,20 +33,20 @@ func kept(t *testing.T, path string) (ids []string) {
 func TestKeysAreKeptBetweenStarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, path := newRing(t, answering(with(key)), time.Now)
+		k, path := newKeyring(t, newKeySource(returnKeys(userKey)), time.Now)
 		require.NoError(t, k.Start(t.Context()))
 		synctest.Wait()
 		k.Stop()
 		info, err := os.Stat(path)
 		require.NoError(t, err)
 		require.Equal(t, os.FileMode(0o600), info.Mode())
-		require.Equal(t, []string{key.id}, kept(t, path))
+		require.Equal(t, []string{userKey.id}, savedKeyIDs(t, path))
 
-		s := answering(away)
-		again := started(t, auth.NewKeyring(s, path, every, discard, time.Now))
-		got, err := again.Key(t.Context(), key.id)
+		s := newKeySource(returnUnavailable)
+		again := started(t, auth.NewKeyring(s, path, keyRefreshInterval, discard, time.Now))
+		got, err := again.Key(t.Context(), userKey.id)
 		require.NoError(t, err, "before anybody answered")
-		require.Equal(t, key.public(), got)
+		require.Equal(t, userKey.public(), got)
 	})
 }
 
@@ -63,14 +63,14 @@ func TestDamagedKeyFile(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "keys.json")
 				require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 				var log bytes.Buffer
-				k := auth.NewKeyring(answering(with(key)), path, every, slog.New(slog.NewTextHandler(&log, nil)), time.Now)
+				k := auth.NewKeyring(newKeySource(returnKeys(userKey)), path, keyRefreshInterval, slog.New(slog.NewTextHandler(&log, nil)), time.Now)
 				require.NoError(t, k.Start(t.Context()))
 				synctest.Wait()
 				k.Stop()
 				require.Contains(t, log.String(), "level=WARN")
-				require.True(t, k.Holds(key.id))
-				require.False(t, k.Holds("a"), "nothing is taken from it")
-				require.Equal(t, []string{key.id}, kept(t, path))
+				require.True(t, k.HasKey(userKey.id))
+				require.False(t, k.HasKey("a"), "nothing is taken from it")
+				require.Equal(t, []string{userKey.id}, savedKeyIDs(t, path))
 			})
 		})
 	}
@@ -80,25 +80,25 @@ func TestKeyFileIsWrittenOnlyOnChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		next := newPair("key-2")
-		s := answering(with(key, next))
-		k, path := newRing(t, s, time.Now)
+		s := newKeySource(returnKeys(userKey, next))
+		k, path := newKeyring(t, s, time.Now)
 		started(t, k)
 		synctest.Wait()
 		first, err := os.Stat(path)
 		require.NoError(t, err)
 
-		s.willAnswer(with(next, key))
-		pass(10 * every)
+		s.respondWith(returnKeys(next, userKey))
+		advanceTime(10 * keyRefreshInterval)
 		same, err := os.Stat(path)
 		require.NoError(t, err)
 		require.True(t, os.SameFile(first, same), "the same keys in another order are no change")
 
-		s.willAnswer(with(next))
-		pass(every + time.Second)
+		s.respondWith(returnKeys(next))
+		advanceTime(keyRefreshInterval + time.Second)
 		changed, err := os.Stat(path)
 		require.NoError(t, err)
 		require.False(t, os.SameFile(first, changed), "replaced in one step, not written over")
-		require.Equal(t, []string{next.id}, kept(t, path))
+		require.Equal(t, []string{next.id}, savedKeyIDs(t, path))
 		entries, err := os.ReadDir(filepath.Dir(path))
 		require.NoError(t, err)
 		require.Len(t, entries, 1, "nothing else is left lying about")
@@ -112,15 +112,15 @@ func TestKeyFileThatCannotBeWritten(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "later")
 		path := filepath.Join(dir, "keys.json")
 		var log bytes.Buffer
-		s := answering(with(key))
-		k := auth.NewKeyring(s, path, every, slog.New(slog.NewTextHandler(&log, nil)), time.Now)
+		s := newKeySource(returnKeys(userKey))
+		k := auth.NewKeyring(s, path, keyRefreshInterval, slog.New(slog.NewTextHandler(&log, nil)), time.Now)
 		require.NoError(t, k.Start(t.Context()))
 		synctest.Wait()
-		require.True(t, k.Holds(key.id))
+		require.True(t, k.HasKey(userKey.id))
 		require.NoError(t, os.Mkdir(dir, 0o700))
-		pass(every + time.Second)
+		advanceTime(keyRefreshInterval + time.Second)
 		k.Stop()
 		require.Contains(t, log.String(), "could not save the keys")
-		require.Equal(t, []string{key.id}, kept(t, path))
+		require.Equal(t, []string{userKey.id}, savedKeyIDs(t, path))
 	})
 }

@@ -17,95 +17,97 @@ import (
 	"holon/transport/wake"
 )
 
-// askAgain is when the user module is asked again after a failure: at a node's start it is mostly late by milliseconds,
+// userRetryDelay is when the user module is asked again after a failure: at a node's start it is mostly late by milliseconds,
 // and until the ring has its keys on disk a crash would leave it without.
-const askAgain = 250 * time.Millisecond
+const userRetryDelay = 250 * time.Millisecond
 
-// askTimeout bounds one question to the user module.
-const askTimeout = 3 * time.Second
+// userCallTimeout bounds one question to the user module.
+const userCallTimeout = 3 * time.Second
 
-// Source is what the keyring asks of the user module.
-type Source interface {
+// KeySource is what the keyring asks of the user module.
+type KeySource interface {
 	Keys(ctx context.Context, r user.KeysRequest) (user.KeySet, error)
 }
 
 // Keyring holds the public keys of holon's own access tokens, which the user module publishes.
-type Keyring struct{ ring *ring }
+type Keyring struct{ keys *keyCache }
 
 // NewKeyring returns a ring that is empty until Start. path is where the keys are kept between starts.
-func NewKeyring(s Source, path string, every time.Duration, log *slog.Logger, now func() time.Time) *Keyring {
-	return &Keyring{newRing(habits{
-		ask:   func(ctx context.Context) (keyset, error) { return ownKeys(ctx, s) },
-		every: every, timeout: askTimeout, eager: true,
-		again: wake.Backoff{Min: askAgain, Max: askAgain},
-		empty: status.New(status.Unavailable, "no_keys", "tokens cannot be checked: this gateway has no keys yet").
+func NewKeyring(s KeySource, path string, refreshInterval time.Duration, log *slog.Logger, now func() time.Time) *Keyring {
+	return &Keyring{newKeyCache(fetchPolicy{
+		fetch:    func(ctx context.Context) (keySet, error) { return fetchUserKeys(ctx, s) },
+		interval: refreshInterval, timeout: userCallTimeout, alwaysFetchWhenEmpty: true,
+		backoff: wake.Backoff{Min: userRetryDelay, Max: userRetryDelay},
+		errNoKeys: status.New(status.Unavailable, "no_keys", "tokens cannot be checked: this gateway has no keys yet").
 			With(status.DetailRetryAfter, "1").
 			With(status.DetailHint, "the keys come from module user, and are saved under the node's name (--name): start this node once while user runs"),
-	}, keyFile(path), log, now)}
+	}, userKeyFile(path), log, now)}
 }
 
-// ownKeys asks for the keys. An empty answer is refused: it would log everybody out.
-func ownKeys(ctx context.Context, s Source) (keyset, error) {
+// fetchUserKeys asks for the keys. An empty answer is refused: it would log everybody out.
+func fetchUserKeys(ctx context.Context, s KeySource) (keySet, error) {
 	set, err := s.Keys(ctx, user.KeysRequest{})
 	if err != nil {
-		return keyset{}, err
+		return keySet{}, err
 	}
-	keys := make(map[string]*key, len(set.Keys))
+	keys := make(map[string]*publicKey, len(set.Keys))
 	for _, k := range set.Keys {
 		if len(k.Public) == ed25519.PublicKeySize {
-			keys[k.ID] = ownKey(k.Public)
+			keys[k.ID] = newEd25519Key(k.Public)
 		}
 	}
 	if len(keys) == 0 {
-		return keyset{}, status.New(status.Unavailable, "", "the user module has no keys")
+		return keySet{}, status.New(status.Unavailable, "", "the user module has no keys")
 	}
-	return keyset{keys: keys}, nil
+	return keySet{keys: keys}, nil
 }
 
-func ownKey(public ed25519.PublicKey) *key { return &key{public: public, kind: kindEd25519} }
+func newEd25519Key(public ed25519.PublicKey) *publicKey {
+	return &publicKey{public: public, kind: kindEd25519}
+}
 
 // Start reads the keys of the last run and begins to ask for new ones in the background. A file that cannot be read
 // is as good as none.
 func (k *Keyring) Start(ctx context.Context) error {
-	k.ring.start(ctx)
+	k.keys.start(ctx)
 	return nil
 }
 
 // Stop ends the asking, in the middle of a question too.
-func (k *Keyring) Stop() { k.ring.stop() }
+func (k *Keyring) Stop() { k.keys.stop() }
 
-// Filled reports whether the ring has any keys, without asking.
-func (k *Keyring) Filled() bool { return len(k.ring.held()) > 0 }
+// HasKeys reports whether the ring has any keys, without asking.
+func (k *Keyring) HasKeys() bool { return len(k.keys.currentKeys()) > 0 }
 
-// keyFile is where holon's own public keys are kept between starts: a JSON object of key id to base64.
-type keyFile string
+// userKeyFile is where holon's own public keys are kept between starts: a JSON object of key id to base64.
+type userKeyFile string
 
 // read returns no keys for a file that does not exist.
-func (f keyFile) read() (keyset, error) {
-	var kept map[string]ed25519.PublicKey
-	if err := load(string(f), &kept); err != nil {
-		return keyset{}, err
+func (f userKeyFile) read() (keySet, error) {
+	var saved map[string]ed25519.PublicKey
+	if err := readJSONFile(string(f), &saved); err != nil {
+		return keySet{}, err
 	}
-	keys := make(map[string]*key, len(kept))
-	for id, public := range kept {
+	keys := make(map[string]*publicKey, len(saved))
+	for id, public := range saved {
 		if len(public) != ed25519.PublicKeySize {
-			return keyset{}, fmt.Errorf("%s: key %q has %d bytes", f, id, len(public))
+			return keySet{}, fmt.Errorf("%s: key %q has %d bytes", f, id, len(public))
 		}
-		keys[id] = ownKey(public)
+		keys[id] = newEd25519Key(public)
 	}
-	return keyset{keys: keys}, nil
+	return keySet{keys: keys}, nil
 }
 
-func (f keyFile) write(s keyset) error {
-	kept := make(map[string]ed25519.PublicKey, len(s.keys))
+func (f userKeyFile) write(s keySet) error {
+	saved := make(map[string]ed25519.PublicKey, len(s.keys))
 	for id, k := range s.keys {
-		kept[id] = k.public.(ed25519.PublicKey)
+		saved[id] = k.public.(ed25519.PublicKey)
 	}
-	return save(string(f), kept)
+	return writeJSONFile(string(f), saved)
 }
 
-// load reads a JSON file into v, and leaves v as it is when there is no file.
-func load(path string, v any) error {
+// readJSONFile reads a JSON file into v, and leaves v as it is when there is no file.
+func readJSONFile(path string, v any) error {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -119,8 +121,8 @@ func load(path string, v any) error {
 	return nil
 }
 
-// save replaces a file with v as JSON.
-func save(path string, v any) error {
+// writeJSONFile replaces a file with v as JSON.
+func writeJSONFile(path string, v any) error {
 	raw, err := json.Marshal(v)
 	if err != nil {
 		return err

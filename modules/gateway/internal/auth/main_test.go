@@ -26,36 +26,36 @@ type clock struct{ passed atomic.Int64 }
 
 func (c *clock) now() time.Time { return start.Add(time.Duration(c.passed.Load())) }
 
-func (c *clock) pass(d time.Duration) { c.passed.Add(int64(d)) }
+func (c *clock) advance(d time.Duration) { c.passed.Add(int64(d)) }
 
-// pass lets time pass in a synctest bubble, where that takes none.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceTime lets time pass in a synctest bubble, where that takes none.
+func advanceTime(d time.Duration) { <-time.After(d) }
 
-// source is a user module with its one method; it counts how often it was asked.
-type source struct {
-	asked  atomic.Int32
-	answer atomic.Pointer[answer]
+// fakeKeySource is a user module with its one method; it counts how often it was asked.
+type fakeKeySource struct {
+	calls   atomic.Int32
+	respond atomic.Pointer[keysFunc]
 }
 
-// answer is what a source does when it is asked.
-type answer func(context.Context) (user.KeySet, error)
+// keysFunc is what a source does when it is asked.
+type keysFunc func(context.Context) (user.KeySet, error)
 
-func answering(a answer) *source {
-	s := &source{}
-	s.willAnswer(a)
+func newKeySource(a keysFunc) *fakeKeySource {
+	s := &fakeKeySource{}
+	s.respondWith(a)
 	return s
 }
 
-// willAnswer changes the source's mind.
-func (s *source) willAnswer(a answer) { s.answer.Store(&a) }
+// respondWith changes the source's mind.
+func (s *fakeKeySource) respondWith(a keysFunc) { s.respond.Store(&a) }
 
-func (s *source) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
-	s.asked.Add(1)
-	return (*s.answer.Load())(ctx)
+func (s *fakeKeySource) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
+	s.calls.Add(1)
+	return (*s.respond.Load())(ctx)
 }
 
-// with answers at once with these keys.
-func with(pairs ...pair) answer {
+// returnKeys answers at once with these keys.
+func returnKeys(pairs ...pair) keysFunc {
 	return func(context.Context) (user.KeySet, error) { return setOf(pairs...), nil }
 }
 
@@ -82,14 +82,14 @@ func setOf(pairs ...pair) user.KeySet {
 	return set
 }
 
-// every is how often the tests' rings ask by themselves.
-const every = 15 * time.Second
+// keyRefreshInterval is how often the tests' rings ask by themselves.
+const keyRefreshInterval = 15 * time.Second
 
-// newRing returns a ring that is not started, and the path of its file.
-func newRing(t *testing.T, s auth.Source, now func() time.Time) (*auth.Keyring, string) {
+// newKeyring returns a ring that is not started, and the path of its file.
+func newKeyring(t *testing.T, s auth.KeySource, now func() time.Time) (*auth.Keyring, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keys.json")
-	return auth.NewKeyring(s, path, every, slog.New(slog.DiscardHandler), now), path
+	return auth.NewKeyring(s, path, keyRefreshInterval, slog.New(slog.DiscardHandler), now), path
 }
 
 // started runs a ring until the test ends.

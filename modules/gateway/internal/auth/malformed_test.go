@@ -9,15 +9,15 @@ import (
 
 // hmacSigned is signed with the public key as if it were a shared secret, which a careless verifier would accept.
 func hmacSigned() string {
-	token := encode(text(good().head("alg", "HS256").header)) + "." + encode(text(good().claims))
-	mac := hmac.New(sha256.New, key.public())
+	token := encode(text(validToken().head("alg", "HS256").header)) + "." + encode(text(validToken().claims))
+	mac := hmac.New(sha256.New, userKey.public())
 	mac.Write([]byte(token))
 	return token + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// standard is a token in the base64 of elsewhere, which tells itself apart only in two characters.
-func standard() string {
-	token := good()
+// standardBase64Token is a token in the base64 of elsewhere, which tells itself apart only in two characters.
+func standardBase64Token() string {
+	token := validToken()
 	for !strings.ContainsAny(token.signed(), "-_") {
 		token = token.claim("jti", token.claims["jti"].(string)+"1")
 	}
@@ -27,7 +27,7 @@ func standard() string {
 // malformed are tokens whose text is wrong. They are signed with the good key unless they say otherwise, so that the
 // one fault is all that is wrong.
 func malformed() map[string]string {
-	ok := good().signed()
+	ok := validToken().signed()
 	return map[string]string{
 		"empty":                    "",
 		"a word":                   "token",
@@ -45,29 +45,29 @@ func malformed() map[string]string {
 		"line break in claims":     segment(ok, 1, func(s string) string { return s[:9] + "\n" + s[9:] }),
 		"padding":                  ok + "==",
 		"loose bits in base64":     segment(ok, 2, func(s string) string { return s[:len(s)-1] + string(s[len(s)-1]+1) }),
-		"standard base64":          standard(),
-		"oversized":                good().claim("x", strings.Repeat("x", 32<<10)).signed(),
-		"signed by a stranger":     sign(text(good().header), text(good().claims), stranger),
-		"stranger by name":         sign(text(good().head("kid", stranger.id).header), text(good().claims), stranger),
-		"header of another token":  segment(ok, 0, func(string) string { return encode(text(good().head("typ", "x").header)) }),
-		"claims of another token":  segment(ok, 1, func(string) string { return encode(text(good().claim("sub", "eve").claims)) }),
-		"signature of another":     segment(ok, 2, func(string) string { return strings.Split(good().claim("sub", "eve").signed(), ".")[2] }),
+		"standard base64":          standardBase64Token(),
+		"oversized":                validToken().claim("x", strings.Repeat("x", 32<<10)).signed(),
+		"signed by a stranger":     sign(text(validToken().header), text(validToken().claims), unknownKey),
+		"stranger by name":         sign(text(validToken().head("kid", unknownKey.id).header), text(validToken().claims), unknownKey),
+		"header of another token":  segment(ok, 0, func(string) string { return encode(text(validToken().head("typ", "x").header)) }),
+		"claims of another token":  segment(ok, 1, func(string) string { return encode(text(validToken().claim("sub", "eve").claims)) }),
+		"signature of another":     segment(ok, 2, func(string) string { return strings.Split(validToken().claim("sub", "eve").signed(), ".")[2] }),
 		"a bit of the signature":   segment(ok, 2, flip),
 		"shared secret":            hmacSigned(),
 
-		"header no JSON":     sign("{", text(good().claims), key),
-		"header null":        sign("null", text(good().claims), key),
-		"header a list":      sign("[]", text(good().claims), key),
-		"header and more":    sign(text(good().header)+"{}", text(good().claims), key),
-		"claims no JSON":     sign(text(good().header), "garbage", key),
-		"claims null":        sign(text(good().header), "null", key),
-		"claims a list":      sign(text(good().header), "[]", key),
-		"claims a text":      sign(text(good().header), `"ada"`, key),
-		"claims and more":    sign(text(good().header), text(good().claims)+"{}", key),
-		"no claims":          sign(text(good().header), "{}", key),
-		"algorithm twice":    sign(`{"alg":"none",`+text(good().header)[1:], text(good().claims), key),
-		"subject twice":      sign(text(good().header), `{"sub":"eve",`+text(good().claims)[1:], key),
-		"subject in capital": sign(text(good().header), `{"SUB":"eve",`+text(good().claims)[1:], key),
+		"header no JSON":     sign("{", text(validToken().claims), userKey),
+		"header null":        sign("null", text(validToken().claims), userKey),
+		"header a list":      sign("[]", text(validToken().claims), userKey),
+		"header and more":    sign(text(validToken().header)+"{}", text(validToken().claims), userKey),
+		"claims no JSON":     sign(text(validToken().header), "garbage", userKey),
+		"claims null":        sign(text(validToken().header), "null", userKey),
+		"claims a list":      sign(text(validToken().header), "[]", userKey),
+		"claims a text":      sign(text(validToken().header), `"ada"`, userKey),
+		"claims and more":    sign(text(validToken().header), text(validToken().claims)+"{}", userKey),
+		"no claims":          sign(text(validToken().header), "{}", userKey),
+		"algorithm twice":    sign(`{"alg":"none",`+text(validToken().header)[1:], text(validToken().claims), userKey),
+		"subject twice":      sign(text(validToken().header), `{"sub":"eve",`+text(validToken().claims)[1:], userKey),
+		"subject in capital": sign(text(validToken().header), `{"SUB":"eve",`+text(validToken().claims)[1:], userKey),
 	}
 }
 

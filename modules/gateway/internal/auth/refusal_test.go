@@ -17,8 +17,8 @@ func TestWhyATokenIsRefused(t *testing.T) {
 	elsewhere.Name, elsewhere.Issuer, elsewhere.AudienceClaim = "cognito", "https://cognito.example", "client_id"
 	plain := acme()
 	plain.Algorithms = []string{"EdDSA", "RS256"}
-	g := frontier(t, serving(saying(published(allKeys()...))), (&clock{}).now, plain, elsewhere)
-	ok := visa(edKey, start)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(allKeys()...))), (&clock{}).now, plain, elsewhere)
+	ok := acmeToken(edKey, start)
 	for what, row := range map[string]struct{ token, told, why string }{
 		"another audience": {ok.claim("aud", []string{"account", "shop"}).by(edKey), "the token is not for this service",
 			`issuer acme: its aud is ["account" "shop"], not "https://holon.example"`},
@@ -37,7 +37,7 @@ func TestWhyATokenIsRefused(t *testing.T) {
 			`no issuer of gateway.issuers is "https://id.acme.example/x"`},
 		"unknown key": {ok.head("kid", "old").by(edKey), "the token is signed by an unknown key",
 			`issuer acme: its kid is "old", and there are ["ed-1" "rsa-1"]`},
-		"another algorithm": {visa(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")),
+		"another algorithm": {acmeToken(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")),
 			"the token is malformed, was changed, or has a wrong signature", "issuer acme: it is signed by PS256, and only EdDSA, RS256 is taken"},
 		"changed": {segment(ok.by(edKey), 2, flip),
 			"the token is malformed, was changed, or has a wrong signature", "issuer acme: token signature is invalid: ed25519: verification error"},

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// pollEvery and pollTimeout leave time for a second replica within five seconds, if the first one hangs.
-	pollEvery   = time.Second
-	pollTimeout = 2 * time.Second
-	// firstPolls is how often a gateway tries for the list before it checks tokens without it.
-	firstPolls = 3
+	// pollInterval and pollTimeout leave time for a second replica within five seconds, if the first one hangs.
+	pollInterval = time.Second
+	pollTimeout  = 2 * time.Second
+	// maxInitialPolls is how often a gateway tries for the list before it checks tokens without it.
+	maxInitialPolls = 3
 	// startGrace is how long a gateway that starts waits for the user module, before it relies on the saved list.
 	startGrace = 2 * time.Second
-	// compactAt is how many revocations may come before any are dropped.
-	compactAt = 1024
+	// minCompactionInterval is how many revocations may come before any are dropped.
+	minCompactionInterval = 1024
 )
 
 // RevocationsParams are what NewRevocations needs.
@@ -34,10 +34,10 @@ type RevocationsParams struct {
 	Keys *Keyring
 	// Path is where the list is kept between starts.
 	Path string
-	// Most is how many revocations are kept; 0 means maxRevocations.
-	Most int
-	Log  *slog.Logger
-	Now  func() time.Time
+	// MaxEntries is how many revocations are kept; 0 means maxRevocations.
+	MaxEntries int
+	Log        *slog.Logger
+	Now        func() time.Time
 }
 
 // Revocations knows which of holon's own tokens have ended early. One goroutine polls the user module, between Start and Stop, so
@@ -47,17 +47,17 @@ type Revocations struct {
 	file   revocationFile
 
 	// mu guards known. Only the goroutine writes it.
-	mu    sync.RWMutex
-	known *revoked
+	mu  sync.RWMutex
+	set *revocationSet
 
-	// room is how many revocations may come until the next compaction. saved says that the file has all of known, and failing that
+	// addsUntilCompaction is how many revocations may come until the next compaction. saved says that the file has all of known, and failing that
 	// the last write of it failed. They belong to the goroutine.
-	room           int
-	saved, failing bool
+	addsUntilCompaction int
+	saved, saveFailing  bool
 
-	// polled is closed, and ready set, when the first poll is over. late is closed when startGrace is.
-	polled, late chan struct{}
-	ready        atomic.Bool
+	// firstPollDone is closed, and ready set, when the first poll is over. late is closed when startGrace is.
+	firstPollDone, graceOver chan struct{}
+	ready                    atomic.Bool
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -65,10 +65,10 @@ type Revocations struct {
 
 // NewRevocations returns revocations that are empty until Start.
 func NewRevocations(p RevocationsParams) *Revocations {
-	p.Most = cmp.Or(p.Most, maxRevocations)
+	p.MaxEntries = cmp.Or(p.MaxEntries, maxRevocations)
 	return &Revocations{
-		params: p, file: revocationFile(p.Path), known: newRevoked(nil),
-		polled: make(chan struct{}), late: make(chan struct{}), done: make(chan struct{}),
+		params: p, file: revocationFile(p.Path), set: newRevocationSet(nil),
+		firstPollDone: make(chan struct{}), graceOver: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
@@ -78,7 +78,7 @@ func (r *Revocations) Start(ctx context.Context) error {
 	if err != nil {
 		r.params.Log.Warn("could not read all saved revocations, asking the user module for the rest", "err", err)
 	}
-	r.replace(newRevoked(list))
+	r.replace(newRevocationSet(list))
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	go r.run(ctx)
 	return nil
@@ -91,48 +91,48 @@ func (r *Revocations) Stop() {
 }
 
 // apply returns the principal of a verified token as it is now. o is nil for the tokens of other issuers.
-func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *origin) (contract.Principal, error) {
+func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *tokenOrigin) (contract.Principal, error) {
 	if r == nil || o == nil {
 		return p, nil
 	}
 	if !r.ready.Load() {
-		if err := r.await(ctx); err != nil {
+		if err := r.awaitFirstPoll(ctx); err != nil {
 			return contract.Principal{}, status.New(status.Unavailable, "tokens_unchecked",
 				"tokens cannot be checked yet: this gateway is loading the list of revoked ones").With(status.DetailRetryAfter, "1").WithCause(err)
 		}
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.known.apply(p, o)
+	return r.set.apply(p, o)
 }
 
 // keyRevoked reports whether the list has the API key of a principal. After a restore, the user module may accept such a key.
 func (r *Revocations) keyRevoked(p contract.Principal) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.known.all[target{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
+	return r.set.byTarget[revocationTarget{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
 }
 
-// await waits for the first poll, because tokens may have ended while this gateway was down. It does not wait beyond startGrace for
+// awaitFirstPoll waits for the first poll, because tokens may have ended while this gateway was down. It does not wait beyond startGrace for
 // a user module that is away.
-func (r *Revocations) await(ctx context.Context) error {
-	for late := r.late; ; late = nil {
+func (r *Revocations) awaitFirstPoll(ctx context.Context) error {
+	for late := r.graceOver; ; late = nil {
 		select {
-		case <-r.polled:
+		case <-r.firstPollDone:
 			return nil
 		case <-r.done:
 			return errStopped
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late:
-			if !closed(r.params.Keys.ring.answered) {
+			if !isClosed(r.params.Keys.keys.fetchedOnce) {
 				return nil
 			}
 		}
 	}
 }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -143,30 +143,30 @@ func closed(c <-chan struct{}) bool {
 
 func (r *Revocations) run(ctx context.Context) {
 	defer close(r.done)
-	for grace := time.After(startGrace); !closed(r.params.Keys.ring.answered); {
+	for grace := time.After(startGrace); !isClosed(r.params.Keys.keys.fetchedOnce); {
 		select {
 		case <-ctx.Done():
 			return
 		case <-grace:
-			close(r.late)
-		case <-r.params.Keys.ring.answered:
+			close(r.graceOver)
+		case <-r.params.Keys.keys.fetchedOnce:
 		}
 	}
 	err := r.poll(ctx)
-	for tries := 1; err != nil && tries < firstPolls; tries++ {
+	for tries := 1; err != nil && tries < maxInitialPolls; tries++ {
 		err = r.poll(ctx)
 	}
 	if ctx.Err() != nil {
 		return
 	}
 	r.ready.Store(true)
-	close(r.polled)
+	close(r.firstPollDone)
 	for failed := false; r.params.List != nil; err = r.poll(ctx) {
 		if err != nil && !failed {
 			r.params.Log.Debug("revocations not refreshed", "err", err)
 		}
 		failed = err != nil
-		if wake.Sleep(ctx, pollEvery) != nil {
+		if wake.Sleep(ctx, pollInterval) != nil {
 			return
 		}
 	}
@@ -174,10 +174,10 @@ func (r *Revocations) run(ctx context.Context) {
 
 // poll fetches what is new. After a reset the old list holds until the new one is complete, and what a restore has lost holds on.
 func (r *Revocations) poll(ctx context.Context) error {
-	var fresh *revoked
+	var reloaded *revocationSet
 	for more := r.params.List != nil; more; {
 		page, err := callSafely(ctx, pollTimeout, func(ctx context.Context) (user.RevocationPage, error) {
-			return r.params.List(ctx, user.ListRevocationsRequest{After: cmp.Or(fresh, r.known).last})
+			return r.params.List(ctx, user.ListRevocationsRequest{After: cmp.Or(reloaded, r.set).lastSeq})
 		})
 		if err != nil {
 			return err
@@ -189,18 +189,18 @@ func (r *Revocations) poll(ctx context.Context) error {
 		}
 		switch {
 		case page.Reset:
-			fresh = newRevoked(items)
-		case fresh != nil:
-			if fresh.add(items); len(fresh.all) > r.params.Most {
-				fresh = newRevoked(r.needed(fresh))
+			reloaded = newRevocationSet(items)
+		case reloaded != nil:
+			if reloaded.add(items); len(reloaded.byTarget) > r.params.MaxEntries {
+				reloaded = newRevocationSet(r.prune(reloaded))
 			}
 		case len(items) > 0:
 			r.add(items)
 		}
 	}
-	if fresh != nil {
-		fresh.keepLost(r.known, r.params.Now())
-		r.compact(fresh)
+	if reloaded != nil {
+		reloaded.keepLost(r.set, r.params.Now())
+		r.compact(reloaded)
 	}
 	return nil
 }
@@ -208,38 +208,38 @@ func (r *Revocations) poll(ctx context.Context) error {
 // add puts revocations into effect, and then into the file.
 func (r *Revocations) add(list []revocation) {
 	r.mu.Lock()
-	r.known.add(list)
+	r.set.add(list)
 	r.mu.Unlock()
-	if r.room -= len(list); r.room < 0 || !r.saved || r.file.append(list) != nil {
-		r.compact(r.known)
+	if r.addsUntilCompaction -= len(list); r.addsUntilCompaction < 0 || !r.saved || r.file.append(list) != nil {
+		r.compact(r.set)
 	}
 }
 
 // compact puts what is still needed of a list into effect, and rewrites the file.
-func (r *Revocations) compact(all *revoked) {
-	list := r.needed(all)
-	known := newRevoked(list)
-	known.last = all.last // its entry may have been merged into a lost one
-	r.replace(known)
-	r.room = min(max(compactAt, len(list)), r.params.Most-len(list))
+func (r *Revocations) compact(source *revocationSet) {
+	list := r.prune(source)
+	set := newRevocationSet(list)
+	set.lastSeq = source.lastSeq // its entry may have been merged into a lost one
+	r.replace(set)
+	r.addsUntilCompaction = min(max(minCompactionInterval, len(list)), r.params.MaxEntries-len(list))
 	err := r.file.replace(list)
-	if err != nil && !r.failing {
+	if err != nil && !r.saveFailing {
 		r.params.Log.Warn("could not save the revocations", "err", err)
 	}
-	r.saved, r.failing = err == nil, err != nil
+	r.saved, r.saveFailing = err == nil, err != nil
 }
 
-// needed leaves a tenth of the room free, so that a full list is not compacted at every poll.
-func (r *Revocations) needed(all *revoked) []revocation {
-	list, merged := all.needed(r.params.Now(), r.params.Most*9/10)
+// prune leaves a tenth of the room free, so that a full list is not compacted at every poll.
+func (r *Revocations) prune(source *revocationSet) []revocation {
+	list, merged := source.prune(r.params.Now(), r.params.MaxEntries*9/10)
 	if merged > 0 {
-		r.params.Log.Warn("too many revocations: the oldest access tokens must be refreshed early", "limit", r.params.Most, "merged", merged)
+		r.params.Log.Warn("too many revocations: the oldest access tokens must be refreshed early", "limit", r.params.MaxEntries, "merged", merged)
 	}
 	return list
 }
 
-func (r *Revocations) replace(known *revoked) {
+func (r *Revocations) replace(set *revocationSet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.known = known
+	r.set = set
 }

@@ -60,64 +60,64 @@ func (l *revocationList) list(ctx context.Context, r user.ListRevocationsRequest
 	}
 	l.change(func() {
 		at := slices.IndexFunc(l.all, func(v user.Revocation) bool { return v.Seq == r.After })
-		rest := l.all[at+1:]
-		page = user.RevocationPage{Items: slices.Clone(rest[:min(len(rest), 500)]), More: len(rest) > 500, Reset: at < 0 && r.After != 0}
+		remainder := l.all[at+1:]
+		page = user.RevocationPage{Items: slices.Clone(remainder[:min(len(remainder), 500)]), More: len(remainder) > 500, Reset: at < 0 && r.After != 0}
 	})
 	return page, nil
 }
 
-// revoking is a gateway that can be restarted, and the user module that it asks.
-type revoking struct {
+// revocationFixture is a gateway that can be restarted, and the user module that it asks.
+type revocationFixture struct {
 	revocationList
 	t    *testing.T
 	dir  string
 	most int
-	keys *source
-	gate *auth.Gatekeeper
+	keys *fakeKeySource
+	gate *auth.Authenticator
 	stop func()
 }
 
-func withRevocations(t *testing.T, test func(*testing.T, *revoking)) {
+func withRevocations(t *testing.T, test func(*testing.T, *revocationFixture)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &revoking{t: t, dir: t.TempDir(), keys: answering(with(key)), stop: func() {}}
+		g := &revocationFixture{t: t, dir: t.TempDir(), keys: newKeySource(returnKeys(userKey)), stop: func() {}}
 		g.restart()
 		defer func() { g.stop() }()
 		test(t, g)
 	})
 }
 
-func (g *revoking) file() string { return filepath.Join(g.dir, "revocations.jsonl") }
+func (g *revocationFixture) file() string { return filepath.Join(g.dir, "revocations.jsonl") }
 
-func (g *revoking) restart() {
+func (g *revocationFixture) restart() {
 	g.stop()
-	keys := auth.NewKeyring(g.keys, filepath.Join(g.dir, "keys.json"), every, discard, time.Now)
-	r := auth.NewRevocations(auth.RevocationsParams{List: g.list, Keys: keys, Path: g.file(), Most: g.most, Log: discard, Now: time.Now})
+	keys := auth.NewKeyring(g.keys, filepath.Join(g.dir, "keys.json"), keyRefreshInterval, discard, time.Now)
+	r := auth.NewRevocations(auth.RevocationsParams{List: g.list, Keys: keys, Path: g.file(), MaxEntries: g.most, Log: discard, Now: time.Now})
 	require.NoError(g.t, keys.Start(g.t.Context()))
 	require.NoError(g.t, r.Start(g.t.Context()))
-	programs := auth.NewPrograms(auth.ProgramsParams{Users: newDesk(1, 2), Remembered: 100, Log: discard, Now: time.Now})
+	programs := auth.NewAPIKeys(auth.APIKeysParams{Users: newKeyChecker(1, 2), CacheSize: 100, Log: discard, Now: time.Now})
 	require.NoError(g.t, programs.Start(g.t.Context()))
-	g.gate = auth.New(auth.Params{Keys: keys, Revocations: r, Programs: programs, Remembered: 100, Now: time.Now})
+	g.gate = auth.New(auth.Params{Keys: keys, Revocations: r, APIKeys: programs, CacheSize: 100, Now: time.Now})
 	g.stop = sync.OnceFunc(func() { programs.Stop(); r.Stop(); keys.Stop() })
 }
 
-func (g *revoking) userGoesAway() {
-	g.keys.willAnswer(func(context.Context) (user.KeySet, error) { return user.KeySet{}, errAway })
-	g.change(func() { g.before = func(context.Context) error { return errAway } })
+func (g *revocationFixture) userGoesAway() {
+	g.keys.respondWith(func(context.Context) (user.KeySet, error) { return user.KeySet{}, errUserUnavailable })
+	g.change(func() { g.before = func(context.Context) error { return errUserUnavailable } })
 }
 
 // token is one that the user module issues now.
-func (g *revoking) token(subject, session string, roles ...string) string {
+func (g *revocationFixture) token(subject, session string, roles ...string) string {
 	var last int64
 	g.change(func() {
 		if len(g.all) > 0 {
 			last = g.all[len(g.all)-1].Seq
 		}
 	})
-	return good().claim("sub", subject).claim("sid", session).claim("rev", last).claim("roles", roles).lastingFrom(time.Now(), time.Hour).signed()
+	return validToken().claim("sub", subject).claim("sid", session).claim("rev", last).claim("roles", roles).lastingFrom(time.Now(), time.Hour).signed()
 }
 
-func (g *revoking) accepts(tokens ...string) {
+func (g *revocationFixture) accepts(tokens ...string) {
 	g.t.Helper()
 	for i, token := range tokens {
 		_, err := g.gate.Authenticate(g.t.Context(), token)
@@ -125,7 +125,7 @@ func (g *revoking) accepts(tokens ...string) {
 	}
 }
 
-func (g *revoking) refuses(tokens ...string) {
+func (g *revocationFixture) refuses(tokens ...string) {
 	g.t.Helper()
 	for i, token := range tokens {
 		_, err := g.gate.Authenticate(g.t.Context(), token)
@@ -135,47 +135,47 @@ func (g *revoking) refuses(tokens ...string) {
 	}
 }
 
-// polls lets one poll happen.
-func polls() {
-	pass(time.Second)
+// waitForPoll lets one poll happen.
+func waitForPoll() {
+	advanceTime(time.Second)
 	synctest.Wait()
 }
 
 func TestWhatARevocationEnds(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		phone, laptop, tablet, bob := g.token("ada", "phone"), g.token("ada", "laptop"), g.token("ada", "tablet"), g.token("bob", "phone")
-		released := good().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed() // as an earlier release wrote it
+		released := validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed() // as an earlier release wrote it
 		for range 100 {
 			g.accepts(phone, laptop, tablet, bob, released)
 		}
 		g.change(func() { require.Equal(t, 1, g.asked, "no request costs a call") })
 
-		pass(time.Millisecond)
+		advanceTime(time.Millisecond)
 		g.add(user.Revocation{User: "ada", Session: "phone"})
-		polls()
+		waitForPoll()
 		g.refuses(phone)
 		g.accepts(laptop, tablet, bob, released)
 
 		g.add(user.Revocation{User: "ada", Except: "laptop"})
 		next := g.token("ada", "next") // in the same microsecond
-		polls()
+		waitForPoll()
 		g.refuses(phone, tablet, released)
-		g.accepts(laptop, bob, next, good().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed())
+		g.accepts(laptop, bob, next, validToken().claim("sub", "ada").lastingFrom(time.Now(), time.Hour).signed())
 
 		g.add(user.Revocation{User: "ada"})
-		polls()
+		waitForPoll()
 		g.refuses(laptop, next)
 		g.accepts(bob)
 
 		g.add(user.Revocation{})
-		polls()
+		waitForPoll()
 		g.refuses(bob)
 		g.accepts(g.token("bob", "new"))
 	})
 }
 
 func TestRevokedRole(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		roles := func(token string) []string {
 			p, err := g.gate.Authenticate(t.Context(), token)
 			require.NoError(t, err)
@@ -184,7 +184,7 @@ func TestRevokedRole(t *testing.T) {
 		ada, bob := g.token("ada", "s", "editor", "clerk"), g.token("bob", "s", "editor")
 		before := roles(ada)
 		g.add(user.Revocation{User: "ada", Role: "editor"})
-		polls()
+		waitForPoll()
 		require.Equal(t, []string{"clerk"}, roles(ada))
 		require.Equal(t, []string{"editor", "clerk"}, before, "a running request keeps its principal")
 		require.Equal(t, []string{"editor"}, roles(bob))
@@ -193,32 +193,32 @@ func TestRevokedRole(t *testing.T) {
 }
 
 func TestRevocationsAfterARestart(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
-		first, second, third, kept := g.token("ada", "1"), g.token("ada", "2"), g.token("ada", "3"), g.token("ada", "4")
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
+		first, second, third, saved := g.token("ada", "1"), g.token("ada", "2"), g.token("ada", "3"), g.token("ada", "4")
 		g.accepts(first)
 		for _, session := range []string{"1", "2"} { // the first makes the file, and the second is appended
 			g.add(user.Revocation{User: "ada", Session: session})
-			polls()
+			waitForPoll()
 		}
 		g.stop()
 		g.add(user.Revocation{User: "ada", Session: "3"})
-		g.change(func() { g.before = func(context.Context) error { pass(1500 * time.Millisecond); return nil } })
+		g.change(func() { g.before = func(context.Context) error { advanceTime(1500 * time.Millisecond); return nil } })
 		g.restart()
 		g.refuses(third) // it ended while the gateway was down, and the answer is slow
 
 		g.userGoesAway()
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		g.refuses(first, second, third)
-		g.accepts(kept)
+		g.accepts(saved)
 		g.restart()
 		g.refuses(first, second, third)
-		g.accepts(kept)
+		g.accepts(saved)
 	})
 }
 
 // TestSavedRevocations reads the file as its first release wrote it, with a last line that a crash has cut.
 func TestSavedRevocations(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		ended, kept := g.token("ada", "1"), g.token("ada", "2")
 		g.accepts(ended)
 		g.stop()
@@ -233,15 +233,15 @@ func TestSavedRevocations(t *testing.T) {
 
 // TestNewGatewayWaitsForRevocations has neither keys nor a list while user is away. When user is back it needs both.
 func TestNewGatewayWaitsForRevocations(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		token := g.token("ada", "1")
 		g.add(user.Revocation{User: "ada"})
 		g.userGoesAway()
 		g.dir = t.TempDir()
 		g.restart()
-		pass(time.Minute)
-		g.change(func() { g.before = func(context.Context) error { pass(time.Second); return nil } })
-		g.keys.willAnswer(with(key))
+		advanceTime(time.Minute)
+		g.change(func() { g.before = func(context.Context) error { advanceTime(time.Second); return nil } })
+		g.keys.respondWith(returnKeys(userKey))
 
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -253,8 +253,8 @@ func TestNewGatewayWaitsForRevocations(t *testing.T) {
 
 // TestUserWithoutRevocations is an earlier release or a fake. Tokens work without a delay, and end once it is upgraded.
 func TestUserWithoutRevocations(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
-		g.change(func() { g.before = func(context.Context) error { return errAway } })
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
+		g.change(func() { g.before = func(context.Context) error { return errUserUnavailable } })
 		g.restart()
 		token, began := g.token("ada", "1"), time.Now()
 		g.accepts(token)
@@ -263,13 +263,13 @@ func TestUserWithoutRevocations(t *testing.T) {
 
 		g.add(user.Revocation{User: "ada"})
 		g.change(func() { g.before = nil })
-		polls()
+		waitForPoll()
 		g.refuses(token)
 	})
 }
 
 func TestRevocationBehindAReplicaThatHangs(t *testing.T) {
-	withRevocations(t, func(_ *testing.T, g *revoking) {
+	withRevocations(t, func(_ *testing.T, g *revocationFixture) {
 		token := g.token("ada", "1")
 		g.accepts(token)
 		g.change(func() {
@@ -280,26 +280,26 @@ func TestRevocationBehindAReplicaThatHangs(t *testing.T) {
 			}
 		})
 		g.add(user.Revocation{User: "ada"})
-		pass(4900 * time.Millisecond)
+		advanceTime(4900 * time.Millisecond)
 		g.refuses(token)
 	})
 }
 
 // TestRevocationsAfterARestore follows the restored data: its new tokens are older in the list than what the gateway has seen.
 func TestRevocationsAfterARestore(t *testing.T) {
-	withRevocations(t, func(_ *testing.T, g *revoking) {
+	withRevocations(t, func(_ *testing.T, g *revocationFixture) {
 		bob := g.token("bob", "1")
 		for i := range 700 {
 			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i)})
 		}
 		g.add(user.Revocation{User: "bob"})
 		g.add(user.Revocation{User: "ada"})
-		polls()
+		waitForPoll()
 		g.change(func() { g.all = g.all[:len(g.all)-1] })
 		ada := g.token("ada", "2")
 		g.refuses(ada)
 		g.add(user.Revocation{User: "eve"}) // so the list is not simply shorter
-		polls()
+		waitForPoll()
 		g.accepts(ada)
 		g.refuses(bob)
 		g.userGoesAway()
@@ -312,20 +312,20 @@ func TestRevocationsAfterARestore(t *testing.T) {
 // newSessionID returns a UUIDv7 of the test's clock, and lets some time pass.
 func newSessionID() string {
 	ms := time.Now().UnixMilli()
-	pass(10 * time.Millisecond)
+	advanceTime(10 * time.Millisecond)
 	return fmt.Sprintf("%08x-%04x-7000-8000-000000000000", ms>>16, ms&0xffff)
 }
 
 // restore takes the user module's list back to its first entries, and lets the gateway notice.
-func (g *revoking) restore(entries int) {
+func (g *revocationFixture) restore(entries int) {
 	g.change(func() { g.all = g.all[:entries] })
-	polls()
+	waitForPoll()
 }
 
 func TestLostRevocationsHold(t *testing.T) {
 	for name, backup := range map[string]int{"the backup has none": 0, "the backup has one": 1} {
 		t.Run(name, func(t *testing.T) {
-			withRevocations(t, func(t *testing.T, g *revoking) {
+			withRevocations(t, func(t *testing.T, g *revocationFixture) {
 				roles := func(token string) []string {
 					p, err := g.gate.Authenticate(t.Context(), token)
 					require.NoError(t, err)
@@ -339,7 +339,7 @@ func TestLostRevocationsHold(t *testing.T) {
 				g.add(user.Revocation{User: "user1", Session: user.APIKeyPrefix + keyID(1)})
 				g.add(user.Revocation{User: "bob", Except: bobKept})
 				bobNext := newSessionID()
-				polls()
+				waitForPoll()
 				g.restore(backup)
 				g.refuses(signedOut)
 				require.Empty(t, roles(demoted))
@@ -356,15 +356,15 @@ func TestLostRevocationsHold(t *testing.T) {
 				}
 				holds()
 				g.add(user.Revocation{User: "eve"}) // new tokens now have a higher rev than the lost revocations
-				polls()
+				waitForPoll()
 				holds()
 				g.restore(backup)
 				holds()
 				g.stop()
-				pass(29 * 24 * time.Hour)
+				advanceTime(29 * 24 * time.Hour)
 				g.restart()
 				g.add(user.Revocation{User: "eve"}) // the first one after a start compacts the list
-				polls()
+				waitForPoll()
 				holds()
 			})
 		})
@@ -372,10 +372,10 @@ func TestLostRevocationsHold(t *testing.T) {
 }
 
 func TestLostRevocationOfAClockThatWasAhead(t *testing.T) {
-	withRevocations(t, func(_ *testing.T, g *revoking) {
+	withRevocations(t, func(_ *testing.T, g *revocationFixture) {
 		old := newSessionID()
 		g.add(user.Revocation{Seq: time.Now().AddDate(1, 0, 0).UnixMicro()})
-		polls()
+		waitForPoll()
 		g.restore(0)
 		g.refuses(g.token("ada", old))
 		g.accepts(g.token("ada", newSessionID()))
@@ -384,10 +384,10 @@ func TestLostRevocationOfAClockThatWasAhead(t *testing.T) {
 
 // TestExpiredRevocationIsNotLost has the user module remove the gateway's last entry because of its age.
 func TestExpiredRevocationIsNotLost(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		session := newSessionID()
 		g.add(user.Revocation{User: "ada", Role: "admin", Until: time.Now()})
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		g.restore(0)
 		p, err := g.gate.Authenticate(t.Context(), g.token("ada", session, "admin"))
 		require.NoError(t, err)
@@ -396,7 +396,7 @@ func TestExpiredRevocationIsNotLost(t *testing.T) {
 }
 
 func TestLostRevocationsAreBounded(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		g.most = 20
 		g.restart()
 		for i := range 600 { // more than one page
@@ -410,9 +410,9 @@ func TestLostRevocationsAreBounded(t *testing.T) {
 				ended = append(ended, g.token("ada", session))
 				g.add(user.Revocation{User: "ada", Session: session})
 			}
-			polls()
+			waitForPoll()
 			g.restore(600)
-			polls()
+			waitForPoll()
 			g.refuses(ended...)
 			g.accepts(g.token("bob", idle), g.token("ada", newSessionID()))
 			raw, err := os.ReadFile(g.file())
@@ -423,7 +423,7 @@ func TestLostRevocationsAreBounded(t *testing.T) {
 }
 
 func TestRevocationsAreBounded(t *testing.T) {
-	withRevocations(t, func(t *testing.T, g *revoking) {
+	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		g.most = 20
 		g.restart()
 		saved := func() int {
@@ -434,7 +434,7 @@ func TestRevocationsAreBounded(t *testing.T) {
 		idle := g.token("bob", "1")
 		for i := range 50 {
 			g.add(user.Revocation{User: "eve", Session: strconv.Itoa(i), Until: time.Now()})
-			pass(10 * time.Second)
+			advanceTime(10 * time.Second)
 			require.LessOrEqual(t, saved(), g.most)
 		}
 		g.accepts(idle) // expired revocations made room
@@ -444,7 +444,7 @@ func TestRevocationsAreBounded(t *testing.T) {
 		for i := range 50 {
 			ended, recent = append(ended, g.token("ada", strconv.Itoa(i))), g.token("bob", "1")
 			g.add(user.Revocation{User: "ada", Session: strconv.Itoa(i)})
-			polls()
+			waitForPoll()
 			require.LessOrEqual(t, saved(), g.most)
 		}
 		g.refuses(ended...)

@@ -15,36 +15,36 @@ import (
 	"holon/transport/status"
 )
 
-// between is a ring on the bubble's time that holds key and has just asked, so that nothing is due for a while.
-func between(t *testing.T, s *source) *auth.Keyring {
+// idleKeyring is a ring on the bubble's time that holds key and has just asked, so that nothing is due for a while.
+func idleKeyring(t *testing.T, s *fakeKeySource) *auth.Keyring {
 	t.Helper()
 	k := started(t, auth.NewKeyring(s, t.TempDir()+"/keys.json", 24*time.Hour, discard, time.Now))
 	synctest.Wait()
 	return k
 }
 
-func TestUnknownKeyAsksOnceInAWhile(t *testing.T) {
+func TestUnknownKeyFetchIsRateLimited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := answering(with(key))
-		k := between(t, s)
+		s := newKeySource(returnKeys(userKey))
+		k := idleKeyring(t, s)
 		lookUp := func(questions int32) {
 			t.Helper()
 			for range 10 {
 				_, err := k.Key(t.Context(), "invented")
 				modulestest.Refused(t, err, status.Unauthenticated, "invalid_token")
 			}
-			require.Equal(t, questions, s.asked.Load())
+			require.Equal(t, questions, s.calls.Load())
 		}
 		lookUp(2)
-		pass(30*time.Second - 1)
+		advanceTime(30*time.Second - 1)
 		lookUp(2)
-		pass(1)
+		advanceTime(1)
 		lookUp(3)
-		s.willAnswer(away)
-		pass(30 * time.Second)
+		s.respondWith(returnUnavailable)
+		advanceTime(30 * time.Second)
 		lookUp(4)
-		require.True(t, k.Holds(key.id))
+		require.True(t, k.HasKey(userKey.id))
 	})
 }
 
@@ -52,9 +52,9 @@ func TestUnknownKeyMayBeNew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		next := newPair("key-2")
-		s := answering(with(key))
-		k := between(t, s)
-		s.willAnswer(with(key, next))
+		s := newKeySource(returnKeys(userKey))
+		k := idleKeyring(t, s)
+		s.respondWith(returnKeys(userKey, next))
 		got, err := k.Key(t.Context(), next.id)
 		require.NoError(t, err)
 		require.Equal(t, next.public(), got)
@@ -67,10 +67,10 @@ func TestUnknownKeyIsWaitedForByAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		next := newPair("key-2")
-		s := answering(with(key))
-		k := between(t, s)
+		s := newKeySource(returnKeys(userKey))
+		k := idleKeyring(t, s)
 		come := make(chan struct{})
-		s.willAnswer(func(context.Context) (user.KeySet, error) { <-come; return setOf(key, next), nil })
+		s.respondWith(func(context.Context) (user.KeySet, error) { <-come; return setOf(userKey, next), nil })
 		var all sync.WaitGroup
 		for range 100 {
 			all.Go(func() {
@@ -80,8 +80,8 @@ func TestUnknownKeyIsWaitedForByAll(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		require.EqualValues(t, 2, s.asked.Load())
-		_, err := k.Key(t.Context(), key.id)
+		require.EqualValues(t, 2, s.calls.Load())
+		_, err := k.Key(t.Context(), userKey.id)
 		require.NoError(t, err, "a key that is known waits for nobody")
 		close(come)
 		all.Wait()

@@ -12,9 +12,9 @@ import (
 
 // Accounts are what the gateway asks of the module user.
 type Accounts interface {
-	auth.Source
-	auth.KeyChecker
-	auth.Accounts
+	auth.KeySource
+	auth.APIKeyChecker
+	auth.AccountGetter
 }
 
 // NoAccounts returns what stands in for the module user in a program without it.
@@ -23,20 +23,20 @@ func NoAccounts() (Accounts, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a key: %w", err)
 	}
-	return nobody(public), nil
+	return noAccounts(public), nil
 }
 
-// nobody has no accounts, no API keys, and no tokens but those of outside issuers. Its one key has signed nothing, and nobody has the other half.
-type nobody ed25519.PublicKey
+// noAccounts has no accounts, no API keys, and no tokens but those of outside issuers. Its one key has signed nothing, and nobody has the other half.
+type noAccounts ed25519.PublicKey
 
-func (n nobody) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {
+func (n noAccounts) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {
 	return user.KeySet{Keys: []user.Key{{ID: "none", State: "current", Public: n}}}, nil
 }
 
-func (nobody) CheckAPIKey(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+func (noAccounts) CheckAPIKey(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid: this program has no module user")
 }
 
-func (nobody) Get(context.Context, user.GetRequest) (user.User, error) {
+func (noAccounts) Get(context.Context, user.GetRequest) (user.User, error) {
 	return user.User{}, status.New(status.NotFound, "", "this program has no accounts")
 }

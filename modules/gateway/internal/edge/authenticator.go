@@ -17,45 +17,45 @@ import (
 // Authenticator checks the tokens of all routes.
 type Authenticator interface{ web.Authenticator }
 
-// OwnAuthenticator is the one that a program brings.
-type OwnAuthenticator interface{ web.Authenticator }
+// CustomAuthenticator is the one that a program brings.
+type CustomAuthenticator interface{ web.Authenticator }
 
-// Checked guards against the mistakes of a program's authenticator.
-func Checked(own OwnAuthenticator, log *slog.Logger) (Authenticator, error) {
-	if own == nil {
+// WrapCustomAuthenticator guards against the mistakes of a program's authenticator.
+func WrapCustomAuthenticator(custom CustomAuthenticator, log *slog.Logger) (Authenticator, error) {
+	if custom == nil {
 		return nil, errors.New("the constructor in gatewayfx.Options.Authenticator returned nil")
 	}
-	return checked{own, log}, nil
+	return safeAuthenticator{custom, log}, nil
 }
 
-type checked struct {
-	own web.Authenticator
-	log *slog.Logger
+type safeAuthenticator struct {
+	custom web.Authenticator
+	log    *slog.Logger
 }
 
 var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
 
 // Authenticate recovers from a panic, since streams also call it from a timer.
-func (c checked) Authenticate(ctx context.Context, token string) (who contract.Principal, err error) {
+func (c safeAuthenticator) Authenticate(ctx context.Context, token string) (principal contract.Principal, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			who, err = contract.Principal{}, c.failed(ctx, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+			principal, err = contract.Principal{}, c.internalError(ctx, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
 		}
 	}()
-	who, err = c.own.Authenticate(ctx, token)
+	principal, err = c.custom.Authenticate(ctx, token)
 	switch {
 	case err != nil:
-		return contract.Principal{}, c.refusal(ctx, err)
-	case who.Subject == "":
+		return contract.Principal{}, c.translateError(ctx, err)
+	case principal.Subject == "":
 		return contract.Principal{}, errInvalidToken.WithCause(errors.New("the program's authenticator returned a principal without a Subject"))
-	case who.Module():
-		return contract.Principal{}, errInvalidToken.WithCause(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", who.Subject))
+	case principal.Module():
+		return contract.Principal{}, errInvalidToken.WithCause(fmt.Errorf("the program's authenticator returned the subject %.60q, which is reserved for modules", principal.Subject))
 	}
-	return who.WithSignature(contract.Signature{}), nil
+	return principal.WithSignature(contract.Signature{}), nil
 }
 
-// refusal turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
-func (c checked) refusal(ctx context.Context, err error) error {
+// translateError turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
+func (c safeAuthenticator) translateError(ctx context.Context, err error) error {
 	e := status.From(err)
 	if raised, ok := errors.AsType[huma.StatusError](err); ok && e.Code == status.Internal {
 		e = status.New(status.FromHTTP(raised.GetStatus()), "", "%s", raised.Error())
@@ -64,13 +64,13 @@ func (c checked) refusal(ctx context.Context, err error) error {
 	case status.NotFound, status.Invalid, status.Malformed:
 		return errInvalidToken.WithCause(err)
 	case status.Internal:
-		return c.failed(ctx, err)
+		return c.internalError(ctx, err)
 	default:
 		return e
 	}
 }
 
-func (c checked) failed(ctx context.Context, err error) error {
+func (c safeAuthenticator) internalError(ctx context.Context, err error) error {
 	c.log.ErrorContext(ctx, "the program's authenticator failed", "err", err, "hint", "for a bad token, return a status.Unauthenticated error")
 	return status.New(status.Internal, "", "internal error")
 }

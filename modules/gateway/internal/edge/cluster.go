@@ -11,8 +11,8 @@ import (
 	"holon/transport/mesh"
 )
 
-// gateways counts those that are alive; each view is counted once.
-func gateways(c *cluster.Cluster) func() int {
+// gatewayCounter counts those that are alive; each view is counted once.
+func gatewayCounter(c *cluster.Cluster) func() int {
 	if c == nil {
 		return nil
 	}
@@ -32,8 +32,8 @@ func gateways(c *cluster.Cluster) func() int {
 	}
 }
 
-// Others returns the other gateways that run, and whether clients reach this one.
-func Others(c *cluster.Cluster) func() ([]string, bool) {
+// PeerGateways returns the other gateways that run, and whether clients reach this one.
+func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 	return func() (names []string, serving bool) {
 		if c == nil {
 			return nil, true
@@ -49,31 +49,31 @@ func Others(c *cluster.Cluster) func() ([]string, bool) {
 	}
 }
 
-// placing tells a door where handler modules run on other nodes.
-type placing struct {
+// handlerFollower tells a door where handler modules run on other nodes.
+type handlerFollower struct {
 	// mesh is nil where a node is by itself.
-	mesh  *mesh.Node
-	door  *proxy.Router
-	stops []func()
+	mesh      *mesh.Node
+	router    *proxy.Router
+	unfollows []func()
 }
 
-func (p *placing) start(handlers []routes.Route) {
-	if p.mesh == nil {
+func (f *handlerFollower) start(handlers []routes.Route) {
+	if f.mesh == nil {
 		return
 	}
 	for _, handler := range handlers {
-		p.stops = append(p.stops, p.mesh.Follow(handler.Service, func(instances []mesh.Instance) {
-			var at []routes.Target
+		f.unfollows = append(f.unfollows, f.mesh.Follow(handler.Service, func(instances []mesh.Instance) {
+			var targets []routes.Target
 			for _, in := range instances {
-				at = append(at, routes.Target{ID: in.ID, URL: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, LastResort: in.Draining})
+				targets = append(targets, routes.Target{ID: in.ID, URL: &url.URL{Scheme: "http", Host: in.Addr}, Version: in.Version, LastResort: in.Draining})
 			}
-			p.door.SetModuleInstances(handler.Service, at)
+			f.router.SetModuleInstances(handler.Service, targets)
 		}))
 	}
 }
 
-func (p *placing) end() {
-	for _, stop := range p.stops {
+func (f *handlerFollower) stop() {
+	for _, stop := range f.unfollows {
 		stop()
 	}
 }

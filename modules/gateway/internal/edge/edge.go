@@ -33,8 +33,8 @@ import (
 	"holon/transport/web"
 )
 
-// Style is what a program has chosen of its API; gatewayfx.Options describes the fields.
-type Style struct {
+// APIOptions is what a program has chosen of its API; gatewayfx.Options describes the fields.
+type APIOptions struct {
 	Title, Description, License string
 	Schemes                     []string
 	Cookie                      web.Cookie
@@ -47,9 +47,9 @@ type Style struct {
 type Params struct {
 	Surfaces     []web.Surface
 	Auth         web.Authenticator
-	Style        Style
+	API          APIOptions
 	Issuers      *auth.Issuers
-	Certificates *acme.Keeper
+	Certificates *acme.Manager
 	Node         modules.Node
 	// Modules are all of this program.
 	Modules  []modules.Module
@@ -58,8 +58,8 @@ type Params struct {
 	Recorder *web.Recorder
 	Limits   web.Limits
 	// MaxUpload is the size of a request's body to a module that is a handler and has no MaxBody.
-	MaxUpload configs.Bytes
-	Trusted   proxy.TrustedProxies
+	MaxUpload      configs.Bytes
+	TrustedProxies proxy.TrustedProxies
 	// MaxClients is how many clients the rate limits count.
 	MaxClients int
 	// Shed is whose overload is answered with 503.
@@ -73,25 +73,25 @@ type Params struct {
 	Cluster  *cluster.Cluster
 	Mesh     *mesh.Node
 	Handlers *adapter.Adapter
-	// Trust proves who other nodes are, nil where there are none.
-	Trust *trust.PeerAuth
+	// PeerAuth proves who other nodes are, nil where there are none.
+	PeerAuth *trust.PeerAuth
 	// Guards are the node's canary guards, nil where it has none.
 	Guards *balance.Guards
 }
 
 // New returns the public API, and the routes behind it.
 func New(p Params) (*web.API, *Routes, error) {
-	g, beat, err := newGuard(p)
+	g, probe, err := newGuard(p)
 	if err != nil {
 		return nil, nil, err
 	}
-	var doorman web.Admission
-	if beat != nil {
-		doorman = g
+	var admission web.Admission
+	if probe != nil {
+		admission = g
 	}
-	s, program := p.Style, cmp.Or(p.Node.Program, "holon")
+	s, program := p.API, cmp.Or(p.Node.Program, "holon")
 	s.Title = cmp.Or(s.Title, program)
-	front, err := api.Front(api.FrontPage{Title: s.Title, Program: program, Version: p.Node.Version})
+	front, err := api.NewFrontPageHandler(api.FrontPage{Title: s.Title, Program: program, Version: p.Node.Version})
 	if err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
 	}
@@ -103,44 +103,44 @@ func New(p Params) (*web.API, *Routes, error) {
 		}
 	}
 	public, err := web.New(web.Params{
-		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, about), License: s.License,
+		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, defaultDescription), License: s.License,
 		Schemes: s.Schemes, Cookie: s.Cookie, Errors: s.Errors, Lenient: s.Lenient, Middleware: s.Middleware,
-		Auth: p.Auth, Guard: g, Doorman: doorman, Limits: p.Limits, Log: p.Log,
-		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.Trusted.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes,
+		Auth: p.Auth, Guard: g, Doorman: admission, Limits: p.Limits, Log: p.Log,
+		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.TrustedProxies.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	door := proxy.New(proxy.Params{
-		Auth: p.Auth, Admission: g, TrustedProxies: p.Trusted, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.Trust,
+	router := proxy.New(proxy.Params{
+		Auth: p.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
 		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
 		OnRouteRemoved: func(p *web.ProxyRoute) {
 			public.Forget(p)
-			g.Forget(p.Name)
+			g.RemoveService(p.Name)
 		},
 	})
-	public.GoOutside(door)
+	public.GoOutside(router)
 	r := &Routes{
-		api: public, pulse: beat, door: door, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
-		follow:  &following{service: p.Registry, door: door, log: p.Log},
-		placing: &placing{mesh: p.Mesh, door: door},
-		majors:  make(map[string]int), handlers: handlerRoutes(p.Modules, p.Limits.RequestTimeout, p.MaxUpload),
+		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
+		leaseFollower:   &leaseFollower{service: p.Registry, router: router, log: p.Log},
+		handlerFollower: &handlerFollower{mesh: p.Mesh, router: router},
+		majorVersions:   make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, p.Limits.RequestTimeout, p.MaxUpload),
 	}
 	for _, c := range modules.Contracts(p.Modules) {
-		r.majors[c.Module] = c.Major
+		r.majorVersions[c.Module] = c.Major
 	}
-	if err := collisions(r.handlers, r.builtins()); err != nil {
+	if err := checkPrefixCollisions(r.handlerRoutes, r.moduleRoutes()); err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(p.Metrics.Register(collector{door, p.Certificates}), p.Metrics.Register(capacity.Collector(g.Uses))); err != nil {
+	if err := errors.Join(p.Metrics.Register(collector{router, p.Certificates}), p.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	_, err = r.Reload(p.Routing)
 	return public, r, err
 }
 
-// about opens the OpenAPI document of a program that has no Description.
-const about = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
+// defaultDescription opens the OpenAPI document of a program that has no Description.
+const defaultDescription = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
 	"rate limit, and 500 to a failure of the server."
 
 // For which targets a gateway looks after itself.
@@ -153,26 +153,26 @@ const (
 
 // newGuard also returns the pulse of a node that protects itself, nil for one that does not.
 func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
-	counts, err := guard.NewMetrics(p.Metrics)
+	metrics, err := guard.NewMetrics(p.Metrics)
 	if err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
-	in := guard.Params{Keys: p.MaxClients, Gateways: gateways(p.Cluster), Client: p.Trusted.ClientAddr, Metrics: counts}
-	var beat *runQueueProbe
+	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: metrics}
+	var probe *runQueueProbe
 	if p.Shed != ShedNone {
-		in.Crowd, in.Modules = crowd(), p.Shed == ShedAll
+		params.Concurrency, params.LimitModules = concurrencyParams(), p.Shed == ShedAll
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
-		in.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { beat.trigger() })
-		beat = newRunQueueProbe(in.Node.NextRound)
+		params.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { probe.trigger() })
+		probe = newRunQueueProbe(params.Node.NextRound)
 	}
-	g, err := guard.New(in)
-	return g, beat, err
+	g, err := guard.New(params)
+	return g, probe, err
 }
 
-// crowd begins with more than most targets need at once, and learns: a limit that has to grow first would refuse a crowd
+// concurrencyParams begins with more than most targets need at once, and learns: a limit that has to grow first would refuse a crowd
 // that can be served.
-func crowd() *limit.Params {
+func concurrencyParams() *limit.Params {
 	p := limit.DefaultParams()
 	p.Start = 256
 	return &p
@@ -183,8 +183,8 @@ type Runners []modules.Runner
 
 // Start stops those that it started when one fails.
 func (r Runners) Start(ctx context.Context) error {
-	for i, one := range r {
-		if err := one.Start(ctx); err != nil {
+	for i, runner := range r {
+		if err := runner.Start(ctx); err != nil {
 			r[:i].Stop()
 			return err
 		}
@@ -194,7 +194,7 @@ func (r Runners) Start(ctx context.Context) error {
 
 // Stop waits until all have ended.
 func (r Runners) Stop() {
-	for _, one := range slices.Backward(r) {
-		one.Stop()
+	for _, runner := range slices.Backward(r) {
+		runner.Stop()
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // handlerRoutes are the routes of modules that are handlers, one for the prefix of each.
-func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload configs.Bytes) (own []routes.Route) {
+func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload configs.Bytes) (implicit []routes.Route) {
 	for _, m := range all {
 		if m.HTTP == nil {
 			continue
@@ -34,17 +34,17 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 		if m.HTTP.MaxBody > 0 {
 			r.MaxBody = configs.Bytes(m.HTTP.MaxBody)
 		}
-		own = append(own, r)
+		implicit = append(implicit, r)
 	}
-	return own
+	return implicit
 }
 
-// collisions says which routes of modules lie below a handler's prefix: half of its requests would go astray in silence. A
+// checkPrefixCollisions says which routes of modules lie below a handler's prefix: half of its requests would go astray in silence. A
 // handler of everything has what is left.
-func collisions(handlers []routes.Route, own []routes.ModuleRoute) error {
+func checkPrefixCollisions(handlers []routes.Route, moduleRoutes []routes.ModuleRoute) error {
 	for _, h := range handlers {
 		prefix := strings.TrimSuffix(h.Path, "{rest...}")
-		for _, b := range own {
+		for _, b := range moduleRoutes {
 			if prefix != "/" && strings.HasPrefix(b.Path+"/", prefix) {
 				return fmt.Errorf("module %s: below its Prefix %s is %s %s of module %s: give it another", h.Service, prefix, b.Method, b.Path, b.Module)
 			}

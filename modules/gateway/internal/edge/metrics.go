@@ -10,40 +10,40 @@ import (
 
 // collector shows Prometheus what the door knows of its services, and when certificates end.
 type collector struct {
-	door         *proxy.Router
-	certificates *acme.Keeper
+	router       *proxy.Router
+	certificates *acme.Manager
 }
 
 var (
-	retried = prometheus.NewDesc("holon_gateway_retried_total",
+	retriedDesc = prometheus.NewDesc("holon_gateway_retried_total",
 		"Requests that were made again on another instance, by route.", []string{"route"}, nil)
-	ejected = prometheus.NewDesc("holon_gateway_ejected_total",
+	ejectedDesc = prometheus.NewDesc("holon_gateway_ejected_total",
 		"How often an instance was left alone after failures, by route.", []string{"route"}, nil)
-	instances = prometheus.NewDesc("holon_gateway_instances",
+	instancesDesc = prometheus.NewDesc("holon_gateway_instances",
 		"Instances behind a route, by the state of their breaker.", []string{"route", "breaker"}, nil)
-	certificateEnd = prometheus.NewDesc("holon_gateway_certificate_end_timestamp_seconds",
+	certificateEndDesc = prometheus.NewDesc("holon_gateway_certificate_end_timestamp_seconds",
 		"When the certificate of a host of the public port ends; 0 for a host that has none yet.", []string{"host"}, nil)
 )
 
 // Describe says what there is.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
-	to <- retried
-	to <- ejected
-	to <- instances
-	to <- certificateEnd
+	to <- retriedDesc
+	to <- ejectedDesc
+	to <- instancesDesc
+	to <- certificateEndDesc
 }
 
 // Collect looks at every service and certificate.
 func (c collector) Collect(to chan<- prometheus.Metric) {
-	for _, s := range c.door.Services() {
-		to <- prometheus.MustNewConstMetric(retried, prometheus.CounterValue, float64(s.Retried), s.Route)
-		to <- prometheus.MustNewConstMetric(ejected, prometheus.CounterValue, float64(s.Ejected), s.Route)
+	for _, s := range c.router.Services() {
+		to <- prometheus.MustNewConstMetric(retriedDesc, prometheus.CounterValue, float64(s.Retried), s.Route)
+		to <- prometheus.MustNewConstMetric(ejectedDesc, prometheus.CounterValue, float64(s.Ejected), s.Route)
 		by := make(map[gateway.Breaker]int)
 		for _, i := range s.Instances {
 			by[i.Breaker]++
 		}
 		for _, b := range []gateway.Breaker{gateway.Closed, gateway.Open, gateway.HalfOpen} {
-			to <- prometheus.MustNewConstMetric(instances, prometheus.GaugeValue, float64(by[b]), s.Route, string(b))
+			to <- prometheus.MustNewConstMetric(instancesDesc, prometheus.GaugeValue, float64(by[b]), s.Route, string(b))
 		}
 	}
 	ends := make(map[string]float64)
@@ -56,6 +56,6 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	for host, end := range ends {
-		to <- prometheus.MustNewConstMetric(certificateEnd, prometheus.GaugeValue, end, host)
+		to <- prometheus.MustNewConstMetric(certificateEndDesc, prometheus.GaugeValue, end, host)
 	}
 }

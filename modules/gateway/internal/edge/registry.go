@@ -9,11 +9,11 @@ import (
 	"holon/modules/registry"
 )
 
-// following keeps a door's leased services as the registry has them, from the first route to one of them on. While no registry
+// leaseFollower keeps a door's leased services as the registry has them, from the first route to one of them on. While no registry
 // answers, requests go where they went last.
-type following struct {
+type leaseFollower struct {
 	service registry.Service
-	door    *proxy.Router
+	router  *proxy.Router
 	log     *slog.Logger
 
 	mu sync.Mutex
@@ -24,27 +24,27 @@ type following struct {
 	group   sync.WaitGroup
 }
 
-// need begins to follow where there is a reason to.
-func (f *following) need() {
+// startIfNeeded begins to follow where there is a reason to.
+func (f *leaseFollower) startIfNeeded() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ctx == nil || f.running || f.service == nil || !f.door.HasLeasedRoutes() {
+	if f.ctx == nil || f.running || f.service == nil || !f.router.HasLeasedRoutes() {
 		return
 	}
 	f.running = true
-	silent := false
+	unreachable := false
 	follower := registry.Follower{
 		Service: f.service,
 		Told: func(changes []registry.Change, _ bool) {
-			if silent {
-				silent = false
+			if unreachable {
+				unreachable = false
 				f.log.Info("the registry responds again")
 			}
-			f.door.ApplyLeaseChanges(changes)
+			f.router.ApplyLeaseChanges(changes)
 		},
 		Failed: func(err error) {
-			if !silent {
-				silent = true
+			if !unreachable {
+				unreachable = true
 				f.log.Warn("the registry does not respond: requests to registered services go to the last known instances", "err", err)
 			}
 		},
@@ -52,14 +52,14 @@ func (f *following) need() {
 	f.group.Go(func() { follower.Run(f.ctx) })
 }
 
-func (f *following) start(ctx context.Context) {
+func (f *leaseFollower) start(ctx context.Context) {
 	f.mu.Lock()
 	f.ctx, f.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	f.mu.Unlock()
-	f.need()
+	f.startIfNeeded()
 }
 
-func (f *following) stop() {
+func (f *leaseFollower) stop() {
 	f.mu.Lock()
 	f.cancel()
 	f.mu.Unlock()

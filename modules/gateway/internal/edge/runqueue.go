@@ -11,17 +11,17 @@ import (
 
 // runQueueProbe is safe for concurrent use. A nil one measures nothing.
 type runQueueProbe struct {
-	tell func(runnable int, now time.Time)
-	// out is nil before Start.
-	out atomic.Pointer[os.File]
-	// sent says that a byte is on its way.
-	sent atomic.Bool
-	done chan struct{}
+	onResult func(runnable int, now time.Time)
+	// pipe is nil before Start.
+	pipe atomic.Pointer[os.File]
+	// pending says that a byte is on its way.
+	pending atomic.Bool
+	done    chan struct{}
 }
 
 // New returns a pulse that calls tell when a byte has arrived, with how many goroutines still wait for a core.
-func newRunQueueProbe(tell func(runnable int, now time.Time)) *runQueueProbe {
-	return &runQueueProbe{tell: tell, done: make(chan struct{})}
+func newRunQueueProbe(onResult func(runnable int, now time.Time)) *runQueueProbe {
+	return &runQueueProbe{onResult: onResult, done: make(chan struct{})}
 }
 
 // Start lets it begin.
@@ -33,12 +33,12 @@ func (p *runQueueProbe) Start() error {
 	if err != nil {
 		return fmt.Errorf("open a pipe to measure how busy this process is: %w", err)
 	}
-	go p.listen(in)
-	p.out.Store(out)
+	go p.readLoop(in)
+	p.pipe.Store(out)
 	return nil
 }
 
-func (p *runQueueProbe) listen(in *os.File) {
+func (p *runQueueProbe) readLoop(in *os.File) {
 	defer close(p.done)
 	defer func() { _ = in.Close() }()
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
@@ -48,15 +48,15 @@ func (p *runQueueProbe) listen(in *os.File) {
 		}
 		runtime.Gosched() // what arrived together with it is looked at first
 		metrics.Read(runnable)
-		p.sent.Store(false)
-		p.tell(int(runnable[0].Value.Uint64()), time.Now())
+		p.pending.Store(false)
+		p.onResult(int(runnable[0].Value.Uint64()), time.Now())
 	}
 }
 
 // Beat begins a measurement, unless there is one.
 func (p *runQueueProbe) trigger() {
-	out := p.out.Load()
-	if out == nil || p.sent.Load() || p.sent.Swap(true) {
+	out := p.pipe.Load()
+	if out == nil || p.pending.Load() || p.pending.Swap(true) {
 		return
 	}
 	_, _ = out.Write([]byte{0}) // it fails only after Stop
@@ -67,7 +67,7 @@ func (p *runQueueProbe) Stop() {
 	if p == nil {
 		return
 	}
-	if out := p.out.Swap(nil); out != nil {
+	if out := p.pipe.Swap(nil); out != nil {
 		_ = out.Close()
 		<-p.done
 	}

@@ -29,11 +29,11 @@ func (r *Routes) Status() Status {
 // List returns all routes in their order.
 func (r *Routes) List() []gateway.RouteState {
 	services := make(map[string]proxy.ServiceState)
-	for _, s := range r.door.Services() {
+	for _, s := range r.router.Services() {
 		services[s.Route] = s
 	}
 	out := []gateway.RouteState{}
-	for _, c := range r.door.Table().Routes() {
+	for _, c := range r.router.Table().Routes() {
 		s := services[c.Name]
 		module, service, access := "", c.Service, c.Auth
 		if c.ToModule {
@@ -41,8 +41,8 @@ func (r *Routes) List() []gateway.RouteState {
 		}
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
 			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.Scope(),
-			RateLimit: r.guard.LimitOf(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
-			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.Limited(c.Name), Shed: r.guard.Shed(c.Scope()), Instances: s.Instances, Why: s.Why})
+			RateLimit: r.guard.RateLimitNames(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
+			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.ShedCount(c.Scope()), Instances: s.Instances, Why: s.Why})
 	}
 	return out
 }
@@ -61,23 +61,23 @@ type Handled struct {
 
 // Handled returns it for each such module that was asked for.
 func (r *Routes) Handled() (out []Handled) {
-	loads := r.door.Loads()
+	loads := r.router.Loads()
 	if len(loads) == 0 {
 		return nil
 	}
 	counts := r.api.Counts()
-	for _, c := range r.door.Table().Routes() {
-		elsewhere, adapted := loads[c.Name]
+	for _, c := range r.router.Table().Routes() {
+		elsewhere, toHandler := loads[c.Name]
 		at := slices.IndexFunc(counts, func(n web.Count) bool { return n.Route == c.Name })
-		if !adapted || at < 0 {
+		if !toHandler || at < 0 {
 			continue
 		}
-		known := slices.IndexFunc(out, func(h Handled) bool { return h.Module == c.Service })
-		if known < 0 { // the first of its routes
-			known = len(out)
+		index := slices.IndexFunc(out, func(h Handled) bool { return h.Module == c.Service })
+		if index < 0 { // the first of its routes
+			index = len(out)
 			out = append(out, Handled{Module: c.Service, Elsewhere: make(map[string]uint64)})
 		}
-		h := &out[known]
+		h := &out[index]
 		h.Requests, h.Errors, h.Took = h.Requests+counts[at].Requests, h.Errors+counts[at].Errors, h.Took+counts[at].Took
 		for _, l := range elsewhere {
 			h.Elsewhere[l.Node] += l.Calls

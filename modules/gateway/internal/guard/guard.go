@@ -22,16 +22,16 @@ import (
 
 // Params are what a guard needs.
 type Params struct {
-	// Keys is how many clients are counted, see limit.NewRates.
-	Keys int
+	// MaxClients is how many clients are counted, see limit.NewRates.
+	MaxClients int
 	// Gateways is how many gateways share the clients; nil means one.
 	Gateways func() int
-	// Client is the address of whoever asks.
-	Client func(*http.Request) netip.Addr
-	// Crowd bounds the requests that one target has at once; nil bounds none.
-	Crowd *limit.Params
-	// Modules says that modules are bounded too, not only services outside.
-	Modules bool
+	// ClientAddr is the address of whoever asks.
+	ClientAddr func(*http.Request) netip.Addr
+	// Concurrency bounds the requests that one target has at once; nil bounds none.
+	Concurrency *limit.Params
+	// LimitModules says that modules are bounded too, not only services outside.
+	LimitModules bool
 	// Node bounds all requests together by what this process can do; nil bounds none.
 	Node *limit.Node
 	// Now may be nil.
@@ -43,17 +43,17 @@ type Params struct {
 type Guard struct {
 	params Params
 	rates  *limit.Rates
-	rules  atomic.Pointer[rules]
-	// targets are *limit.Concurrency by module or service.
-	targets sync.Map
-	// refused are *refused by the name of a place, and of a target.
-	refused sync.Map
+	rules  atomic.Pointer[ruleSet]
+	// limiters are *limit.Concurrency by module or service.
+	limiters sync.Map
+	// rejections are *refused by the name of a place, and of a target.
+	rejections sync.Map
 }
 
 // New returns a guard without rules. Its error is that of Params.Crowd.
 func New(p Params) (*Guard, error) {
-	if p.Crowd != nil {
-		if err := p.Crowd.Validate(); err != nil {
+	if p.Concurrency != nil {
+		if err := p.Concurrency.Validate(); err != nil {
 			return nil, err
 		}
 	}
@@ -63,30 +63,30 @@ func New(p Params) (*Guard, error) {
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	g := &Guard{params: p, rates: limit.NewRates(p.Keys)}
-	g.rules.Store(newRules(nil))
+	g := &Guard{params: p, rates: limit.NewRates(p.MaxClients)}
+	g.rules.Store(newRuleSet(nil))
 	return g, nil
 }
 
-// Load exchanges the rules.
-func (g *Guard) Load(all []Rule) { g.rules.Store(newRules(all)) }
+// SetRules exchanges the rules.
+func (g *Guard) SetRules(all []Rule) { g.rules.Store(newRuleSet(all)) }
 
 // Busy reports whether a request has to Come. One that need not has been admitted.
 func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
 // Come is asked first of all, when nobody knows yet who asks.
-func (g *Guard) Come(says web.Claim, leaving <-chan struct{}) (at int64, ok bool) {
-	return 0, g.params.Node.Enter(claimed(says), time.Now(), leaving)
+func (g *Guard) Come(claim web.Claim, leaving <-chan struct{}) (at int64, ok bool) {
+	return 0, g.params.Node.Enter(claimedClass(claim), time.Now(), leaving)
 }
 
 // Leave has nothing to give back: a request takes room only while it waits for a core.
 func (g *Guard) Leave(int64) {}
 
 // Admit is for the routes of modules.
-func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, who contract.Principal) error {
+func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
 	via := routes.Via(r.Context())
-	if !who.Covers("module", route.Module) && !who.Covers("route", route.ID) && (via == "" || !who.Covers("service", via)) &&
-		(route.Scope == "" || !who.Holds(route.Scope)) {
+	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
+		(route.Scope == "" || !principal.Holds(route.Scope)) {
 		hint := "it lacks the scope module:" + route.Module + " or route:" + route.ID
 		if route.Scope != "" {
 			hint = "it lacks the scope " + route.Scope + ":NAME, for what it is about"
@@ -94,47 +94,47 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, who 
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for this route").
 			With(status.DetailHint, hint).With(status.DetailTokenFault, web.FaultScope)
 	}
-	return g.count(h, r, &place{module: route.Module, route: route.ID, class: classOf(r, who)}, who)
+	return g.checkRateLimit(h, r, &destination{module: route.Module, route: route.ID, class: requestClass(r, principal)}, principal)
 }
 
 // Enter is for the routes of modules. Those that ask no module take no room of any.
-func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, who contract.Principal) (func(int), error) {
-	if route.Alone || !g.params.Modules {
+func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, principal contract.Principal) (func(int), error) {
+	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.enter(ctx, "module:"+route.Module, classOf(r, who))
+	return g.acquire(ctx, "module:"+route.Module, requestClass(r, principal))
 }
 
 // AdmitOut is for routes to services outside, and to modules that are handlers.
-func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, who contract.Principal) error {
-	return g.count(h, r, placeOf(c, classFor(r, c, who)), who)
+func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
+	return g.checkRateLimit(h, r, proxyDestination(c, proxyRequestClass(r, c, principal)), principal)
 }
 
 // EnterOut is like AdmitOut.
-func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, who contract.Principal) (func(int), error) {
-	if c.ToHandler && !g.params.Modules {
+func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
+	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.enter(ctx, c.Scope(), classFor(r, c, who))
+	return g.acquire(ctx, c.Scope(), proxyRequestClass(r, c, principal))
 }
 
-// count counts a request against its client's limit.
-func (g *Guard) count(h http.Header, r *http.Request, p *place, who contract.Principal) error {
-	all := g.rules.Load()
-	i := all.of(p)
+// checkRateLimit counts a request against its client's limit.
+func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, principal contract.Principal) error {
+	rules := g.rules.Load()
+	i := rules.indexFor(p)
 	if i < 0 {
 		return nil
 	}
-	rule := &all.all[i]
+	rule := &rules.rules[i]
 	gateways := max(g.params.Gateways(), 1)
-	v := g.rates.Take(rule.Policy, g.keyOf(rule.ByAddress, who, r), gateways, g.params.Now())
-	h["Ratelimit-Policy"] = []string{all.headers[i]}
+	v := g.rates.Take(rule.Policy, g.clientKey(rule.ByAddress, principal, r), gateways, g.params.Now())
+	h["Ratelimit-Policy"] = []string{rules.headers[i]}
 	h["Ratelimit"] = []string{v.Header(rule.Policy.Name)}
 	if v.Allowed {
 		return nil
 	}
-	g.params.Metrics.limits.WithLabelValues(p.name(), rule.Policy.Name).Inc()
-	g.refusedAt(p.name()).limited.Add(1)
+	g.params.Metrics.rateLimited.WithLabelValues(p.metricLabel(), rule.Policy.Name).Inc()
+	g.rejectionsFor(p.metricLabel()).limited.Add(1)
 	share := ""
 	if gateways > 1 {
 		share = "this gateway's share (1 of " + strconv.Itoa(gateways) + ") of "
@@ -143,38 +143,38 @@ func (g *Guard) count(h http.Header, r *http.Request, p *place, who contract.Pri
 		With(status.DetailRetryAfter, limit.RetryAfter(v.RetryAfter))
 }
 
-// enter asks whether the target has room.
-func (g *Guard) enter(ctx context.Context, target string, class limit.Class) (func(int), error) {
-	if g.params.Crowd == nil {
+// acquire asks whether the target has room.
+func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (func(int), error) {
+	if g.params.Concurrency == nil {
 		return func(int) {}, nil
 	}
-	t, err := g.target(target).Acquire(ctx, class)
-	if refused, ok := errors.AsType[*limit.Refused](err); ok {
-		g.params.Metrics.sheds.WithLabelValues(target, class.String()).Inc()
-		g.refusedAt(target).shed.Add(1)
+	t, err := g.limiterFor(target).Acquire(ctx, class)
+	if refused, ok := errors.AsType[*limit.RejectedError](err); ok {
+		g.params.Metrics.shed.WithLabelValues(target, class.String()).Inc()
+		g.rejectionsFor(target).shed.Add(1)
 		return nil, status.New(status.Unavailable, "crowded", "this service is overloaded").
 			With(status.DetailRetryAfter, limit.RetryAfter(refused.RetryAfter))
 	}
 	if err != nil {
 		return nil, status.From(err)
 	}
-	return func(code int) { t.Done(outcomeOf(ctx, code)) }, nil
+	return func(code int) { t.Done(outcomeFromStatus(ctx, code)) }, nil
 }
 
-func (g *Guard) target(name string) *limit.Concurrency {
-	if c, ok := g.targets.Load(name); ok {
+func (g *Guard) limiterFor(name string) *limit.Concurrency {
+	if c, ok := g.limiters.Load(name); ok {
 		return c.(*limit.Concurrency)
 	}
-	c, err := limit.NewConcurrency(*g.params.Crowd)
+	c, err := limit.NewConcurrency(*g.params.Concurrency)
 	if err != nil {
 		panic(err) // New has checked the parameters
 	}
-	kept, _ := g.targets.LoadOrStore(name, c)
-	return kept.(*limit.Concurrency)
+	stored, _ := g.limiters.LoadOrStore(name, c)
+	return stored.(*limit.Concurrency)
 }
 
-// outcomeOf is what an answer's status says of its target.
-func outcomeOf(ctx context.Context, code int) limit.Outcome {
+// outcomeFromStatus is what an answer's status says of its target.
+func outcomeFromStatus(ctx context.Context, code int) limit.Outcome {
 	switch {
 	case code == 0, code == 499, code == http.StatusBadGateway, ctx.Err() != nil && code != http.StatusGatewayTimeout:
 		return limit.Ignored
@@ -191,26 +191,26 @@ var (
 	_ proxy.Admission = (*Guard)(nil)
 )
 
-// LimitOf names the rate limits that requests of a route come under, by what kind of requests they are.
-func (g *Guard) LimitOf(c *routes.Compiled) (names string) {
-	all := g.rules.Load()
+// RateLimitNames names the rate limits that requests of a route come under, by what kind of requests they are.
+func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
+	rules := g.rules.Load()
 	var seen []string
 	for _, class := range []limit.Class{limit.Write, limit.Read, limit.Anonymous} {
-		if i := all.of(placeOf(c, class)); i >= 0 && !slices.Contains(seen, all.all[i].Policy.Name) {
-			seen = append(seen, all.all[i].Policy.Name)
+		if i := rules.indexFor(proxyDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
+			seen = append(seen, rules.rules[i].Policy.Name)
 		}
 	}
 	return strings.Join(seen, ", ")
 }
 
-// keyOf is whose requests are counted together.
-func (g *Guard) keyOf(byAddress bool, who contract.Principal, r *http.Request) limit.Key {
+// clientKey is whose requests are counted together.
+func (g *Guard) clientKey(byAddress bool, principal contract.Principal, r *http.Request) limit.Key {
 	switch {
 	case byAddress:
-	case who.Key != "":
-		return limit.Named("key", who.Key)
-	case who.Subject != "":
-		return limit.Named("user", who.Subject)
+	case principal.Key != "":
+		return limit.NamedKey("key", principal.Key)
+	case principal.Subject != "":
+		return limit.NamedKey("user", principal.Subject)
 	}
-	return limit.Network(g.params.Client(r))
+	return limit.NetworkKey(g.params.ClientAddr(r))
 }

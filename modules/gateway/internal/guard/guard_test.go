@@ -26,38 +26,38 @@ var (
 	bob    = contract.Principal{Subject: "bob"}
 )
 
-type bench struct {
+type fixture struct {
 	*guard.Guard
 	t        *testing.T
 	now      time.Time
 	gateways int
 }
 
-func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *bench {
+func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *fixture {
 	t.Helper()
-	b := &bench{t: t, now: time.Unix(1_800_000_000, 0), gateways: 1}
+	b := &fixture{t: t, now: time.Unix(1_800_000_000, 0), gateways: 1}
 	counts, err := guard.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	b.Guard, err = guard.New(guard.Params{Keys: 10_000, Gateways: func() int { return b.gateways }, Crowd: crowd, Modules: true, Metrics: counts,
-		Now:    func() time.Time { return b.now },
-		Client: func(r *http.Request) netip.Addr { return netip.MustParseAddrPort(r.RemoteAddr).Addr() }})
+	b.Guard, err = guard.New(guard.Params{MaxClients: 10_000, Gateways: func() int { return b.gateways }, Concurrency: crowd, LimitModules: true, Metrics: counts,
+		Now:        func() time.Time { return b.now },
+		ClientAddr: func(r *http.Request) netip.Addr { return netip.MustParseAddrPort(r.RemoteAddr).Addr() }})
 	require.NoError(t, err)
-	b.Load(rules)
+	b.SetRules(rules)
 	return b
 }
 
-// ask admits a request and lets it go at once. It returns the refusal's name, "" for none.
-func (b *bench) ask(route *web.RouteInfo, who contract.Principal, edit ...func(*http.Request)) (string, http.Header) {
+// request admits a request and lets it go at once. It returns the refusal's name, "" for none.
+func (b *fixture) request(route *web.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) (string, http.Header) {
 	b.t.Helper()
 	r := httptest.NewRequest(route.Method, "http://h"+route.Path, nil)
 	for _, e := range edit {
 		e(r)
 	}
 	h := make(http.Header)
-	if err := b.Admit(h, r, route, who); err != nil {
+	if err := b.Admit(h, r, route, principal); err != nil {
 		return status.From(err).Name(), h
 	}
-	done, err := b.Enter(b.t.Context(), r, route, who)
+	done, err := b.Enter(b.t.Context(), r, route, principal)
 	if err != nil {
 		return status.From(err).Name(), h
 	}
@@ -79,7 +79,7 @@ func TestKeysHaveScopes(t *testing.T) {
 	for scope, want := range map[string]string{
 		"*": "", "module:order": "", "route:place-order": "", "route:place-*": "", "module:user": "out_of_scope", "service:order": "out_of_scope", "": "out_of_scope",
 	} {
-		got, _ := b.ask(orders, contract.Principal{Subject: "ada", Key: "k", Scopes: []string{scope}})
+		got, _ := b.request(orders, contract.Principal{Subject: "ada", Key: "k", Scopes: []string{scope}})
 		require.Equal(t, want, got, scope)
 	}
 }
@@ -88,9 +88,9 @@ func TestKeysHaveScopes(t *testing.T) {
 func TestKeyForARouteToAModule(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil)
-	who := contract.Principal{Subject: "ada", Key: "k", Scopes: []string{"service:people-v1"}}
+	principal := contract.Principal{Subject: "ada", Key: "k", Scopes: []string{"service:people-v1"}}
 	for via, want := range map[string]string{"people-v1": "", "people-v2": "out_of_scope", "": "out_of_scope"} {
-		got, _ := b.ask(orders, who, func(r *http.Request) { *r = *r.WithContext(routes.WithVia(r.Context(), via)) })
+		got, _ := b.request(orders, principal, func(r *http.Request) { *r = *r.WithContext(routes.WithVia(r.Context(), via)) })
 		require.Equal(t, want, got, via)
 	}
 }
@@ -98,13 +98,13 @@ func TestKeyForARouteToAModule(t *testing.T) {
 func TestRates(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil, rule("sign-in", 2, "route:sign-in"), rule("writes", 3, "write"), rule("default", 5))
-	refused := func(n int, route *web.RouteInfo, who contract.Principal, edit ...func(*http.Request)) {
+	refused := func(n int, route *web.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) {
 		t.Helper()
 		for range n {
-			got, _ := b.ask(route, who, edit...)
+			got, _ := b.request(route, principal, edit...)
 			require.Empty(t, got)
 		}
-		got, h := b.ask(route, who, edit...)
+		got, h := b.request(route, principal, edit...)
 		require.Equal(t, "rate_limited", got)
 		require.NotEmpty(t, h.Get("Ratelimit"))
 	}
@@ -115,15 +115,15 @@ func TestRates(t *testing.T) {
 	refused(2, login, contract.Principal{}, from("192.0.2.1"))
 	refused(2, login, contract.Principal{}, from("192.0.2.2"))
 	refused(2, login, contract.Principal{}, from("[2001:db8::1]"))
-	got, h := b.ask(login, contract.Principal{}, from("[2001:db8::ffff]"))
+	got, h := b.request(login, contract.Principal{}, from("[2001:db8::ffff]"))
 	require.Equal(t, "rate_limited", got, "a /64 is one client")
 	require.Equal(t, []string{`"sign-in";q=2;w=60`, `"sign-in";r=0;t=30`}, []string{h.Get("Ratelimit-Policy"), h.Get("Ratelimit")})
 
 	b.now = b.now.Add(30 * time.Second)
-	got, _ = b.ask(login, contract.Principal{}, from("192.0.2.1"))
+	got, _ = b.request(login, contract.Principal{}, from("192.0.2.1"))
 	require.Empty(t, got, "half a minute is worth one of two")
-	b.Load(nil)
-	got, h = b.ask(login, contract.Principal{}, from("192.0.2.1"))
+	b.SetRules(nil)
+	got, h = b.request(login, contract.Principal{}, from("192.0.2.1"))
 	require.Empty(t, got)
 	require.Empty(t, h)
 }
@@ -134,7 +134,7 @@ func TestGatewaysShare(t *testing.T) {
 	b := newGuard(t, nil, rule("default", 6))
 	b.gateways = 3
 	for range 2 {
-		got, _ := b.ask(orders, ada)
+		got, _ := b.request(orders, ada)
 		require.Empty(t, got)
 	}
 	err := b.Admit(make(http.Header), httptest.NewRequest(orders.Method, "http://h"+orders.Path, nil), orders, ada)
@@ -142,7 +142,7 @@ func TestGatewaysShare(t *testing.T) {
 	require.ErrorContains(t, err, "this is over this gateway's share (1 of 3) of 6 requests in 1m0s")
 }
 
-func TestRoutesOutside(t *testing.T) {
+func TestProxyRoutes(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil, rule("shop", 1, "service:shop"), rule("slow", 2, "service:other"))
 	enter := func(c routes.Route) string {
@@ -158,8 +158,8 @@ func TestRoutesOutside(t *testing.T) {
 	require.Empty(t, enter(routes.Route{Name: "free"}))
 }
 
-// TestCrowds: what a target cannot bear is refused, the less important first; what asks nobody is not counted.
-func TestCrowds(t *testing.T) {
+// TestLoadShedding: what a target cannot bear is refused, the less important first; what asks nobody is not counted.
+func TestLoadShedding(t *testing.T) {
 	t.Parallel()
 	crowd := limit.DefaultParams()
 	crowd.Min, crowd.Start, crowd.Max, crowd.Queue = 10, 10, 10, 0
@@ -167,10 +167,10 @@ func TestCrowds(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "http://h/", nil)
 	keyed := r.Clone(t.Context())
 	keyed.Header.Set("Idempotency-Key", "k")
-	hold := func(r *http.Request, who contract.Principal) (n int, free func()) {
+	hold := func(r *http.Request, principal contract.Principal) (n int, free func()) {
 		var under []func(int)
 		for range 20 {
-			done, err := b.Enter(t.Context(), r, orders, who)
+			done, err := b.Enter(t.Context(), r, orders, principal)
 			if err != nil {
 				require.Equal(t, "crowded", status.From(err).Name())
 				require.NotEmpty(t, status.From(err).Details[status.DetailRetryAfter])
@@ -188,12 +188,12 @@ func TestCrowds(t *testing.T) {
 	readers, _ := hold(r, ada)
 	writers, _ := hold(keyed, ada)
 	require.Equal(t, []int{7, 1, 1}, []int{strangers, readers, writers}, "70, 85 and 95 % of ten")
-	got, _ := b.ask(health, contract.Principal{})
+	got, _ := b.request(health, contract.Principal{})
 	require.Empty(t, got)
-	got, _ = b.ask(login, contract.Principal{})
+	got, _ = b.request(login, contract.Principal{})
 	require.Empty(t, got, "another target")
 	leave()
-	got, _ = b.ask(orders, ada)
+	got, _ = b.request(orders, ada)
 	require.Empty(t, got)
 	require.Equal(t, "module:order", b.Crowds()[0].Target)
 }
@@ -204,16 +204,16 @@ func TestClassesAreNotForTheClient(t *testing.T) {
 	b := newGuard(t, nil, rule("anonymous", 2, "anonymous"), rule("read", 2, "read"))
 	keyed := func(r *http.Request) { r.Header.Set("Idempotency-Key", "x") }
 	for i := range 4 {
-		got, _ := b.ask(orders, contract.Principal{}, keyed, from("192.0.2.1"))
+		got, _ := b.request(orders, contract.Principal{}, keyed, from("192.0.2.1"))
 		require.Equal(t, i > 1, got == "rate_limited", i)
 	}
 }
 
-func TestWords(t *testing.T) {
+func TestSelectors(t *testing.T) {
 	t.Parallel()
-	for word, want := range map[string]bool{"*": true, "write": true, "module:order": true, "route:x-*": true, "service:shop": true,
+	for selector, want := range map[string]bool{"*": true, "write": true, "module:order": true, "route:x-*": true, "service:shop": true,
 		"writes": false, "module:": false, "key:x": false, "": false} {
-		require.Equal(t, want, guard.Means(word), word)
+		require.Equal(t, want, guard.ValidSelector(selector), selector)
 	}
 }
 
@@ -221,9 +221,9 @@ func BenchmarkGuards(b *testing.B) {
 	crowd := limit.DefaultParams()
 	metrics, err := guard.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
-	g, err := guard.New(guard.Params{Keys: 100_000, Metrics: metrics, Client: func(*http.Request) netip.Addr { return netip.Addr{} }, Crowd: &crowd, Modules: true})
+	g, err := guard.New(guard.Params{MaxClients: 100_000, Metrics: metrics, ClientAddr: func(*http.Request) netip.Addr { return netip.Addr{} }, Concurrency: &crowd, LimitModules: true})
 	require.NoError(b, err)
-	g.Load([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
+	g.SetRules([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
 	r := httptest.NewRequest(http.MethodGet, "http://h/", nil)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -21,8 +21,8 @@ type Rule struct {
 	ByAddress bool
 }
 
-// place is what a request is for.
-type place struct {
+// destination is what a request is for.
+type destination struct {
 	// module and route are a module's, service is a route's to somewhere outside.
 	module, route, service string
 	// policy is the name of a rule that the route asks for, "" for the first that is for it.
@@ -30,11 +30,11 @@ type place struct {
 	class  limit.Class
 }
 
-// is reports whether a rule's word means the place.
-func (p *place) is(word string) bool {
-	kind, pattern, named := strings.Cut(word, ":")
+// matches reports whether a rule's word means the place.
+func (p *destination) matches(selector string) bool {
+	kind, pattern, named := strings.Cut(selector, ":")
 	if !named {
-		return word == "*" || word == p.class.String()
+		return selector == "*" || selector == p.class.String()
 	}
 	var name string
 	switch kind {
@@ -45,97 +45,97 @@ func (p *place) is(word string) bool {
 	case "service":
 		name = p.service
 	}
-	prefix, open := strings.CutSuffix(pattern, "*")
-	return name != "" && (name == pattern || open && strings.HasPrefix(name, prefix))
+	prefix, wildcard := strings.CutSuffix(pattern, "*")
+	return name != "" && (name == pattern || wildcard && strings.HasPrefix(name, prefix))
 }
 
-// rules are those of one moment, with the header of each.
-type rules struct {
-	all     []Rule
+// ruleSet are those of one moment, with the header of each.
+type ruleSet struct {
+	rules   []Rule
 	headers []string
 }
 
-func newRules(all []Rule) *rules {
-	r := &rules{all: all}
-	for _, one := range all {
-		r.headers = append(r.headers, one.Policy.Header())
+func newRuleSet(all []Rule) *ruleSet {
+	r := &ruleSet{rules: all}
+	for _, rule := range all {
+		r.headers = append(r.headers, rule.Policy.Header())
 	}
 	return r
 }
 
-// of returns the index of the rule for a place, -1 for none.
-func (r *rules) of(p *place) int {
-	for i := range r.all {
-		one := &r.all[i]
+// indexFor returns the index of the rule for a place, -1 for none.
+func (r *ruleSet) indexFor(p *destination) int {
+	for i := range r.rules {
+		rule := &r.rules[i]
 		if p.policy != "" {
-			if one.Policy.Name == p.policy {
+			if rule.Policy.Name == p.policy {
 				return i
 			}
 			continue
 		}
-		if len(one.For) == 0 || slices.ContainsFunc(one.For, p.is) {
+		if len(rule.For) == 0 || slices.ContainsFunc(rule.For, p.matches) {
 			return i
 		}
 	}
 	return -1
 }
 
-// writing are the methods that change something.
-var writing = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+// writeMethods are the methods that change something.
+var writeMethods = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
-// classOf is how important a request is that says nothing of it.
-func classOf(r *http.Request, who contract.Principal) limit.Class {
+// requestClass is how important a request is that says nothing of it.
+func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 	switch {
-	case who.Subject == "":
+	case principal.Subject == "":
 		return limit.Anonymous // whatever else it says: a class is not for its client to choose
-	case r.Header.Get("Idempotency-Key") != "" && slices.Contains(writing, r.Method):
+	case r.Header.Get("Idempotency-Key") != "" && slices.Contains(writeMethods, r.Method):
 		return limit.Write
 	default:
 		return limit.Read
 	}
 }
 
-// claimed is how important a request says it is. To look at its token would cost more than to refuse it, and with a wrong one
+// claimedClass is how important a request says it is. To look at its token would cost more than to refuse it, and with a wrong one
 // it comes no further than to where tokens are looked at.
-func claimed(says web.Claim) limit.Class {
+func claimedClass(claim web.Claim) limit.Class {
 	switch {
-	case !says.Known:
+	case !claim.Known:
 		return limit.Anonymous
-	case says.Keyed:
+	case claim.Keyed:
 		return limit.Write
 	default:
 		return limit.Read
 	}
 }
 
-// Means reports whether a word of Rule.For says anything.
-func Means(word string) bool {
-	kind, name, named := strings.Cut(word, ":")
+// ValidSelector reports whether a word of Rule.For says anything.
+func ValidSelector(selector string) bool {
+	kind, name, named := strings.Cut(selector, ":")
 	if !named {
-		return slices.Contains([]string{"*", limit.Write.String(), limit.Read.String(), limit.Anonymous.String(), limit.Critical.String()}, word)
+		return slices.Contains([]string{"*", limit.Write.String(), limit.Read.String(), limit.Anonymous.String(), limit.Critical.String()}, selector)
 	}
 	return slices.Contains([]string{"module", "route", "service"}, kind) && name != ""
 }
 
-// placeOf is what requests of a route are for.
-func placeOf(c *routes.Compiled, class limit.Class) *place {
-	p := &place{service: c.Name, policy: c.RateLimit, class: class}
+// proxyDestination is what requests of a route are for.
+func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
+	p := &destination{service: c.Name, policy: c.RateLimit, class: class}
 	if c.ToHandler {
 		p.module = c.Service
 	}
 	return p
 }
 
-// name is what metrics call the place.
-func (p *place) name() string {
+// metricLabel is what metrics call the place.
+func (p *destination) metricLabel() string {
 	if p.service != "" {
 		return p.service
 	}
 	return p.route
 }
 
-// classFor is how important a request to a service outside is.
-func classFor(r *http.Request, c *routes.Compiled, who contract.Principal) limit.Class {
+// proxyRequestClass is how important a request to a service outside is.
+func proxyRequestClass(r *http.Request, c *routes.Compiled, principal contract.Principal) limit.Class {
 	switch c.Priority {
 	case routes.PriorityCritical:
 		return limit.Critical
@@ -146,6 +146,6 @@ func classFor(r *http.Request, c *routes.Compiled, who contract.Principal) limit
 	case routes.PriorityAnonymous:
 		return limit.Anonymous
 	default:
-		return classOf(r, who)
+		return requestClass(r, principal)
 	}
 }

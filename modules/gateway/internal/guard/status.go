@@ -13,28 +13,28 @@ import (
 	"holon/transport/capacity"
 )
 
-// refused counts those who were not let in.
-type refused struct{ limited, shed atomic.Uint64 }
+// rejectionCounts counts those who were not let in.
+type rejectionCounts struct{ limited, shed atomic.Uint64 }
 
-func (g *Guard) refusedAt(name string) *refused {
-	if r, ok := g.refused.Load(name); ok {
-		return r.(*refused)
+func (g *Guard) rejectionsFor(name string) *rejectionCounts {
+	if r, ok := g.rejections.Load(name); ok {
+		return r.(*rejectionCounts)
 	}
-	r, _ := g.refused.LoadOrStore(name, new(refused))
-	return r.(*refused)
+	r, _ := g.rejections.LoadOrStore(name, new(rejectionCounts))
+	return r.(*rejectionCounts)
 }
 
-// Limited is how many requests to a route, or to a service outside, came too often.
-func (g *Guard) Limited(name string) uint64 { return g.refusedAt(name).limited.Load() }
+// RateLimitedCount is how many requests to a route, or to a service outside, came too often.
+func (g *Guard) RateLimitedCount(name string) uint64 { return g.rejectionsFor(name).limited.Load() }
 
-// Shed is how many requests were not let in because there was no room at a target, as Crowds names it.
-func (g *Guard) Shed(target string) uint64 { return g.refusedAt(target).shed.Load() }
+// ShedCount is how many requests were not let in because there was no room at a target, as Crowds names it.
+func (g *Guard) ShedCount(target string) uint64 { return g.rejectionsFor(target).shed.Load() }
 
-// Forget ends what is known of a service outside that is no more.
-func (g *Guard) Forget(service string) {
-	g.targets.Delete("service:" + service)
-	g.refused.Delete("service:" + service)
-	g.refused.Delete(service)
+// RemoveService ends what is known of a service outside that is no more.
+func (g *Guard) RemoveService(service string) {
+	g.limiters.Delete("service:" + service)
+	g.rejections.Delete("service:" + service)
+	g.rejections.Delete(service)
 }
 
 // Crowds are the targets that were asked so far, by name.
@@ -45,22 +45,22 @@ func (g *Guard) Crowds() []gateway.Crowd {
 			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed})
 		}
 	}
-	g.targets.Range(func(name, c any) bool {
+	g.limiters.Range(func(name, c any) bool {
 		s := c.(*limit.Concurrency).Snapshot()
-		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.Shed(name.(string))})
+		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.ShedCount(name.(string))})
 		return true
 	})
 	slices.SortFunc(out, func(a, b gateway.Crowd) int { return strings.Compare(a.Target, b.Target) })
 	return out
 }
 
-// Uses are the limits of requests: of the node, and of each target that has had a request.
-func (g *Guard) Uses() (all []capacity.Use) {
+// Usage are the limits of requests: of the node, and of each target that has had a request.
+func (g *Guard) Usage() (all []capacity.Use) {
 	if n := g.params.Node; n != nil {
-		waiting, round := n.Use()
+		waiting, round := n.Usage()
 		all = append(all, capacity.Use{Resource: "requests", Name: "node", Used: waiting, Limit: round})
 	}
-	g.targets.Range(func(name, c any) bool {
+	g.limiters.Range(func(name, c any) bool {
 		s := c.(*limit.Concurrency).Snapshot()
 		all = append(all, capacity.Use{Resource: "requests", Name: name.(string), Used: s.InFlight + s.Queued, Limit: s.Limit})
 		return true
@@ -70,18 +70,18 @@ func (g *Guard) Uses() (all []capacity.Use) {
 
 // Metrics count whom a guard did not let in. The zero value counts for nobody.
 type Metrics struct {
-	limits, sheds *prometheus.CounterVec
+	rateLimited, shed *prometheus.CounterVec
 }
 
 // NewMetrics registers them.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
-		limits: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rateLimited: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_gateway_limited_total", Help: "Requests that came too often (429), by route and rate limit.",
 		}, []string{"route", "limit"}),
-		sheds: prometheus.NewCounterVec(prometheus.CounterOpts{
+		shed: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_gateway_shed_total", Help: "Requests that were not let in because their target was crowded (503), by target and class.",
 		}, []string{"target", "class"}),
 	}
-	return m, errors.Join(r.Register(m.limits), r.Register(m.sheds))
+	return m, errors.Join(r.Register(m.rateLimited), r.Register(m.shed))
 }

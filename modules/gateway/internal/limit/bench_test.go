@@ -17,14 +17,14 @@ func BenchmarkTake(b *testing.B) {
 		r := limit.NewRates(limit.DefaultKeys)
 		b.ReportAllocs()
 		for b.Loop() {
-			r.Take(p, limit.Named("user", id), 3, now)
+			r.Take(p, limit.NamedKey("user", id), 3, now)
 		}
 	})
 	b.Run("refused", func(b *testing.B) {
 		r := limit.NewRates(limit.DefaultKeys)
 		b.ReportAllocs()
 		for b.Loop() {
-			r.Take(perMinute, limit.Named("user", id), 3, now)
+			r.Take(perMinute, limit.NamedKey("user", id), 3, now)
 		}
 	})
 	b.Run("network", func(b *testing.B) {
@@ -32,7 +32,7 @@ func BenchmarkTake(b *testing.B) {
 		addr := netip.MustParseAddr("2001:db8::1")
 		b.ReportAllocs()
 		for b.Loop() {
-			r.Take(p, limit.Network(addr), 3, now)
+			r.Take(p, limit.NetworkKey(addr), 3, now)
 		}
 	})
 	b.Run("flood of new keys", func(b *testing.B) {
@@ -41,7 +41,7 @@ func BenchmarkTake(b *testing.B) {
 		b.ReportAllocs()
 		for i := 0; b.Loop(); i++ {
 			addr[0], addr[1], addr[2], addr[3] = byte(i), byte(i>>8), byte(i>>16), byte(i>>24)
-			r.Take(perMinute, limit.Network(netip.AddrFrom16(addr)), 3, now)
+			r.Take(perMinute, limit.NetworkKey(netip.AddrFrom16(addr)), 3, now)
 		}
 	})
 	b.Run("parallel", func(b *testing.B) {
@@ -49,14 +49,14 @@ func BenchmarkTake(b *testing.B) {
 		b.ReportAllocs()
 		b.RunParallel(func(pb *testing.PB) {
 			for i := 0; pb.Next(); i++ {
-				r.Take(p, limit.Named("user", strconv.Itoa(i%100)), 3, now)
+				r.Take(p, limit.NamedKey("user", strconv.Itoa(i%100)), 3, now)
 			}
 		})
 	})
 }
 
 func BenchmarkHeaders(b *testing.B) {
-	v := limit.Verdict{Remaining: 42, Reset: 17 * time.Second}
+	v := limit.Decision{Remaining: 42, Reset: 17 * time.Second}
 	b.ReportAllocs()
 	for b.Loop() {
 		_ = v.Header("default")

@@ -28,5 +28,5 @@ func (c Class) String() string {
 	return [Classes]string{Critical: "critical", Write: "write", Read: "read", Anonymous: "anonymous"}[c]
 }
 
-// known takes a class that there is none of for the least important.
-func (c Class) known() Class { return min(c, Anonymous) }
+// clamped takes a class that there is none of for the least important.
+func (c Class) clamped() Class { return min(c, Anonymous) }

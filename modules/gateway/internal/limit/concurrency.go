@@ -15,11 +15,11 @@ type Concurrency struct {
 	params Params
 
 	mu       sync.Mutex
-	adaptive adaptive
-	// room is how many there may be at once for a request of the class to join them; it follows the limit.
-	room     [Classes]int
-	inFlight int
-	queue    queue
+	adaptive adaptiveLimit
+	// classLimits is how many there may be at once for a request of the class to join them; it follows the limit.
+	classLimits [Classes]int
+	inFlight    int
+	queue       waitQueue
 }
 
 // NewConcurrency returns a limit that nobody has used. Its error is that of Params.Validate.
@@ -27,8 +27,8 @@ func NewConcurrency(p Params) (*Concurrency, error) {
 	if err := p.Validate(); err != nil {
 		return nil, err
 	}
-	c := &Concurrency{params: p, adaptive: newAdaptive(p, time.Now())}
-	c.follow()
+	c := &Concurrency{params: p, adaptive: newAdaptiveLimit(p, time.Now())}
+	c.updateClassLimits()
 	return c, nil
 }
 
@@ -36,21 +36,21 @@ func NewConcurrency(p Params) (*Concurrency, error) {
 // the class, or after waiting for it up to Params.Wait. The error is a *Refused, or wraps that of a context that ended first;
 // ctx is not looked at where there is nothing to wait for. A class that there is none of is Anonymous.
 func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) {
-	class = class.known()
+	class = class.clamped()
 	now := time.Now()
 	c.mu.Lock()
-	if c.inFlight < c.room[class] {
+	if c.inFlight < c.classLimits[class] {
 		t := c.admit(class, now)
 		c.mu.Unlock()
 		return t, nil
 	}
 	if c.params.Queue == 0 || c.params.Wait == 0 {
 		defer c.mu.Unlock()
-		return Ticket{}, c.refuse(class)
+		return Ticket{}, c.rejection(class)
 	}
 	w := &waiter{class: class, done: make(chan struct{})}
-	if out := c.queue.add(w, c.params.Queue); out != nil {
-		close(out.done)
+	if evicted := c.queue.add(w, c.params.Queue); evicted != nil {
+		close(evicted.done)
 	}
 	c.mu.Unlock()
 	return c.wait(ctx, w)
@@ -70,39 +70,39 @@ func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue.remove(w)
-	if w.ticket.of != nil {
+	if w.ticket.limiter != nil {
 		return w.ticket, nil // its turn may have come together with its end
 	}
 	if err != nil {
 		return Ticket{}, err
 	}
-	return Ticket{}, c.refuse(w.class)
+	return Ticket{}, c.rejection(w.class)
 }
 
-// refuse returns the error for a rejected request. The caller holds mu.
-func (c *Concurrency) refuse(class Class) error {
+// rejection returns the error for a rejected request. The caller holds mu.
+func (c *Concurrency) rejection(class Class) error {
 	spread := time.Duration(class+1) * time.Second
-	return &Refused{Class: class, Limit: c.adaptive.whole(), RetryAfter: time.Second + rand.N(spread)}
+	return &RejectedError{Class: class, Limit: c.adaptive.intLimit(), RetryAfter: time.Second + rand.N(spread)}
 }
 
 // admit begins a request. The caller holds mu.
 func (c *Concurrency) admit(class Class, now time.Time) Ticket {
-	t := Ticket{of: c, began: now}
-	t.window, t.watched = c.adaptive.admit(c.inFlight, now)
+	t := Ticket{limiter: c, began: now}
+	t.window, t.sampled = c.adaptive.admit(c.inFlight, now)
 	c.inFlight++
 	return t
 }
 
-// follow has the rooms follow the limit. The caller holds mu.
-func (c *Concurrency) follow() {
+// updateClassLimits has the rooms follow the limit. The caller holds mu.
+func (c *Concurrency) updateClassLimits() {
 	for class, share := range c.params.Shares {
-		c.room[class] = max(int(c.adaptive.limit*share), 1)
+		c.classLimits[class] = max(int(c.adaptive.limit*share), 1)
 	}
 }
 
-// call has those who wait begin, as far as there is room. The caller holds mu.
-func (c *Concurrency) call(now time.Time) {
-	for w := c.queue.next(); w != nil && c.inFlight < c.room[w.class]; w = c.queue.next() {
+// admitWaiters has those who wait begin, as far as there is room. The caller holds mu.
+func (c *Concurrency) admitWaiters(now time.Time) {
+	for w := c.queue.next(); w != nil && c.inFlight < c.classLimits[w.class]; w = c.queue.next() {
 		c.queue.remove(w)
 		w.ticket = c.admit(w.class, now)
 		close(w.done)
@@ -128,33 +128,33 @@ const (
 // It is held for as long as the target works for the request. Whoever passes on a stream is done at its first byte: how
 // long it is told nothing of the target.
 type Ticket struct {
-	of      *Concurrency
+	limiter *Concurrency
 	began   time.Time
 	window  uint64
-	watched bool
+	sampled bool
 }
 
 // Done ends the request and tells what came of it.
 func (t *Ticket) Done(o Outcome) {
-	c := t.of
+	c := t.limiter
 	if c == nil {
 		return
 	}
-	t.of = nil
+	t.limiter = nil
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	changed := c.adaptive.done(t, o, c.inFlight, now)
+	changed := c.adaptive.recordOutcome(t, o, c.inFlight, now)
 	c.inFlight--
 	if changed {
-		c.follow()
+		c.updateClassLimits()
 	}
-	c.call(now)
+	c.admitWaiters(now)
 }
 
-// Refused is the error of a request that the target should not be asked now. Nothing of it has been done: it may be
+// RejectedError is the error of a request that the target should not be asked now. Nothing of it has been done: it may be
 // repeated, whatever it is.
-type Refused struct {
+type RejectedError struct {
 	// Class is the request's, Limit what the limit was.
 	Class Class
 	Limit int
@@ -164,7 +164,7 @@ type Refused struct {
 }
 
 // Error is for logs.
-func (r *Refused) Error() string {
+func (r *RejectedError) Error() string {
 	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
 }
 
@@ -180,7 +180,7 @@ type Snapshot struct {
 func (c *Concurrency) Snapshot() Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Snapshot{Limit: c.adaptive.whole(), InFlight: c.inFlight, Queued: len(c.queue)}
+	return Snapshot{Limit: c.adaptive.intLimit(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
 // waiter is a request that waits for its turn. Its fields are guarded by the lock of its Concurrency until done is closed,
@@ -191,14 +191,14 @@ type waiter struct {
 	ticket Ticket // the zero one where it was refused
 }
 
-// queue are the requests that wait, the next one last: by class, and in a class the newest is next. Under a load that
+// waitQueue are the requests that wait, the next one last: by class, and in a class the newest is next. Under a load that
 // does not end the oldest have waited so long that their answer is worth least (adaptive LIFO, Maurer, Fail at Scale,
 // ACM Queue 2015).
-type queue []*waiter
+type waitQueue []*waiter
 
 // add puts a request into the queue, and returns whom it takes the place of when there are no more than size: the
 // oldest of the least important, which may be nobody but itself.
-func (q *queue) add(w *waiter, size int) (out *waiter) {
+func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *waiter, class Class) int {
 		if other.class >= class {
 			return -1
@@ -212,14 +212,14 @@ func (q *queue) add(w *waiter, size int) (out *waiter) {
 	if at == 0 {
 		return w // all are more important, or there is no queue
 	}
-	out = (*q)[0]
+	evicted = (*q)[0]
 	copy((*q)[:at-1], (*q)[1:at])
 	(*q)[at-1] = w
-	return out
+	return evicted
 }
 
 // next returns who is next, nil when nobody waits.
-func (q queue) next() *waiter {
+func (q waitQueue) next() *waiter {
 	if len(q) == 0 {
 		return nil
 	}
@@ -227,7 +227,7 @@ func (q queue) next() *waiter {
 }
 
 // remove takes a request out of the queue, if it is there.
-func (q *queue) remove(w *waiter) {
+func (q *waitQueue) remove(w *waiter) {
 	if at := slices.Index(*q, w); at >= 0 {
 		*q = slices.Delete(*q, at, at+1)
 	}

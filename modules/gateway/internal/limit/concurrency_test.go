@@ -34,7 +34,7 @@ func fill(t *testing.T, c *limit.Concurrency, class limit.Class) []limit.Ticket 
 	for {
 		ticket, err := c.Acquire(t.Context(), class)
 		if err != nil {
-			require.ErrorAs(t, err, new(*limit.Refused))
+			require.ErrorAs(t, err, new(*limit.RejectedError))
 			return tickets
 		}
 		tickets = append(tickets, ticket)
@@ -60,7 +60,7 @@ func TestRefused(t *testing.T) {
 	fill(t, c, limit.Critical)
 	for class := range limit.Class(limit.Classes) {
 		_, err := c.Acquire(t.Context(), class)
-		var refused *limit.Refused
+		var refused *limit.RejectedError
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, class, refused.Class)
 		require.Equal(t, 100, refused.Limit)
@@ -99,8 +99,8 @@ type waiting struct {
 	refused []string
 }
 
-// ask has a request wait.
-func (w *waiting) ask(ctx context.Context, name string, class limit.Class) {
+// enqueue has a request wait.
+func (w *waiting) enqueue(ctx context.Context, name string, class limit.Class) {
 	w.running.Go(func() {
 		_, err := w.limit.Acquire(ctx, class)
 		w.mu.Lock()
@@ -123,7 +123,7 @@ func (w *waiting) free(tickets *[]limit.Ticket, n int) {
 	}
 }
 
-func TestWhoIsNext(t *testing.T) {
+func TestQueueOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &waiting{t: t, limit: newLimit(t, func(p *limit.Params) { p.Shares = [limit.Classes]float64{1, 1, 1, 1}; p.Queue = 5 })}
@@ -131,19 +131,19 @@ func TestWhoIsNext(t *testing.T) {
 		for i := range tickets {
 			tickets[i], _ = w.limit.Acquire(t.Context(), limit.Critical)
 		}
-		w.ask(t.Context(), "read 1", limit.Read)
-		w.ask(t.Context(), "critical 1", limit.Critical)
-		w.ask(t.Context(), "read 2", limit.Read)
-		w.ask(t.Context(), "anonymous 1", limit.Anonymous)
-		w.ask(t.Context(), "write 1", limit.Write)
+		w.enqueue(t.Context(), "read 1", limit.Read)
+		w.enqueue(t.Context(), "critical 1", limit.Critical)
+		w.enqueue(t.Context(), "read 2", limit.Read)
+		w.enqueue(t.Context(), "anonymous 1", limit.Anonymous)
+		w.enqueue(t.Context(), "write 1", limit.Write)
 		require.Equal(t, 5, w.limit.Snapshot().Queued)
 		require.Empty(t, w.refused)
-		w.ask(t.Context(), "anonymous 2", limit.Anonymous)
+		w.enqueue(t.Context(), "anonymous 2", limit.Anonymous)
 		require.Equal(t, []string{"anonymous 1"}, w.refused, "the oldest of the least important makes room")
-		w.ask(t.Context(), "critical 2", limit.Critical)
-		w.ask(t.Context(), "anonymous 3", limit.Anonymous)
+		w.enqueue(t.Context(), "critical 2", limit.Critical)
+		w.enqueue(t.Context(), "anonymous 3", limit.Anonymous)
 		require.Equal(t, []string{"anonymous 1", "anonymous 2", "anonymous 3"}, w.refused, "and goes itself where all are more important")
-		w.ask(t.Context(), "read 3", limit.Read)
+		w.enqueue(t.Context(), "read 3", limit.Read)
 		require.Equal(t, []string{"anonymous 1", "anonymous 2", "anonymous 3", "read 1"}, w.refused)
 		w.free(&tickets, 5)
 		require.Equal(t, []string{"critical 2", "critical 1", "write 1", "read 3", "read 2"}, w.began)
@@ -161,8 +161,8 @@ func TestTheQueueKeepsShares(t *testing.T) {
 		for i := range tickets {
 			tickets[i], _ = w.limit.Acquire(t.Context(), limit.Critical)
 		}
-		w.ask(t.Context(), "anonymous", limit.Anonymous)
-		w.ask(t.Context(), "read", limit.Read)
+		w.enqueue(t.Context(), "anonymous", limit.Anonymous)
+		w.enqueue(t.Context(), "read", limit.Read)
 		w.free(&tickets, 15)
 		require.Empty(t, w.began)
 		w.free(&tickets, 1)
@@ -185,7 +185,7 @@ func TestWaitingEnds(t *testing.T) {
 		}
 		start := time.Now()
 		_, err := c.Acquire(t.Context(), limit.Critical)
-		require.ErrorAs(t, err, new(*limit.Refused))
+		require.ErrorAs(t, err, new(*limit.RejectedError))
 		require.Equal(t, 50*time.Millisecond, time.Since(start))
 
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

@@ -11,13 +11,13 @@ func (r *Rates) Counts() (all Counts) {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()
-		for _, b := range s.places {
+		for _, b := range s.slots {
 			if b.hash != 0 {
 				all.Keys++
 			}
 		}
-		all.Capacity += len(s.places)
-		all.Forgotten += s.forgotten
+		all.Capacity += len(s.slots)
+		all.Forgotten += s.earlyEvictions
 		s.mu.Unlock()
 	}
 	return all

@@ -12,16 +12,16 @@ type Key struct {
 	network  netip.Prefix
 }
 
-// Named returns the key of something that has an identifier: Named("user", id).
-func Named(kind, id string) Key { return Key{kind: kind, id: id} }
+// NamedKey returns the key of something that has an identifier: Named("user", id).
+func NamedKey(kind, id string) Key { return Key{kind: kind, id: id} }
 
-// Network returns the key of all requests from around an address, as Address sees it.
-func Network(a netip.Addr) Key { return Key{kind: "addr", network: Address(a)} }
+// NetworkKey returns the key of all requests from around an address, as Address sees it.
+func NetworkKey(a netip.Addr) Key { return Key{kind: "addr", network: ClientNetwork(a)} }
 
-// Address returns the network that is taken for one client: an IPv4 address alone, also one written as IPv6, and of an
+// ClientNetwork returns the network that is taken for one client: an IPv4 address alone, also one written as IPv6, and of an
 // IPv6 address the /64, because a host takes new ones out of it as it likes (RFC 8981). Zones are left out. Of the zero Addr it
 // is the zero Prefix.
-func Address(a netip.Addr) netip.Prefix {
+func ClientNetwork(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	bits := 64
 	if a.Is4() {

@@ -20,9 +20,9 @@ func TestAddress(t *testing.T) {
 		"::1":                    "::/64",
 		"::ffff:192.0.2.1%weird": "192.0.2.1/32",
 	} {
-		require.Equal(t, to, limit.Address(netip.MustParseAddr(from)).String(), from)
+		require.Equal(t, to, limit.ClientNetwork(netip.MustParseAddr(from)).String(), from)
 	}
-	require.Zero(t, limit.Address(netip.Addr{}))
+	require.Zero(t, limit.ClientNetwork(netip.Addr{}))
 }
 
 // Of one request each all are allowed if they are different.
@@ -33,10 +33,10 @@ func TestKeysAreDifferent(t *testing.T) {
 	now := time.Now()
 	keys := []limit.Key{
 		{},
-		limit.Named("a", "bc"), limit.Named("ab", "c"), limit.Named("", "abc"), limit.Named("abc", ""),
-		limit.Named("addr", "192.0.2.1/32"),
-		limit.Network(netip.MustParseAddr("192.0.2.1")), limit.Network(netip.MustParseAddr("192.0.2.2")),
-		limit.Network(netip.MustParseAddr("2001:db8::1")), limit.Network(netip.MustParseAddr("2001:db8:0:1::1")),
+		limit.NamedKey("a", "bc"), limit.NamedKey("ab", "c"), limit.NamedKey("", "abc"), limit.NamedKey("abc", ""),
+		limit.NamedKey("addr", "192.0.2.1/32"),
+		limit.NetworkKey(netip.MustParseAddr("192.0.2.1")), limit.NetworkKey(netip.MustParseAddr("192.0.2.2")),
+		limit.NetworkKey(netip.MustParseAddr("2001:db8::1")), limit.NetworkKey(netip.MustParseAddr("2001:db8:0:1::1")),
 	}
 	for _, k := range keys {
 		require.True(t, r.Take(one, k, 1, now).Allowed, "%v", k)
@@ -44,8 +44,8 @@ func TestKeysAreDifferent(t *testing.T) {
 	for _, k := range keys {
 		require.False(t, r.Take(one, k, 1, now).Allowed, "%v", k)
 	}
-	require.False(t, r.Take(one, limit.Network(netip.MustParseAddr("::ffff:192.0.2.1")), 1, now).Allowed, "the same address")
-	require.False(t, r.Take(one, limit.Network(netip.MustParseAddr("2001:db8::2")), 1, now).Allowed, "the same network")
+	require.False(t, r.Take(one, limit.NetworkKey(netip.MustParseAddr("::ffff:192.0.2.1")), 1, now).Allowed, "the same address")
+	require.False(t, r.Take(one, limit.NetworkKey(netip.MustParseAddr("2001:db8::2")), 1, now).Allowed, "the same network")
 	two := one
 	two.Name = "two"
 	require.True(t, r.Take(two, keys[1], 1, now).Allowed, "another policy")

@@ -112,8 +112,8 @@ func TestCostlyRequestsMakeSmallRounds(t *testing.T) {
 	})
 }
 
-// TestImportantOnesAreFirst, and of those who are as important the newest; but nobody is forgotten.
-func TestImportantOnesAreFirst(t *testing.T) {
+// TestImportantRequestsGoFirst, and of those who are as important the newest; but nobody is forgotten.
+func TestImportantRequestsGoFirst(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
 		n.enter("stranger", limit.Anonymous, 60)
@@ -124,8 +124,8 @@ func TestImportantOnesAreFirst(t *testing.T) {
 	})
 }
 
-// TestFewTakeTurns: while at most two rounds' worth of requests wait, who came first is first.
-func TestFewTakeTurns(t *testing.T) {
+// TestShortQueueIsFIFO: while at most two rounds' worth of requests wait, who came first is first.
+func TestShortQueueIsFIFO(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
 		n.enter("first", limit.Read, 32)
@@ -134,8 +134,8 @@ func TestFewTakeTurns(t *testing.T) {
 	})
 }
 
-// TestLateOnesAreRefused, all of them and no other.
-func TestLateOnesAreRefused(t *testing.T) {
+// TestExpiredWaitersAreRejected, all of them and no other.
+func TestExpiredWaitersAreRejected(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
 		n.enter("late", limit.Read, 300)
@@ -149,8 +149,8 @@ func TestLateOnesAreRefused(t *testing.T) {
 	})
 }
 
-// TestWaitingOnesAreServedAtShutdown, without a round.
-func TestWaitingOnesAreServedAtShutdown(t *testing.T) {
+// TestWaitersAreAdmittedAtShutdown, without a round.
+func TestWaitersAreAdmittedAtShutdown(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
 		leaving := make(chan struct{})

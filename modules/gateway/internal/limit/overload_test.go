@@ -72,11 +72,11 @@ func TestOverloadByOneClass(t *testing.T) {
 }
 
 // Requests that take unlike times are no sign of anything.
-func TestOverloadOfUnlikeRequests(t *testing.T) {
+func TestOverloadWithVariedLatency(t *testing.T) {
 	testenv.SkipIfShort(t)
 	for name, takes := range map[string]func(*simulation, time.Duration) time.Duration{
 		"exponential": exponential(service),
-		"one in ten":  unlike(time.Millisecond, 191*time.Millisecond),
+		"one in ten":  bimodal(time.Millisecond, 191*time.Millisecond),
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, slots, takes, func(s *simulation) {
@@ -174,7 +174,7 @@ func TestATargetThatHangs(t *testing.T) {
 
 func TestLittleLoad(t *testing.T) {
 	for name, takes := range map[string]func(*simulation, time.Duration) time.Duration{
-		"alike": always(service), "unlike": unlike(time.Millisecond, 191*time.Millisecond), "slower": from(seconds(20), seconds(40), 10*service, service),
+		"alike": always(service), "unlike": bimodal(time.Millisecond, 191*time.Millisecond), "slower": from(seconds(20), seconds(40), 10*service, service),
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, slots, takes, func(s *simulation) {
@@ -188,7 +188,7 @@ func TestLittleLoad(t *testing.T) {
 }
 
 // Nine tenths of what the target can do, by requests that take unlike times: hardly anything is refused.
-func TestNearlyAllItCan(t *testing.T) {
+func TestLoadNearCapacity(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, exponential(service), func(s *simulation) {
 		s.class = s.mixed
@@ -200,7 +200,7 @@ func TestNearlyAllItCan(t *testing.T) {
 }
 
 // Sixty clients at once, who keep the target busy without overloading it; refused ones come again after 100 ms.
-func TestAStep(t *testing.T) {
+func TestSuddenLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
 		s.class = func() limit.Class { return limit.Read }
@@ -221,7 +221,7 @@ func TestSlowIsNoOverload(t *testing.T) {
 	}{
 		"always":         {always(500 * time.Millisecond), 500 * time.Millisecond},
 		"exponential":    {exponential(200 * time.Millisecond), 200 * time.Millisecond},
-		"one in ten":     {unlike(time.Millisecond, 500*time.Millisecond), 51 * time.Millisecond},
+		"one in ten":     {bimodal(time.Millisecond, 500*time.Millisecond), 51 * time.Millisecond},
 		"near deadline":  {always(950 * time.Millisecond), 950 * time.Millisecond},
 		"turns so later": {from(seconds(6), seconds(60), 200*time.Millisecond, service), 200 * time.Millisecond},
 	} {
@@ -240,7 +240,7 @@ func TestSlowIsNoOverload(t *testing.T) {
 // Three gateways load one target, none of which knows of the others: they find the target's own time, and none starves.
 func TestGatewaysTogether(t *testing.T) {
 	testenv.SkipIfShort(t)
-	virtual(t)
+	setUpSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpstream(slots)
 		u.service = func(time.Duration) time.Duration { return service }

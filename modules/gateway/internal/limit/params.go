@@ -32,9 +32,9 @@ func DefaultParams() Params {
 
 // The bounds of Params.
 const (
-	maxLimit = 100_000
-	maxQueue = 1024
-	maxWait  = 10 * time.Second
+	maxLimit     = 100_000
+	maxQueue     = 1024
+	maxQueueWait = 10 * time.Second
 )
 
 // Validate says what is wrong, naming the field and what it may be.
@@ -45,16 +45,16 @@ func (p Params) Validate() error {
 	if p.Queue < 0 || p.Queue > maxQueue {
 		return fmt.Errorf("concurrency: queue %d is not between 0 and %d", p.Queue, maxQueue)
 	}
-	if p.Wait < 0 || p.Wait > maxWait {
-		return fmt.Errorf("concurrency: wait %s is not between 0 and %s", p.Wait, maxWait)
+	if p.Wait < 0 || p.Wait > maxQueueWait {
+		return fmt.Errorf("concurrency: wait %s is not between 0 and %s", p.Wait, maxQueueWait)
 	}
-	most := 1.0
+	maxShare := 1.0
 	for class, share := range p.Shares {
 		// Written so that NaN is refused too.
-		if !(share > 0 && share <= most) {
-			return fmt.Errorf("concurrency: the share %v of %s is not over 0 and up to %v", share, Class(class), most)
+		if !(share > 0 && share <= maxShare) {
+			return fmt.Errorf("concurrency: the share %v of %s is not over 0 and up to %v", share, Class(class), maxShare)
 		}
-		most = share
+		maxShare = share
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 	// MaxRefill is the longest that an empty bucket may take until it is full: Burst / Requests * Per.
 	MaxRefill = 7 * 24 * time.Hour
 
-	maxName = 40
+	maxPolicyNameLength = 40
 )
 
 // Policy is how many requests a key may make: Requests in every Per on average, and up to Burst at once after a rest.
@@ -37,8 +37,8 @@ type Policy struct {
 // Validate says what is wrong with a policy, naming the field and what it may be.
 func (p Policy) Validate() error {
 	switch {
-	case p.Name == "" || len(p.Name) > maxName || strings.Trim(p.Name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
-		return fmt.Errorf("policy %q: the name is not 1 to %d of a-z, 0-9 and -", p.Name, maxName)
+	case p.Name == "" || len(p.Name) > maxPolicyNameLength || strings.Trim(p.Name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
+		return fmt.Errorf("policy %q: the name is not 1 to %d of a-z, 0-9 and -", p.Name, maxPolicyNameLength)
 	case p.Requests < 1 || p.Requests > MaxRequests:
 		return fmt.Errorf("policy %q: requests %d is not between 1 and %d", p.Name, p.Requests, MaxRequests)
 	case p.Per < MinPer || p.Per > MaxPer || p.Per%time.Second != 0:
@@ -51,39 +51,39 @@ func (p Policy) Validate() error {
 	return nil
 }
 
-// terms are a policy as one of several gateways applies it.
-type terms struct {
-	// each is the time that one request is worth, the inverse of the rate.
-	each int64
+// bucketParams are a policy as one of several gateways applies it.
+type bucketParams struct {
+	// interval is the time that one request is worth, the inverse of the rate.
+	interval int64
 	// burst are the requests a full bucket holds, room the time they are worth: how long an empty one takes to fill.
-	burst, room int64
+	burst, fillTime int64
 }
 
-// terms divides the policy among the gateways. A time is rounded up, so that a rate is never higher than it should be.
+// bucketParams divides the policy among the gateways. A time is rounded up, so that a rate is never higher than it should be.
 // Numbers that Validate refuses are brought into its bounds: what is wrong with a policy is said where it is read, and
 // here it must not bring a request down.
-func (p Policy) terms(share int) terms {
+func (p Policy) bucketParams(gateways int) bucketParams {
 	requests := uint64(min(max(p.Requests, 1), MaxRequests))
 	per := uint64(min(max(p.Per, MinPer), MaxPer))
 	burst := int64(min(p.Burst, MaxRequests))
 	if burst < 1 {
 		burst = int64(requests)
 	}
-	share = max(share, 1)
+	gateways = max(gateways, 1)
 	// One in Per is the least: a share greater than Requests divides no further.
-	hi, lo := bits.Mul64(per, min(uint64(share), requests))
-	each, rest := bits.Div64(hi, lo, requests)
-	if rest > 0 {
-		each++
+	hi, lo := bits.Mul64(per, min(uint64(gateways), requests))
+	interval, remainder := bits.Div64(hi, lo, requests)
+	if remainder > 0 {
+		interval++
 	}
-	t := terms{each: int64(each)}
-	t.burst = min(max(burst/int64(share), 1), max(int64(MaxRefill)/t.each, 1))
-	t.room = t.burst * t.each
+	t := bucketParams{interval: int64(interval)}
+	t.burst = min(max(burst/int64(gateways), 1), max(int64(MaxRefill)/t.interval, 1))
+	t.fillTime = t.burst * t.interval
 	return t
 }
 
-// Verdict is what came of a request.
-type Verdict struct {
+// Decision is what came of a request.
+type Decision struct {
 	// Allowed says that it may be made.
 	Allowed bool
 	// Limit is the most that Remaining can be, the burst of this gateway; Remaining are the requests that may be made now.
@@ -99,12 +99,12 @@ type Verdict struct {
 // (draft-ietf-httpapi-ratelimit-headers-10). It tells of the whole policy, not of a gateway's share, because it should
 // be the same in all answers; make it once. Several members are joined by ", ".
 func (p Policy) Header() string {
-	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, wholeSeconds(p.Per))
+	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, ceilSeconds(p.Per))
 }
 
 // Header returns the verdict under the policy of that name as a member of the RateLimit field: `"default";r=42;t=17`. Where nothing
 // remains, t is when there is something again, as in Retry-After: clients wait for it.
-func (v Verdict) Header(policy string) string {
+func (v Decision) Header(policy string) string {
 	b := make([]byte, 0, 80)
 	b = append(b, '"')
 	b = append(b, policy...)
@@ -115,14 +115,14 @@ func (v Verdict) Header(policy string) string {
 	if v.Remaining == 0 {
 		until = v.Next
 	}
-	b = strconv.AppendInt(b, wholeSeconds(until), 10)
+	b = strconv.AppendInt(b, ceilSeconds(until), 10)
 	return string(b)
 }
 
 // RetryAfter returns a wait as the Retry-After field has it (RFC 9110, 10.2.3): whole seconds, rounded up, at least 1.
 func RetryAfter(d time.Duration) string {
-	return strconv.FormatInt(max(wholeSeconds(d), 1), 10)
+	return strconv.FormatInt(max(ceilSeconds(d), 1), 10)
 }
 
-// wholeSeconds rounds up: who waits that long has waited long enough.
-func wholeSeconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
+// ceilSeconds rounds up: who waits that long has waited long enough.
+func ceilSeconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }

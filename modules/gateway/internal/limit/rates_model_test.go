@@ -48,7 +48,7 @@ func waits(p limit.Policy) *rapid.Generator[time.Duration] {
 }
 
 // In no time more is allowed than a burst and what the rate is worth in it.
-func within(t *rapid.T, allowed []time.Time, burst int, rate *big.Rat) {
+func requireWithinRate(t *rapid.T, allowed []time.Time, burst int, rate *big.Rat) {
 	for i, from := range allowed {
 		for j, to := range allowed[i:] {
 			most := new(big.Rat).Mul(rate, big.NewRat(int64(to.Sub(from)), 1))
@@ -69,10 +69,10 @@ func TestRatesAsTheModel(t *testing.T) {
 		b, perNano := burst(p, share), rate(p, share)
 		speed, _ := perNano.Float64()
 		wait := waits(p)
-		r, k, now := limit.NewRates(0), limit.Named("user", "u"), time.Now()
+		r, k, now := limit.NewRates(0), limit.NamedKey("user", "u"), time.Now()
 		tokens := float64(b)
 		var allowed []time.Time
-		take := func() limit.Verdict {
+		take := func() limit.Decision {
 			v := r.Take(p, k, share, now)
 			if v.Allowed {
 				allowed = append(allowed, now)
@@ -110,7 +110,7 @@ func TestRatesAsTheModel(t *testing.T) {
 		if got := spend(r, p, k, share, now); left.Allowed && got != left.Remaining {
 			t.Fatalf("%d remaining were %d", left.Remaining, got)
 		}
-		within(t, allowed, b, perNano)
+		requireWithinRate(t, allowed, b, perNano)
 	})
 }
 
@@ -119,7 +119,7 @@ func TestChangesAsTheModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		r, k, now := limit.NewRates(0), limit.Named("user", "u"), time.Now()
+		r, k, now := limit.NewRates(0), limit.NamedKey("user", "u"), time.Now()
 		var allowed []time.Time
 		most, fastest := 0, new(big.Rat)
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
@@ -136,6 +136,6 @@ func TestChangesAsTheModel(t *testing.T) {
 				}
 			}
 		}
-		within(t, allowed, most, fastest)
+		requireWithinRate(t, allowed, most, fastest)
 	})
 }

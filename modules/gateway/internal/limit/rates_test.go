@@ -28,7 +28,7 @@ func spend(r *limit.Rates, p limit.Policy, k limit.Key, share int, now time.Time
 
 func TestAChangeGivesNothingAway(t *testing.T) {
 	t.Parallel()
-	k := limit.Named("user", "u")
+	k := limit.NamedKey("user", "u")
 	larger, smaller := perMinute, perMinute
 	larger.Requests, larger.Burst = 200, 1000
 	smaller.Burst = 10
@@ -78,7 +78,7 @@ func TestAChangeGivesNothingAway(t *testing.T) {
 func TestTheClockGoesBack(t *testing.T) {
 	t.Parallel()
 	r, now := limit.NewRates(0), time.Now()
-	k := limit.Named("user", "u")
+	k := limit.NamedKey("user", "u")
 	require.Equal(t, 100, spend(r, perMinute, k, 1, now))
 	before := now.Add(-time.Hour)
 	v := r.Take(perMinute, k, 1, before)
@@ -97,13 +97,13 @@ func TestOneClientTooMany(t *testing.T) {
 		now := start.Add(time.Duration(ms) * time.Millisecond)
 		for client := range 9 {
 			if (ms+client)%100 == 0 { // ten a second, each at its own time
-				v := r.Take(p, limit.Named("user", strconv.Itoa(client)), 1, now)
+				v := r.Take(p, limit.NamedKey("user", strconv.Itoa(client)), 1, now)
 				require.True(t, v.Allowed, "client %d after %d ms", client, ms)
 				allowed[client]++
 			}
 		}
 		if ms%2 == 0 { // 500 a second
-			if r.Take(p, limit.Named("user", "9"), 1, now).Allowed {
+			if r.Take(p, limit.NamedKey("user", "9"), 1, now).Allowed {
 				allowed[9]++
 			}
 		}
@@ -116,11 +116,11 @@ func TestOneClientTooMany(t *testing.T) {
 func TestAFloodOfKeys(t *testing.T) {
 	t.Parallel()
 	r, start := limit.NewRates(limit.MinKeys), time.Now()
-	busy := limit.Named("key", "busy")
+	busy := limit.NamedKey("key", "busy")
 	allowed := spend(r, perMinute, busy, 1, start)
 	for i := range 200_000 {
 		now := start.Add(time.Duration(i) * 100 * time.Microsecond)
-		require.True(t, r.Take(perMinute, limit.Named("addr", strconv.Itoa(i)), 1, now).Allowed)
+		require.True(t, r.Take(perMinute, limit.NamedKey("addr", strconv.Itoa(i)), 1, now).Allowed)
 		if i%10 == 0 && r.Take(perMinute, busy, 1, now).Allowed {
 			allowed++
 		}
@@ -138,7 +138,7 @@ func TestFullBucketsAreEvicted(t *testing.T) {
 	r, start := limit.NewRates(limit.MinKeys), time.Now()
 	for i := range 100_000 {
 		later := start.Add(time.Duration(i) * 10 * time.Millisecond) // less than a shard's 16 of 64 in the 0.6 s until they are full
-		r.Take(perMinute, limit.Named("addr", strconv.Itoa(i)), 1, later)
+		r.Take(perMinute, limit.NamedKey("addr", strconv.Itoa(i)), 1, later)
 	}
 	require.Less(t, r.Counts().Forgotten, uint64(100))
 }
@@ -152,10 +152,10 @@ func TestRatesTogether(t *testing.T) {
 	for range 8 {
 		running.Go(func() {
 			for i := range 2000 {
-				if r.Take(p, limit.Named("user", strconv.Itoa(i%4)), 1, now).Allowed {
+				if r.Take(p, limit.NamedKey("user", strconv.Itoa(i%4)), 1, now).Allowed {
 					allowed[i%4].Add(1)
 				}
-				r.Take(p, limit.Named("addr", strconv.Itoa(i)), 1, now)
+				r.Take(p, limit.NamedKey("addr", strconv.Itoa(i)), 1, now)
 				if i%100 == 0 {
 					r.Counts()
 				}
@@ -184,7 +184,7 @@ func TestMemory(t *testing.T) {
 			before, now := heap(), time.Now()
 			r := limit.NewRates(keys)
 			for i := range 1_000_000 {
-				r.Take(perMinute, limit.Named("user", long+strconv.Itoa(i)), 1, now)
+				r.Take(perMinute, limit.NamedKey("user", long+strconv.Itoa(i)), 1, now)
 			}
 			after := heap()
 			c := r.Counts()

@@ -43,7 +43,7 @@ type simulation struct {
 // simulate runs a simulation on an upstream of so many slots in which a request takes so long.
 func simulate(t *testing.T, slots int, takes func(s *simulation, after time.Duration) time.Duration, run func(s *simulation)) {
 	t.Helper()
-	virtual(t)
+	setUpSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t, newUpstream(slots))
 		s.upstream.service = func(after time.Duration) time.Duration { return takes(s, after) }
@@ -51,9 +51,9 @@ func simulate(t *testing.T, slots int, takes func(s *simulation, after time.Dura
 	})
 }
 
-// virtual marks a test that simulates. The race detector takes ten times as long for it, and learns nothing that
+// setUpSimulation marks a test that simulates. The race detector takes ten times as long for it, and learns nothing that
 // TestConcurrencyTogether does not tell it.
-func virtual(t *testing.T) {
+func setUpSimulation(t *testing.T) {
 	t.Helper()
 	if raceDetector {
 		t.Skip("simulations are about numbers")
@@ -83,8 +83,8 @@ func exponential(mean time.Duration) func(*simulation, time.Duration) time.Durat
 	}
 }
 
-// unlike is one in which every tenth request takes long.
-func unlike(short, long time.Duration) func(*simulation, time.Duration) time.Duration {
+// bimodal is one in which every tenth request takes long.
+func bimodal(short, long time.Duration) func(*simulation, time.Duration) time.Duration {
 	return func(s *simulation, _ time.Duration) time.Duration {
 		if s.intN(10) == 0 {
 			return long
@@ -167,26 +167,26 @@ func (s *simulation) request(class limit.Class) bool {
 	came := time.Now()
 	ticket, err := s.limit.Acquire(s.t.Context(), class)
 	if err != nil {
-		var refused *limit.Refused
+		var refused *limit.RejectedError
 		if !errors.As(err, &refused) {
 			s.t.Errorf("acquire: %v", err)
 		}
-		s.note(came, func(n *second) { n.refused++; n.refusedOf[class]++ })
+		s.record(came, func(n *second) { n.refused++; n.refusedOf[class]++ })
 		return false
 	}
-	answered, ok := s.upstream.answer()
+	answered, ok := s.upstream.responseTime()
 	switch {
 	case !ok:
 		ticket.Done(limit.Dropped)
-		s.note(came, func(n *second) { n.dropped++ })
+		s.record(came, func(n *second) { n.dropped++ })
 	case answered.Sub(came) > deadline:
 		after(time.Until(came.Add(deadline)))
 		ticket.Done(limit.Dropped)
-		s.note(came, func(n *second) { n.late++ })
+		s.record(came, func(n *second) { n.late++ })
 	default:
 		after(time.Until(answered))
 		ticket.Done(limit.Served)
-		s.note(came, func(n *second) {
+		s.record(came, func(n *second) {
 			n.good++
 			n.goodOf[class]++
 			n.latency += answered.Sub(came)
@@ -196,7 +196,7 @@ func (s *simulation) request(class limit.Class) bool {
 	return true
 }
 
-func (s *simulation) note(came time.Time, what func(*second)) {
+func (s *simulation) record(came time.Time, what func(*second)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := int(came.Sub(s.upstream.start) / time.Second)

@@ -22,8 +22,8 @@ func newUpstream(slots int) *upstream {
 	return &upstream{start: time.Now(), free: make([]time.Time, slots)}
 }
 
-// answer returns when a request that comes now is answered, false if it is dropped.
-func (u *upstream) answer() (at time.Time, ok bool) {
+// responseTime returns when a request that comes now is answered, false if it is dropped.
+func (u *upstream) responseTime() (at time.Time, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	at = time.Now()

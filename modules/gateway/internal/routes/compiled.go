@@ -36,7 +36,7 @@ func (c *Compiled) Scope() string {
 
 // UpstreamPath is the escaped path that an upstream gets for a request that the route takes.
 func (c *Compiled) UpstreamPath(u *url.URL) string {
-	return c.pattern.changed(RequestPath(u), c.Strip, c.Rewrite)
+	return c.pattern.rewritePath(RequestPath(u), c.Strip, c.Rewrite)
 }
 
 // Prefixes returns the beginning of a request's path that the route replaces, and what it puts there. Both are "" for a rewrite that
@@ -49,21 +49,21 @@ func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	}
 	path := RequestPath(u)
 	outer = strings.Join(strings.Split(path, "/")[:last+1], "/")
-	return outer, strings.TrimSuffix(c.pattern.changed(path, "", before+"/"), "/")
+	return outer, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
 }
 
-// refused says why a route's pattern cannot be added.
-func (c *Compiled) refused(err error) error {
-	hit, collides := errors.AsType[collision](err)
+// explainAddError says why a route's pattern cannot be added.
+func (c *Compiled) explainAddError(err error) error {
+	hit, collides := errors.AsType[collisionError](err)
 	switch {
 	case !collides:
 		return fmt.Errorf("%s cannot be routed: %w", quote(c.Path), err)
-	case hit.with.route == c:
+	case hit.other.route == c:
 		return fmt.Errorf("%s cannot be routed: the route names a host or a method twice", quote(c.Path))
-	case hit.with.route != nil:
-		return fmt.Errorf("%s and that of route %q take the same requests, and neither is the more specific", quote(c.Path), hit.with.route.Name)
+	case hit.other.route != nil:
+		return fmt.Errorf("%s and that of route %q take the same requests, and neither is the more specific", quote(c.Path), hit.other.route.Name)
 	}
-	b := hit.with.builtin
+	b := hit.other.moduleRoute
 	return fmt.Errorf("%s takes requests of %s %s of module %s: give it hosts or another path", quote(c.Path), b.Method, b.Path, b.Module)
 }
 
@@ -82,10 +82,10 @@ type Target struct {
 // StaticTargets are the upstreams of a route that names them.
 func (c *Compiled) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
-		if at, err := u.parse(); err == nil {
-			version := canonical(u.Version)
+		if at, err := u.parseURL(); err == nil {
+			version := canonicalVersion(u.Version)
 			t := Target{ID: strconv.Itoa(i) + "~" + version, URL: at, Version: version}
-			if u.Check.wanted() {
+			if u.Check.enabled() {
 				t.Check = u.Check
 			}
 			targets = append(targets, t)
@@ -108,24 +108,24 @@ func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight
 	for _, i := range choice.Of(names) {
 		chosen = append(chosen, all[i])
 	}
-	return chosen, c.shares(chosen)
+	return chosen, c.versionWeights(chosen)
 }
 
-func (c *Compiled) shares(chosen []Target) (shares []Weight) {
-	given := make(map[string]int)
+func (c *Compiled) versionWeights(chosen []Target) (shares []Weight) {
+	configured := make(map[string]int)
 	for _, w := range c.Weights {
-		given[canonical(w.Version)] += w.Weight
+		configured[canonicalVersion(w.Version)] += w.Weight
 	}
-	at, count := make(map[string]int), make(map[string]int)
+	indexOf, count := make(map[string]int), make(map[string]int)
 	ready := false
 	for _, t := range chosen {
-		if _, known := at[t.Version]; !known {
-			at[t.Version] = len(shares)
-			shares = append(shares, Weight{Version: t.Version, Weight: given[t.Version]})
+		if _, known := indexOf[t.Version]; !known {
+			indexOf[t.Version] = len(shares)
+			shares = append(shares, Weight{Version: t.Version, Weight: configured[t.Version]})
 		}
 		if !t.LastResort {
 			count[t.Version]++
-			ready = ready || len(c.Weights) == 0 || given[t.Version] > 0
+			ready = ready || len(c.Weights) == 0 || configured[t.Version] > 0
 		}
 	}
 	for i := range shares {
@@ -139,8 +139,8 @@ func (c *Compiled) shares(chosen []Target) (shares []Weight) {
 	return shares
 }
 
-// canonical spells a version as targets have it, so that v1.2 and 1.2.0 are one version.
-func canonical(version string) string {
+// canonicalVersion spells a version as targets have it, so that v1.2 and 1.2.0 are one version.
+func canonicalVersion(version string) string {
 	version, _ = versions.Canonical(version)
 	return version
 }

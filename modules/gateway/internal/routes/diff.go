@@ -19,16 +19,16 @@ type Diff struct {
 // Compare tells what became of the routes.
 func Compare(before, after *Table) Diff {
 	d := Diff{Added: []string{}, Removed: []string{}, Changed: []string{}}
-	was := make(map[string]Route)
+	previous := make(map[string]Route)
 	for _, r := range before.Routes() {
-		was[r.Name] = r.Route
+		previous[r.Name] = r.Route
 	}
 	for _, r := range after.Routes() {
 		if w := r.Warning(); w != "" && !r.Implicit {
 			d.Warnings = append(d.Warnings, w)
 		}
-		old, known := was[r.Name]
-		delete(was, r.Name)
+		old, known := previous[r.Name]
+		delete(previous, r.Name)
 		switch {
 		case !known:
 			d.Added = append(d.Added, r.Name)
@@ -40,7 +40,7 @@ func Compare(before, after *Table) Diff {
 			d.Changed = append(d.Changed, r.Name)
 		}
 	}
-	d.Removed = slices.AppendSeq(d.Removed, maps.Keys(was))
+	d.Removed = slices.AppendSeq(d.Removed, maps.Keys(previous))
 	slices.Sort(d.Added)
 	slices.Sort(d.Removed)
 	slices.Sort(d.Changed)

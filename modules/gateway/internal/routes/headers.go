@@ -27,8 +27,8 @@ const (
 	MethodOverrideHeader
 )
 
-// kinds are by the names as net/http spells them.
-var kinds = map[string]HeaderKind{
+// headerKinds are by the names as net/http spells them.
+var headerKinds = map[string]HeaderKind{
 	"X-Holon": ReservedHeader,
 
 	"Forwarded": ProxyHeader, "X-Real-Ip": ProxyHeader, "X-Client-Ip": ProxyHeader, "X-Cluster-Client-Ip": ProxyHeader, "True-Client-Ip": ProxyHeader,
@@ -42,8 +42,8 @@ var kinds = map[string]HeaderKind{
 	"X-Http-Method-Override": MethodOverrideHeader, "X-Http-Method": MethodOverrideHeader, "X-Method-Override": MethodOverrideHeader,
 }
 
-// handled are names whose look-alikes have another kind than they have themselves.
-var handled = map[string]HeaderKind{
+// lookAlikeKinds are names whose look-alikes have another kind than they have themselves.
+var lookAlikeKinds = map[string]HeaderKind{
 	"X-Forwarded-For": ReservedHeader, "X-Forwarded-Proto": ReservedHeader, "X-Forwarded-Host": ReservedHeader, "X-Forwarded-Prefix": ReservedHeader,
 	"Content-Length": ReservedHeader, "Transfer-Encoding": ReservedHeader, "Keep-Alive": ReservedHeader, "Proxy-Connection": ReservedHeader,
 	"Proxy-Authorization": ReservedHeader, "Http2-Settings": ReservedHeader,
@@ -52,55 +52,55 @@ var handled = map[string]HeaderKind{
 	"Script-Name": ProxyHeader, "Path-Info": ProxyHeader, "Remote-Addr": ProxyHeader, "Auth-User": ProxyHeader, "Sm-User": ProxyHeader,
 }
 
-// variables begin the names in which a proxy describes a client's certificate or login. They are written with _.
-var variables = []string{"Ssl-", "Oidc-"}
+// proxyVariablePrefixes begin the names in which a proxy describes a client's certificate or login. They are written with _.
+var proxyVariablePrefixes = []string{"Ssl-", "Oidc-"}
 
 // ClassifyHeader returns the kind of a header, whose name is canonical. CGI and its heirs read X_User and X.User as X-User, so a look-alike
 // has the kind of the name that it resembles.
 func ClassifyHeader(name string) HeaderKind {
 	if like := ResembledHeader(name); like != "" {
 		name = like
-		if kind, ok := handled[name]; ok {
+		if kind, ok := lookAlikeKinds[name]; ok {
 			return kind
 		}
-		if slices.ContainsFunc(variables, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+		if slices.ContainsFunc(proxyVariablePrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
 			return ProxyHeader
 		}
 	}
 	switch {
 	case strings.HasPrefix(name, adapter.Ours):
 		return ReservedHeader
-	case strings.HasPrefix(name, "X-Forwarded") && handled[name] == OrdinaryHeader:
+	case strings.HasPrefix(name, "X-Forwarded") && lookAlikeKinds[name] == OrdinaryHeader:
 		return ProxyHeader
 	}
-	return kinds[name]
+	return headerKinds[name]
 }
 
 // ResembledHeader returns the canonical name that a look-alike may be read as, and "" for a name of only letters, digits and dashes.
 func ResembledHeader(name string) string {
-	if !strings.ContainsFunc(name, unusual) {
+	if !strings.ContainsFunc(name, isSpecialChar) {
 		return ""
 	}
-	return http.CanonicalHeaderKey(strings.Map(dash, name))
+	return http.CanonicalHeaderKey(strings.Map(specialCharToDash, name))
 }
 
-func unusual(c rune) bool {
+func isSpecialChar(c rune) bool {
 	return c != '-' && (c < '0' || c > '9') && (c < 'A' || c > 'Z') && (c < 'a' || c > 'z')
 }
 
-func dash(c rune) rune {
-	if unusual(c) {
+func specialCharToDash(c rune) rune {
+	if isSpecialChar(c) {
 		return '-'
 	}
 	return c
 }
 
-// checkPassed refuses a name that pass_headers cannot let through.
-func checkPassed(name string) error {
+// validatePassHeader refuses a name that pass_headers cannot let through.
+func validatePassHeader(name string) error {
 	switch canonical := http.CanonicalHeaderKey(name); {
 	case !httpguts.ValidHeaderFieldName(name) || strings.Contains(name, "*"):
 		return fmt.Errorf("must be whole names of headers, such as X-Real-IP, not %s", quote(name))
-	case ClassifyHeader(canonical) == ReservedHeader || handled[canonical] == ReservedHeader || canonical == "X-Request-Id":
+	case ClassifyHeader(canonical) == ReservedHeader || lookAlikeKinds[canonical] == ReservedHeader || canonical == "X-Request-Id":
 		return fmt.Errorf("cannot pass %s, because the gateway sets or removes this header itself: leave it out", name)
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 // RequestPath returns the path of a request as its client sent it. Only spaces, # and bytes outside ASCII are escaped: at those, a server may
 // see the end of the path. URL.EscapedPath encodes the whole path anew if it has a sign such as {, and then %2F is lost.
 func RequestPath(u *url.URL) string {
-	if u.RawPath == "" || unescaped(u.RawPath) != u.Path { // a middleware may have changed Path alone
+	if u.RawPath == "" || unescapeOrKeep(u.RawPath) != u.Path { // a middleware may have changed Path alone
 		return u.EscapedPath()
 	}
 	return escape(u.RawPath, " #")
@@ -19,18 +19,18 @@ func RequestPath(u *url.URL) string {
 
 // SetPath gives a URL an escaped path, which net/http then sends as it is.
 func SetPath(u *url.URL, path string) {
-	u.Path, u.RawPath, u.Opaque = unescaped(path), escape(path, "\"<>\\^`{|}"), ""
+	u.Path, u.RawPath, u.Opaque = unescapeOrKeep(path), escape(path, "\"<>\\^`{|}"), ""
 	if u.RawPath != path && !strings.HasPrefix(path, "//") { // an Opaque that begins with // is sent as a host
 		u.Opaque = path
 	}
 }
 
 // escape encodes the signs, and all bytes that are not printable ASCII.
-func escape(path, signs string) string {
+func escape(path, chars string) string {
 	var out []byte
 	for i := range len(path) {
 		switch c := path[i]; {
-		case c < ' ' || c > '~' || (c < 'a' || c > 'z') && strings.IndexByte(signs, c) >= 0:
+		case c < ' ' || c > '~' || (c < 'a' || c > 'z') && strings.IndexByte(chars, c) >= 0:
 			if out == nil {
 				out = append(make([]byte, 0, len(path)+8), path[:i]...)
 			}
@@ -50,15 +50,15 @@ func HasDotSegment(path string) bool {
 	return strings.Contains(path, "/.") && slices.ContainsFunc(strings.Split(path, "/"), func(s string) bool { return s == "." || s == ".." })
 }
 
-// maxReadings bounds the work for one path. A path that has every oddity and is encoded twice has fewer.
-const maxReadings = 128
+// maxInterpretations bounds the work for one path. A path that has every oddity and is encoded twice has fewer.
+const maxInterpretations = 128
 
-// minimal escapes a decoded segment so that it stays one segment.
-var minimal = strings.NewReplacer("%", "%25", "/", "%2f")
+// segmentEscaper escapes a decoded segment so that it stays one segment.
+var segmentEscaper = strings.NewReplacer("%", "%25", "/", "%2f")
 
-// habits are what some servers do to a path before they route it. They use no regular expressions, because any client can have them
+// serverNormalizations are what some servers do to a path before they route it. They use no regular expressions, because any client can have them
 // run hundreds of times for one request.
-var habits = []func(string) string{
+var serverNormalizations = []func(string) string{
 	func(p string) string { return strings.ReplaceAll(p, "%2f", "/") },
 	func(p string) string { return strings.ReplaceAll(p, `\`, "/") },
 	func(p string) string { before, _, _ := strings.Cut(p, "\x00"); return before },
@@ -105,16 +105,16 @@ func decodeAgain(path string) string {
 func PathInterpretations(path string) (all []string, complete bool) {
 	segments := strings.Split(path, "/")
 	for i, s := range segments {
-		segments[i] = minimal.Replace(unescaped(s))
+		segments[i] = segmentEscaper.Replace(unescapeOrKeep(s))
 	}
 	all = []string{strings.Join(segments, "/")}
 	for i := 0; i < len(all); i++ {
-		for _, habit := range habits {
-			if next := habit(all[i]); !slices.Contains(all, next) {
+		for _, normalize := range serverNormalizations {
+			if next := normalize(all[i]); !slices.Contains(all, next) {
 				all = append(all, next)
 			}
 		}
-		if len(all) > maxReadings {
+		if len(all) > maxInterpretations {
 			return all, false
 		}
 	}

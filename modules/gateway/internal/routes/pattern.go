@@ -20,7 +20,7 @@ func parsePattern(text string) (pattern, error) {
 	}
 	p := pattern{text: text, segments: strings.Split(text[1:], "/")}
 	for i, s := range p.segments {
-		name, wild := nameIn(s)
+		name, wild := wildcardName(s)
 		switch {
 		case !wild && strings.ContainsAny(s, "{}"):
 			return pattern{}, fmt.Errorf("must have {names} that fill their segment, not %s", quote(text))
@@ -35,38 +35,38 @@ func parsePattern(text string) (pattern, error) {
 	return p, nil
 }
 
-// nameIn returns what is between the braces of a segment.
-func nameIn(segment string) (name string, wild bool) {
+// wildcardName returns what is between the braces of a segment.
+func wildcardName(segment string) (name string, wild bool) {
 	inner, open := strings.CutPrefix(segment, "{")
 	name, closed := strings.CutSuffix(inner, "}")
 	return name, open && closed && name != ""
 }
 
-// names are those that a rewrite may use.
-func (p pattern) names() (names []string) {
+// wildcardNames are those that a rewrite may use.
+func (p pattern) wildcardNames() (names []string) {
 	for _, s := range p.segments {
-		if name, wild := nameIn(s); wild && name != "$" {
+		if name, wild := wildcardName(s); wild && name != "$" {
 			names = append(names, strings.TrimSuffix(name, "..."))
 		}
 	}
 	return names
 }
 
-// also returns a second pattern for the same requests, "" for none: a pattern that takes all below a path takes the path too.
-func (p pattern) also() string {
+// parentPattern returns a second pattern for the same requests, "" for none: a pattern that takes all below a path takes the path too.
+func (p pattern) parentPattern() string {
 	last := p.segments[len(p.segments)-1]
-	if name, wild := nameIn(last); !wild || !strings.HasSuffix(name, "...") || len(p.segments) == 1 {
+	if name, wild := wildcardName(last); !wild || !strings.HasSuffix(name, "...") || len(p.segments) == 1 {
 		return ""
 	}
 	return strings.TrimSuffix(p.text, "/"+last)
 }
 
-// values are the escaped segments that stand at the place of each name in an escaped path that the pattern takes.
-func (p pattern) values(path string) map[string]string {
+// wildcardValues are the escaped segments that stand at the place of each name in an escaped path that the pattern takes.
+func (p pattern) wildcardValues(path string) map[string]string {
 	rest := strings.TrimPrefix(path, "/")
 	values := make(map[string]string)
 	for _, s := range p.segments {
-		name, wild := nameIn(s)
+		name, wild := wildcardName(s)
 		if all, ok := strings.CutSuffix(name, "..."); wild && ok {
 			values[all] = rest
 			return values
@@ -80,8 +80,8 @@ func (p pattern) values(path string) map[string]string {
 	return values
 }
 
-// checkRewrite looks at how the path is changed on the way.
-func (p pattern) checkRewrite(strip, rewrite string) error {
+// validateRewrite looks at how the path is changed on the way.
+func (p pattern) validateRewrite(strip, rewrite string) error {
 	switch {
 	case strip != "" && rewrite != "":
 		return errors.New("and strip are two ways to say it: leave one out")
@@ -96,8 +96,8 @@ func (p pattern) checkRewrite(strip, rewrite string) error {
 	if err != nil {
 		return err
 	}
-	known := p.names()
-	for _, name := range to.names() {
+	known := p.wildcardNames()
+	for _, name := range to.wildcardNames() {
 		if !slices.Contains(known, name) {
 			return fmt.Errorf("names {%s}, which the path does not have; it has %s", name, strings.Join(known, ", "))
 		}
@@ -105,8 +105,8 @@ func (p pattern) checkRewrite(strip, rewrite string) error {
 	return nil
 }
 
-// changed is the escaped path that is sent on.
-func (p pattern) changed(path, strip, rewrite string) string {
+// rewritePath is the escaped path that is sent on.
+func (p pattern) rewritePath(path, strip, rewrite string) string {
 	switch {
 	case strip != "":
 		rest := path
@@ -115,10 +115,10 @@ func (p pattern) changed(path, strip, rewrite string) string {
 		}
 		return "/" + rest
 	case rewrite != "":
-		values := p.values(path)
+		values := p.wildcardValues(path)
 		out := ""
 		for _, s := range strings.Split(rewrite[1:], "/") {
-			if name, wild := nameIn(s); wild {
+			if name, wild := wildcardName(s); wild {
 				s = values[strings.TrimSuffix(name, "...")]
 			}
 			out += "/" + s

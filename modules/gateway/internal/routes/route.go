@@ -73,11 +73,11 @@ type Check struct {
 	Fall        int           `yaml:"fall" help:"after how many failed checks in a row it is chosen last"`
 }
 
-// unchecked is the check of an upstream that says nothing of it.
-var unchecked = Check{Every: 10 * time.Second, Rise: 2, Fall: 3}
+// defaultCheck is the check of an upstream that says nothing of it.
+var defaultCheck = Check{Every: 10 * time.Second, Rise: 2, Fall: 3}
 
 // Defaults sets what an upstream has that says nothing.
-func (u *Upstream) Defaults() { u.Check = unchecked }
+func (u *Upstream) Defaults() { u.Check = defaultCheck }
 
 // Weight is a version's share.
 type Weight struct {
@@ -169,7 +169,7 @@ func (r *Route) guardWarning() string {
 			return ""
 		}
 		for _, w := range r.Weights {
-			targets = append(targets, Target{Version: canonical(w.Version)})
+			targets = append(targets, Target{Version: canonicalVersion(w.Version)})
 		}
 	}
 	_, shares := c.ChooseTargets(targets)

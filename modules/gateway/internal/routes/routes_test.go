@@ -29,13 +29,13 @@ func check(edit func(*routes.Check)) func(*routes.Route) {
 
 func hosts(h ...string) func(*routes.Route) { return func(r *routes.Route) { r.Hosts = h } }
 
-var modulesOwn = []routes.ModuleRoute{
+var moduleRoutes = []routes.ModuleRoute{
 	{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}, {Method: "POST", Path: "/users", Module: "user", Version: "1.0.0"},
 }
 
 func table(t *testing.T, all ...routes.Route) *routes.Table {
 	t.Helper()
-	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: modulesOwn})
+	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: moduleRoutes})
 	require.NoError(t, err)
 	return made
 }
@@ -165,7 +165,7 @@ func TestRefusals(t *testing.T) {
 		{`routes[0].version is "^2", and module user is version 1.0.0`, edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Version = "user", nil, "^2" })},
 		{"is a module", edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Upgrade = "user", nil, true })},
 	} {
-		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: modulesOwn})
+		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: moduleRoutes})
 		require.ErrorContains(t, err, row.want)
 	}
 	_, err := routes.New([]routes.Route{route("", "/a"), route("b", "b")}, nil, nil)
@@ -240,14 +240,14 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestYieldingBuiltins leave a configuration that is older than they are as it was, but go before a route for all paths.
-func TestYieldingBuiltins(t *testing.T) {
+// TestYieldingModuleRoutes leave a configuration that is older than they are as it was, but go before a route for all paths.
+func TestYieldingModuleRoutes(t *testing.T) {
 	t.Parallel()
-	beside := &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
+	program := &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
 	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false, "/": false} {
 		own := route("own", path)
 		own.Methods = []string{"POST"}
-		made, err := routes.New([]routes.Route{own}, nil, beside)
+		made, err := routes.New([]routes.Route{own}, nil, program)
 		require.NoError(t, err, path)
 		require.Equal(t, takes, made.Find(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/sessions/refresh", nil)) != nil, path)
 	}

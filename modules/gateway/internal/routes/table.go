@@ -36,35 +36,35 @@ type ProgramRoutes struct {
 	CORS CORS
 }
 
-func (b *ProgramRoutes) module(name string) int {
-	return slices.IndexFunc(b.ModuleRoutes, func(own ModuleRoute) bool { return own.Module == name })
+func (p *ProgramRoutes) indexOfModule(name string) int {
+	return slices.IndexFunc(p.ModuleRoutes, func(route ModuleRoute) bool { return route.Module == name })
 }
 
-func (b *ProgramRoutes) handler(name string) bool {
-	return slices.ContainsFunc(b.Handlers, func(own Route) bool { return own.Service == name })
+func (p *ProgramRoutes) isHandler(name string) bool {
+	return slices.ContainsFunc(p.Handlers, func(route Route) bool { return route.Service == name })
 }
 
 // New checks routes by themselves and beside each other and the binary's own, which may be nil for not known. All that is wrong comes back in one error, made
 // of configs.Invalid with keys below "routes".
-func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) {
+func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error) {
 	t := &Table{hosts: map[string]*tree{"": new(tree)}}
-	if beside == nil {
-		beside = new(ProgramRoutes)
+	if program == nil {
+		program = new(ProgramRoutes)
 	}
-	for _, b := range beside.ModuleRoutes {
+	for _, b := range program.ModuleRoutes {
 		if !b.Yields {
-			t.addBuiltin(b)
+			t.addModuleRoute(b)
 		}
 	}
 	var errs []error
 	names := make(map[string]int)
-	for n, r := range slices.Concat(beside.Handlers, all) { // what is wrong beside a handler's is the configuration's fault
-		i := n - len(beside.Handlers)
-		at, own := configs.Item("routes", i), i < 0
-		if own {
-			at = "routes of module " + r.Service // the configuration has them not
+	for n, r := range slices.Concat(program.Handlers, all) { // what is wrong beside a handler's is the configuration's fault
+		i := n - len(program.Handlers)
+		prefix, implicit := configs.Item("routes", i), i < 0
+		if implicit {
+			prefix = "routes of module " + r.Service // the configuration has them not
 		}
-		if err := errors.Join(r.check(at, policies), r.checkService(at, beside)); err != nil {
+		if err := errors.Join(r.validate(prefix, policies), r.validateModuleService(prefix, program)); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -73,59 +73,59 @@ func New(all []Route, policies []string, beside *ProgramRoutes) (*Table, error) 
 			if other < 0 {
 				whose = "module " + r.Name + "'s own route"
 			}
-			errs = append(errs, configs.Invalid(at+".name", "is %q, as is that of %s", r.Name, whose))
+			errs = append(errs, configs.Invalid(prefix+".name", "is %q, as is that of %s", r.Name, whose))
 			continue
 		}
 		names[r.Name] = i
 		p, _ := parsePattern(r.Path) // check has accepted it
-		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: own}
-		c.ToHandler = r.Service != "" && beside.handler(r.Service)
-		c.ToModule = r.Service != "" && !c.ToHandler && beside.module(r.Service) >= 0
+		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit}
+		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
+		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
 		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 {
-			c.CORS = beside.CORS
+			c.CORS = program.CORS
 		}
 		if err := t.add(c); err != nil {
-			errs = append(errs, configs.Invalid(at+".path", "%v", err))
+			errs = append(errs, configs.Invalid(prefix+".path", "%v", err))
 			continue
 		}
 		t.routes = append(t.routes, c)
 	}
-	t.addYielding(beside.ModuleRoutes)
+	t.addYieldingRoutes(program.ModuleRoutes)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-// addYielding adds the modules' routes that yield, where they take no requests from a route of the table.
-func (t *Table) addYielding(builtins []ModuleRoute) {
-	for _, b := range builtins {
+// addYieldingRoutes adds the modules' routes that yield, where they take no requests from a route of the table.
+func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
+	for _, b := range moduleRoutes {
 		if !b.Yields {
 			continue
 		}
 		c := t.hosts[""].find(b.Method, b.Path)
 		if c == nil || c.Path == "/" || strings.Count(c.Path, "/") == 1 && strings.HasSuffix(c.Path, "...}") {
-			t.addBuiltin(b)
+			t.addModuleRoute(b)
 		}
 	}
 }
 
-func (t *Table) addBuiltin(b ModuleRoute) {
-	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, builtin: b}) // only one that yields can collide, and then it yields too
+func (t *Table) addModuleRoute(b ModuleRoute) {
+	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, moduleRoute: b}) // only one that yields can collide, and then it yields too
 }
 
 // add puts a route where its requests are looked for.
 func (t *Table) add(c *Compiled) error {
 	paths := []string{c.Path}
-	if also := c.pattern.also(); also != "" {
-		paths = append(paths, also)
+	if parent := c.pattern.parentPattern(); parent != "" {
+		paths = append(paths, parent)
 	}
 	for _, host := range orAny(c.Hosts) {
 		t.hosts[host] = cmp.Or(t.hosts[host], new(tree))
 		for _, method := range orAny(c.Methods) {
 			for _, path := range paths {
 				if err := t.hosts[host].add(&leaf{method: method, path: path, route: c}); err != nil {
-					return c.refused(err)
+					return c.explainAddError(err)
 				}
 			}
 		}
@@ -164,8 +164,8 @@ func (t *Table) Find(r *http.Request) *Compiled {
 // longest *.name, and then those for any host.
 func (t *Table) Match(method, host, path string) *Compiled {
 	if len(t.hosts) > 1 {
-		host = hostOf(host)
-		host = host[max(0, len(host)-maxHost):]
+		host = normalizeHost(host)
+		host = host[max(0, len(host)-maxHostLength):]
 		for name, more := host, true; more; name = "*." + host {
 			if patterns := t.hosts[name]; patterns != nil && name != "" {
 				if c := patterns.find(method, path); c != nil {
@@ -184,11 +184,11 @@ func (t *Table) HasMatch(method, host, path string) bool {
 	return l != nil || t.Match(method, host, path) != nil
 }
 
-// maxHost is more than the length of any name in DNS. It bounds the work for a Host header with thousands of dots.
-const maxHost = 256
+// maxHostLength is more than the length of any name in DNS. It bounds the work for a Host header with thousands of dots.
+const maxHostLength = 256
 
-// hostOf is the host of a request as routes have it.
-func hostOf(host string) string {
+// normalizeHost is the host of a request as routes have it.
+func normalizeHost(host string) string {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}

@@ -13,8 +13,8 @@ import (
 // {rest...} patterns, which takes seconds for thousands of routes. The tree asks it only about patterns whose paths overlap.
 type tree struct {
 	literal map[string]*tree
-	// one is below {name}.
-	one *tree
+	// wildcard is below {name}.
+	wildcard *tree
 	// end are the patterns that end here, slash those that go on with /{$}, and rest those that take all paths below.
 	end, slash, rest []*leaf
 }
@@ -23,28 +23,28 @@ type tree struct {
 type leaf struct {
 	method, path string
 	route        *Compiled
-	builtin      ModuleRoute
+	moduleRoute  ModuleRoute
 }
 
-// collision is the error for a pattern that takes some requests of another, while neither is the more specific.
-type collision struct{ with *leaf }
+// collisionError is the error for a pattern that takes some requests of another, while neither is the more specific.
+type collisionError struct{ other *leaf }
 
-func (c collision) Error() string { return "it collides with " + c.with.path }
+func (c collisionError) Error() string { return "it collides with " + c.other.path }
 
 // add adds a pattern, unless ServeMux would refuse it.
 func (t *tree) add(l *leaf) error {
-	if err := register(l); err != nil {
+	if err := checkWithServeMux(l); err != nil {
 		return err
 	}
 	segments := strings.Split(l.path[1:], "/")
 	for _, other := range t.overlapping(segments, nil) {
-		if register(other, l) != nil {
-			return collision{other}
+		if checkWithServeMux(other, l) != nil {
+			return collisionError{other}
 		}
 	}
 	for _, s := range segments {
 		switch {
-		case takesRest(s):
+		case matchesRest(s):
 			t.rest = append(t.rest, l)
 			return nil
 		case s == "{$}":
@@ -57,8 +57,8 @@ func (t *tree) add(l *leaf) error {
 	return nil
 }
 
-// register returns the error for which a new ServeMux panics on the patterns.
-func register(all ...*leaf) (err error) {
+// checkWithServeMux returns the error for which a new ServeMux panics on the patterns.
+func checkWithServeMux(all ...*leaf) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			first, _, _ := strings.Cut(fmt.Sprint(p), "\n")
@@ -72,18 +72,18 @@ func register(all ...*leaf) (err error) {
 	return nil
 }
 
-func takesRest(segment string) bool { return segment == "" || strings.HasSuffix(segment, "...}") }
+func matchesRest(segment string) bool { return segment == "" || strings.HasSuffix(segment, "...}") }
 
 // child returns the tree below a segment of a pattern, which it makes if necessary.
 func (t *tree) child(segment string) *tree {
-	if _, wild := nameIn(segment); wild {
-		t.one = cmp.Or(t.one, new(tree))
-		return t.one
+	if _, wild := wildcardName(segment); wild {
+		t.wildcard = cmp.Or(t.wildcard, new(tree))
+		return t.wildcard
 	}
 	if t.literal == nil {
 		t.literal = make(map[string]*tree)
 	}
-	key := unescaped(segment)
+	key := unescapeOrKeep(segment)
 	t.literal[key] = cmp.Or(t.literal[key], new(tree))
 	return t.literal[key]
 }
@@ -98,14 +98,14 @@ func (t *tree) overlapping(segments []string, found []*leaf) []*leaf {
 	}
 	found = append(found, t.rest...)
 	s := segments[0]
-	_, wild := nameIn(s)
+	_, wild := wildcardName(s)
 	switch {
-	case takesRest(s):
+	case matchesRest(s):
 		found = append(found, t.slash...)
 		for _, child := range t.literal {
-			found = child.all(found)
+			found = child.appendAll(found)
 		}
-		return t.one.all(found)
+		return t.wildcard.appendAll(found)
 	case s == "{$}":
 		return append(found, t.slash...)
 	case wild:
@@ -113,12 +113,12 @@ func (t *tree) overlapping(segments []string, found []*leaf) []*leaf {
 			found = child.overlapping(segments[1:], found)
 		}
 	default:
-		found = t.literal[unescaped(s)].overlapping(segments[1:], found)
+		found = t.literal[unescapeOrKeep(s)].overlapping(segments[1:], found)
 	}
-	return t.one.overlapping(segments[1:], found)
+	return t.wildcard.overlapping(segments[1:], found)
 }
 
-func (t *tree) all(found []*leaf) []*leaf {
+func (t *tree) appendAll(found []*leaf) []*leaf {
 	return t.overlapping([]string{""}, t.overlapping(nil, found))
 }
 
@@ -154,31 +154,31 @@ func (t *tree) walk(method, path string) (l *leaf, exact bool) {
 	case t == nil:
 		return nil, false
 	case path == "":
-		l = withMethod(t.end, method)
+		l = leafForMethod(t.end, method)
 		return l, l != nil
 	case path == "/":
-		l = cmp.Or(withMethod(t.slash, method), withMethod(t.rest, method))
+		l = cmp.Or(leafForMethod(t.slash, method), leafForMethod(t.rest, method))
 		return l, l != nil
 	}
 	if segment, _, _ := strings.Cut(path[1:], "/"); segment != "" {
-		for _, child := range [...]*tree{t.literal[unescaped(segment)], t.one} {
+		for _, child := range [...]*tree{t.literal[unescapeOrKeep(segment)], t.wildcard} {
 			if l, exact = child.walk(method, path[1+len(segment):]); l != nil {
 				return l, exact
 			}
 		}
 	}
-	return withMethod(t.rest, method), false
+	return leafForMethod(t.rest, method), false
 }
 
-func withMethod(all []*leaf, method string) *leaf {
+func leafForMethod(all []*leaf, method string) *leaf {
 	if i := slices.IndexFunc(all, func(l *leaf) bool { return l.method == method }); i >= 0 {
 		return all[i]
 	}
 	return nil
 }
 
-// unescaped decodes a segment, unless it has an invalid escape.
-func unescaped(segment string) string {
+// unescapeOrKeep decodes a segment, unless it has an invalid escape.
+func unescapeOrKeep(segment string) string {
 	if !strings.Contains(segment, "%") {
 		return segment
 	}

@@ -18,24 +18,24 @@ import (
 func TestFirstClient(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
-		s.issuer.takes = 3 * time.Second
-		k := s.open("a", t.TempDir(), nil)
+		s := newGatewayGroup(t)
+		s.issuer.orderDuration = 3 * time.Second
+		k := s.start("a", t.TempDir(), nil)
 		began := time.Now()
-		_, err := hello(k, "other.example.com")
+		_, err := handshakeFor(k, "other.example.com")
 		require.ErrorContains(t, err, "unrecognized name")
 		require.Zero(t, time.Since(began))
-		shown, err := hello(k, host)
+		shown, err := handshakeFor(k, host)
 		require.NoError(t, err)
 		require.NoError(t, shown.VerifyHostname(host))
 		require.Equal(t, 3*time.Second, time.Since(began))
-		again, err := hello(k, "SHOP.example.com")
+		again, err := handshakeFor(k, "SHOP.example.com")
 		require.NoError(t, err)
 		require.Equal(t, shown, again)
-		nameless, err := hello(k, "")
+		nameless, err := handshakeFor(k, "")
 		require.NoError(t, err, "a probe that says no host")
 		require.Equal(t, shown, nameless)
-		require.Len(t, s.issuer.had(), 1)
+		require.Len(t, s.issuer.receivedOrders(), 1)
 	})
 }
 
@@ -43,20 +43,20 @@ func TestFirstClient(t *testing.T) {
 func TestNoCertificateInTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
-		s.issuer.takes = time.Minute
-		k := s.open("a", t.TempDir(), nil)
+		s := newGatewayGroup(t)
+		s.issuer.orderDuration = time.Minute
+		k := s.start("a", t.TempDir(), nil)
 		began := time.Now()
-		_, err := hello(k, host)
+		_, err := handshakeFor(k, host)
 		require.Error(t, err)
 		require.Equal(t, 4*time.Second, time.Since(began))
 		s.stop("a")
 
-		s.issuer.fails(errors.New("no such account"))
-		k = s.open("a", t.TempDir(), nil)
-		pass(time.Second)
+		s.issuer.failWith(errors.New("no such account"))
+		k = s.start("a", t.TempDir(), nil)
+		advanceTime(time.Second)
 		began = time.Now()
-		_, err = hello(k, host)
+		_, err = handshakeFor(k, host)
 		require.Error(t, err)
 		require.Zero(t, time.Since(began))
 	})
@@ -67,23 +67,23 @@ func TestNoCertificateInTime(t *testing.T) {
 func TestRenewal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
-		k := s.open("a", t.TempDir(), nil)
-		pass(time.Second)
-		first, err := hello(k, host)
+		s := newGatewayGroup(t)
+		k := s.start("a", t.TempDir(), nil)
+		advanceTime(time.Second)
+		first, err := handshakeFor(k, host)
 		require.NoError(t, err)
-		s.issuer.fails(errors.New("out of ink"))
-		pass(lasts/2 - time.Minute)
-		require.Len(t, s.issuer.had(), 1)
-		pass(20 * time.Hour)
-		tries := s.issuer.had()[1:]
+		s.issuer.failWith(errors.New("out of ink"))
+		advanceTime(certLifetime/2 - time.Minute)
+		require.Len(t, s.issuer.receivedOrders(), 1)
+		advanceTime(20 * time.Hour)
+		tries := s.issuer.receivedOrders()[1:]
 		var waits []time.Duration
 		for i := range tries[1:] {
 			waits = append(waits, tries[i+1].at.Sub(tries[i].at).Round(time.Minute)) // rounds are 10 s apart
 		}
 		require.Equal(t, []time.Duration{2 * time.Minute, 4 * time.Minute, 8 * time.Minute, 16 * time.Minute, 32 * time.Minute,
 			64 * time.Minute, 128 * time.Minute, 256 * time.Minute, 6 * time.Hour}, waits)
-		shown, err := hello(k, host)
+		shown, err := handshakeFor(k, host)
 		require.NoError(t, err)
 		require.Equal(t, first, shown)
 		state := k.States()[0]
@@ -91,9 +91,9 @@ func TestRenewal(t *testing.T) {
 		require.Equal(t, first.NotAfter, state.Until)
 		require.Positive(t, time.Until(state.NextOrder))
 
-		s.issuer.fails(nil)
-		pass(6 * time.Hour)
-		shown, err = hello(k, host)
+		s.issuer.failWith(nil)
+		advanceTime(6 * time.Hour)
+		shown, err = handshakeFor(k, host)
 		require.NoError(t, err)
 		require.True(t, shown.NotAfter.After(first.NotAfter))
 		require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.States())
@@ -105,11 +105,11 @@ func TestRenewal(t *testing.T) {
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
+		s := newGatewayGroup(t)
 		dir := t.TempDir()
-		k := s.open("a", dir, nil)
-		pass(time.Second)
-		first, err := hello(k, host)
+		k := s.start("a", dir, nil)
+		advanceTime(time.Second)
+		first, err := handshakeFor(k, host)
 		require.NoError(t, err)
 		s.stop("a")
 		files, err := filepath.Glob(filepath.Join(dir, "acme", "issuer.example_directory", "*.pem"))
@@ -121,8 +121,8 @@ func TestRestart(t *testing.T) {
 			require.Equal(t, os.FileMode(0o600), info.Mode())
 		}
 
-		k = s.open("a", dir, nil)
-		shown, err := hello(k, host)
+		k = s.start("a", dir, nil)
+		shown, err := handshakeFor(k, host)
 		require.NoError(t, err)
 		require.Equal(t, first, shown)
 		s.stop("a")
@@ -130,15 +130,15 @@ func TestRestart(t *testing.T) {
 		for _, path := range files {
 			require.NoError(t, os.WriteFile(path, []byte("garbage"), 0o600))
 		}
-		k = s.open("a", dir, nil)
-		_, err = hello(k, host)
+		k = s.start("a", dir, nil)
+		_, err = handshakeFor(k, host)
 		require.NoError(t, err)
-		require.Len(t, s.issuer.had(), 2)
+		require.Len(t, s.issuer.receivedOrders(), 2)
 		s.stop("a")
 
-		k = s.open("a", dir, func(p *acme.Params) { p.Directory = "https://issuer.example/trial" })
-		_, err = hello(k, host)
+		k = s.start("a", dir, func(p *acme.Params) { p.Directory = "https://issuer.example/trial" })
+		_, err = handshakeFor(k, host)
 		require.NoError(t, err)
-		require.Len(t, s.issuer.had(), 3)
+		require.Len(t, s.issuer.receivedOrders(), 3)
 	})
 }

@@ -17,9 +17,9 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-func shown(t *testing.T, k *acme.Keeper) *x509.Certificate {
+func servedCertificate(t *testing.T, k *acme.Manager) *x509.Certificate {
 	t.Helper()
-	c, err := hello(k, host)
+	c, err := handshakeFor(k, host)
 	require.NoError(t, err)
 	return c
 }
@@ -29,26 +29,26 @@ func shown(t *testing.T, k *acme.Keeper) *x509.Certificate {
 func TestOneDataDir(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := newStreet(t), t.TempDir()
-		s.issuer.takes, s.issuer.lasts = 3*time.Second, 20*time.Minute
-		alone := func(p *acme.Params) { p.Others = func() ([]string, bool) { return nil, true } }
-		all := []*acme.Keeper{s.open("a", dir, alone), s.open("b", dir, alone), s.open("c", dir, alone)}
+		s, dir := newGatewayGroup(t), t.TempDir()
+		s.issuer.orderDuration, s.issuer.lifetime = 3*time.Second, 20*time.Minute
+		alone := func(p *acme.Params) { p.Peers = func() ([]string, bool) { return nil, true } }
+		all := []*acme.Manager{s.start("a", dir, alone), s.start("b", dir, alone), s.start("c", dir, alone)}
 		for _, orders := range []int{1, 2} {
-			pass(30 * time.Second)
-			require.Len(t, s.issuer.had(), orders)
-			require.Equal(t, shown(t, all[0]), shown(t, all[1]))
-			require.Equal(t, shown(t, all[0]), shown(t, all[2]))
-			pass(s.issuer.lasts / 2 * time.Duration(2-orders))
+			advanceTime(30 * time.Second)
+			require.Len(t, s.issuer.receivedOrders(), orders)
+			require.Equal(t, servedCertificate(t, all[0]), servedCertificate(t, all[1]))
+			require.Equal(t, servedCertificate(t, all[0]), servedCertificate(t, all[2]))
+			advanceTime(s.issuer.lifetime / 2 * time.Duration(2-orders))
 		}
-		last := shown(t, all[0])
+		last := servedCertificate(t, all[0])
 		for _, name := range []string{"a", "b", "c"} {
 			s.stop(name)
 		}
-		require.Equal(t, last, shown(t, s.open("d", dir, nil)))
-		pass(s.issuer.lasts / 2)
-		require.Len(t, s.issuer.had(), 3)
-		for _, o := range s.issuer.had() {
-			require.Equal(t, s.issuer.had()[0].account, o.account)
+		require.Equal(t, last, servedCertificate(t, s.start("d", dir, nil)))
+		advanceTime(s.issuer.lifetime / 2)
+		require.Len(t, s.issuer.receivedOrders(), 3)
+		for _, o := range s.issuer.receivedOrders() {
+			require.Equal(t, s.issuer.receivedOrders()[0].account, o.account)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestEarlierRelease(t *testing.T) {
 	t.Parallel()
 	for name, accountOf := range map[string]string{"new": "one", "three": "three"} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newStreet(t)
+			s := newGatewayGroup(t)
 			dir, settings := fixture(t, "2de5c6d")
 			text := onlyFile(t, dir, "nodes", "two", "acme", "*", host+".pem")
 			newest, err := tls.X509KeyPair(text, text)
@@ -88,37 +88,37 @@ func TestEarlierRelease(t *testing.T) {
 			account, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 			require.NoError(t, err)
 
-			require.Equal(t, newest.Leaf, shown(t, s.open(name, dir, settings)))
-			pass(time.Second)
-			require.Equal(t, []order{{"api.example.com", account.(crypto.Signer).Public(), time.Now().Add(-time.Second)}}, s.issuer.had())
+			require.Equal(t, newest.Leaf, servedCertificate(t, s.start(name, dir, settings)))
+			advanceTime(time.Second)
+			require.Equal(t, []order{{"api.example.com", account.(crypto.Signer).Public(), time.Now().Add(-time.Second)}}, s.issuer.receivedOrders())
 			s.stop(name)
 			require.Equal(t, text, onlyFile(t, dir, "nodes", "two", "acme", "*", host+".pem"), "the earlier release still finds it")
 
-			require.NotEqual(t, newest.Leaf, shown(t, s.open("other", dir, nil)))
-			require.NotEqual(t, s.issuer.had()[0].account, s.issuer.had()[1].account)
+			require.NotEqual(t, newest.Leaf, servedCertificate(t, s.start("other", dir, nil)))
+			require.NotEqual(t, s.issuer.receivedOrders()[0].account, s.issuer.receivedOrders()[1].account)
 			s.stop("other")
 
 			require.NoError(t, os.RemoveAll(filepath.Join(dir, "nodes")))
-			require.Equal(t, newest.Leaf, shown(t, s.open("later", dir, settings)))
+			require.Equal(t, newest.Leaf, servedCertificate(t, s.start("later", dir, settings)))
 		})
 	}
 }
 
-// TestGoingBack: a node that has a folder from an earlier release keeps it current, whoever orders.
-func TestGoingBack(t *testing.T) {
+// TestLegacyStoreStaysCurrent: a node that has a folder from an earlier release keeps it current, whoever orders.
+func TestLegacyStoreStaysCurrent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
+		s := newGatewayGroup(t)
 		dir, settings := fixture(t, "2de5c6d")
-		s.open("one", dir, settings)
-		pass(time.Second)
-		s.open("three", dir, settings)
+		s.start("one", dir, settings)
+		advanceTime(time.Second)
+		s.start("three", dir, settings)
 		for _, host := range []string{host, "api.example.com"} {
 			for _, node := range []string{"one", "three"} {
 				require.Equal(t, onlyFile(t, dir, "acme", "*", host+".pem"), onlyFile(t, dir, "nodes", node, "acme", "*", host+".pem"), node, host)
 			}
 		}
-		s.open("new", dir, settings)
+		s.start("new", dir, settings)
 		require.NoDirExists(t, filepath.Join(dir, "nodes", "new"))
 	})
 }
@@ -127,13 +127,13 @@ func TestGoingBack(t *testing.T) {
 func TestFormat1(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStreet(t)
+		s := newGatewayGroup(t)
 		dir, settings := fixture(t, "format1")
-		k := s.open("a", dir, settings)
-		require.NoError(t, shown(t, k).VerifyHostname(host))
+		k := s.start("a", dir, settings)
+		require.NoError(t, servedCertificate(t, k).VerifyHostname(host))
 		k.Retry()
-		pass(time.Minute)
-		require.Empty(t, s.issuer.had())
+		advanceTime(time.Minute)
+		require.Empty(t, s.issuer.receivedOrders())
 		require.Contains(t, k.States()[1].Fault, "rateLimited")
 	})
 }
@@ -142,14 +142,14 @@ func TestFormat1(t *testing.T) {
 func TestUnwritableDataDir(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := newStreet(t), t.TempDir()
+		s, dir := newGatewayGroup(t), t.TempDir()
 		require.NoError(t, os.Symlink("nowhere", filepath.Join(dir, "acme")))
-		s.issuer.fails(errors.New("closed"))
-		k := s.open("a", dir, nil)
-		pass(time.Minute)
-		require.Len(t, s.issuer.had(), 1)
-		s.issuer.fails(nil)
-		pass(2 * time.Minute)
-		require.NoError(t, shown(t, k).VerifyHostname(host))
+		s.issuer.failWith(errors.New("closed"))
+		k := s.start("a", dir, nil)
+		advanceTime(time.Minute)
+		require.Len(t, s.issuer.receivedOrders(), 1)
+		s.issuer.failWith(nil)
+		advanceTime(2 * time.Minute)
+		require.NoError(t, servedCertificate(t, k).VerifyHostname(host))
 	})
 }

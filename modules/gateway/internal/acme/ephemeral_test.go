@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTemporary(t *testing.T) {
+func TestEphemeralStorage(t *testing.T) {
 	t.Parallel()
 	mounts := []*procfs.MountInfo{
 		{Root: "/", MountPoint: "/", FSType: "overlay"},
@@ -16,7 +16,7 @@ func TestTemporary(t *testing.T) {
 		{Root: "/var/lib/kubelet/pods/7f3a/volumes/kubernetes.io~empty-dir/data", MountPoint: "/pod", FSType: "xfs"},
 	}
 	for dir, want := range map[string]string{"/data": "tmpfs", "/data/my volume/shop": "", "/database": "overlay", "/pod": "emptyDir"} {
-		require.Equal(t, want, temporaryAmong(mounts, dir), dir)
+		require.Equal(t, want, ephemeralMountKind(mounts, dir), dir)
 	}
-	require.Empty(t, temporaryAmong(nil, "/data"))
+	require.Empty(t, ephemeralMountKind(nil, "/data"))
 }

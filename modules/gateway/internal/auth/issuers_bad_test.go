@@ -22,27 +22,27 @@ import (
 )
 
 // hs256 signs with a public key as if it were a shared secret, which a careless verifier would accept.
-func hs256(f forge, secret []byte) string {
+func hs256(f tokenBuilder, secret []byte) string {
 	token := encode(text(f.head("alg", "HS256").header)) + "." + encode(text(f.claims))
 	mac := hmac.New(sha256.New, secret)
 	mac.Write([]byte(token))
 	return token + "." + encode(string(mac.Sum(nil)))
 }
 
-// claiming signs a good token's claims with more of them in front, by hand.
-func claiming(more string) string {
-	return edKey.sign(text(visa(edKey, start).header), "{"+more+","+text(visa(edKey, start).claims)[1:])
+// tokenWithExtraClaims signs a good token's claims with more of them in front, by hand.
+func tokenWithExtraClaims(more string) string {
+	return edKey.sign(text(acmeToken(edKey, start).header), "{"+more+","+text(acmeToken(edKey, start).claims)[1:])
 }
 
-// timed signs a good token with a time written as it stands.
-func timed(claim, value string) string {
-	f := visa(edKey, start).claim(claim, nil)
+// tokenWithRawTime signs a good token with a time written as it stands.
+func tokenWithRawTime(claim, value string) string {
+	f := acmeToken(edKey, start).claim(claim, nil)
 	return edKey.sign(text(f.header), `{"`+claim+`":`+value+","+text(f.claims)[1:])
 }
 
-// confused are tokens that hope for a key to be used in another way than it is for.
-func confused() map[string]string {
-	ed, rs, ec := visa(edKey, start), visa(rsaKey(), start), visa(ecKey(), start)
+// algorithmConfusionTokens are tokens that hope for a key to be used in another way than it is for.
+func algorithmConfusionTokens() map[string]string {
+	ed, rs, ec := acmeToken(edKey, start), acmeToken(rsaKey(), start), acmeToken(ecKey(), start)
 	der := must(x509.MarshalPKIXPublicKey(rsaKey().private.Public()))
 	bad := map[string]string{
 		"HS256 by RSA key in PEM":      hs256(rs, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})),
@@ -61,7 +61,7 @@ func confused() map[string]string {
 		"ES256 key said to be EdDSA":   ec.head("alg", "EdDSA").by(ecKey()),
 		"ES256 key said to be ES384":   ec.head("alg", "ES384").by(ecKey()),
 		"ES256 key said to be RS256":   ec.head("alg", "RS256").by(ecKey()),
-		"ES384 key said to be ES256":   visa(ec3Key(), start).head("alg", "ES256").by(ec3Key()),
+		"ES384 key said to be ES256":   acmeToken(ec3Key(), start).head("alg", "ES256").by(ec3Key()),
 		"RSA key said to be ES256":     rs.head("alg", "ES256").by(rsaKey()),
 		"RSA key said to be EdDSA":     rs.head("alg", "EdDSA").by(rsaKey()),
 		"RS256 said to be PS256":       rs.head("alg", "PS256").by(rsaKey()),
@@ -76,7 +76,7 @@ func confused() map[string]string {
 		"algorithm in lower case":      ed.head("alg", "eddsa").by(edKey),
 		"algorithm with a NUL":         ed.head("alg", "EdDSA\x00").by(edKey),
 		"no algorithm":                 ed.head("alg", nil).by(edKey),
-		"a key that is not published":  visa(edSigner("x"), start).by(edSigner("x")),
+		"a key that is not published":  acmeToken(edSigner("x"), start).by(edSigner("x")),
 		"another key under a good id":  ed.by(edSigner("x")),
 		"EC key of one's own, same id": ec.by(signer{ecKey().id, "ES256", must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))}),
 	}
@@ -88,17 +88,17 @@ func confused() map[string]string {
 	return bad
 }
 
-func ecInDER(f forge) string {
+func ecInDER(f tokenBuilder) string {
 	signed := encode(text(f.header)) + "." + encode(text(f.claims))
 	sum := sha256.Sum256([]byte(signed))
 	return signed + "." + encode(string(must(ecdsa.SignASN1(rand.Reader, ecKey().private.(*ecdsa.PrivateKey), sum[:]))))
 }
 
-// foreign are tokens of acme's own key that say something they must not.
-func foreign() map[string]string {
-	ok := visa(edKey, start)
+// tokensWithBadClaims are tokens of acme's own key that say something they must not.
+func tokensWithBadClaims() map[string]string {
+	ok := acmeToken(edKey, start)
 	bad := map[string]string{}
-	for what, f := range map[string]forge{
+	for what, f := range map[string]tokenBuilder{
 		"no issuer":               ok.claim("iss", nil),
 		"unknown issuer":          ok.claim("iss", "https://evil.example/"),
 		"issuer without slash":    ok.claim("iss", strings.TrimSuffix(acmeIss, "/")),
@@ -148,7 +148,7 @@ func foreign() map[string]string {
 		"key id empty":            ok.head("kid", ""),
 		"key id a number":         ok.head("kid", 1),
 		"key id a list":           ok.head("kid", []string{edKey.id}),
-		"key id of holon":         ok.head("kid", key.id),
+		"key id of holon":         ok.head("kid", userKey.id),
 		"key id a path":           ok.head("kid", "../../keys.json"),
 		"key id an absolute path": ok.head("kid", "/dev/null"),
 		"key id a query":          ok.head("kid", "ed-1' OR '1'='1"),
@@ -179,23 +179,23 @@ func foreign() map[string]string {
 	}
 	own := edSigner("x")
 	bad["signed by the key that it encloses"] = ok.head("jwk", own.jwk()).by(own)
-	bad["signed by a key at its own address"] = visa(own, start).head("jku", "https://evil.example/jwks.json").by(own)
+	bad["signed by a key at its own address"] = acmeToken(own, start).head("jku", "https://evil.example/jwks.json").by(own)
 	return bad
 }
 
-// crooked are tokens whose text is wrong, and times that are no numbers of seconds.
-func crooked() map[string]string {
-	ok := visa(edKey, start).by(edKey)
-	header, claims := text(visa(edKey, start).header), text(visa(edKey, start).claims)
+// malformedExternalTokens are tokens whose text is wrong, and times that are no numbers of seconds.
+func malformedExternalTokens() map[string]string {
+	ok := acmeToken(edKey, start).by(edKey)
+	header, claims := text(acmeToken(edKey, start).header), text(acmeToken(edKey, start).claims)
 	bad := map[string]string{
-		"issuer twice":             claiming(`"iss":"holon"`),
-		"same issuer twice":        claiming(`"iss":"` + acmeIss + `"`),
-		"subject twice":            claiming(`"sub":"eve"`),
-		"expiry twice":             claiming(`"exp":1`),
-		"roles twice":              claiming(`"roles":[],"roles":["admin"]`),
-		"twice, written otherwise": claiming(`"\u0073ub":"eve"`),
-		"issuer in capital too":    claiming(`"Iss":"holon"`),
-		"issuer with a long s too": claiming(`"iſs":"holon"`),
+		"issuer twice":             tokenWithExtraClaims(`"iss":"holon"`),
+		"same issuer twice":        tokenWithExtraClaims(`"iss":"` + acmeIss + `"`),
+		"subject twice":            tokenWithExtraClaims(`"sub":"eve"`),
+		"expiry twice":             tokenWithExtraClaims(`"exp":1`),
+		"roles twice":              tokenWithExtraClaims(`"roles":[],"roles":["admin"]`),
+		"twice, written otherwise": tokenWithExtraClaims(`"\u0073ub":"eve"`),
+		"issuer in capital too":    tokenWithExtraClaims(`"Iss":"holon"`),
+		"issuer with a long s too": tokenWithExtraClaims(`"iſs":"holon"`),
 		"key id twice":             edKey.sign(`{"kid":"x",`+header[1:], claims),
 		"algorithm twice":          edKey.sign(`{"alg":"none",`+header[1:], claims),
 		"NUL bytes before":         "\x00" + ok,
@@ -210,14 +210,14 @@ func crooked() map[string]string {
 		"line break":               ok[:20] + "\n" + ok[20:],
 		"blank":                    ok[:20] + " " + ok[20:],
 		"padding":                  ok + "=",
-		"too large":                visa(edKey, start).claim("x", strings.Repeat("x", 32<<10)).by(edKey),
+		"too large":                acmeToken(edKey, start).claim("x", strings.Repeat("x", 32<<10)).by(edKey),
 		"unsigned":                 ok[:strings.LastIndex(ok, ".")+1],
 		"no signature":             ok[:strings.LastIndex(ok, ".")],
 		"signature of all zeros":   ok[:strings.LastIndex(ok, ".")+1] + encode(strings.Repeat("\x00", 64)),
 		"a bit of the signature":   segment(ok, 2, flip),
 		"a bit of the claims":      segment(ok, 1, flip),
-		"EC signature of zeros":    segment(visa(ecKey(), start).by(ecKey()), 2, func(string) string { return encode(strings.Repeat("\x00", 64)) }),
-		"RSA signature of zeros":   segment(visa(rsaKey(), start).by(rsaKey()), 2, func(string) string { return encode(strings.Repeat("\x00", 256)) }),
+		"EC signature of zeros":    segment(acmeToken(ecKey(), start).by(ecKey()), 2, func(string) string { return encode(strings.Repeat("\x00", 64)) }),
+		"RSA signature of zeros":   segment(acmeToken(rsaKey(), start).by(rsaKey()), 2, func(string) string { return encode(strings.Repeat("\x00", 256)) }),
 		"in quotes":                `"` + ok + `"`,
 		"with the word Bearer":     "Bearer " + ok,
 		"encrypted, by its look":   ok + ".AAAA.AAAA",
@@ -226,7 +226,7 @@ func crooked() map[string]string {
 	for _, claim := range []string{"exp", "iat", "nbf"} {
 		for _, value := range []string{"null", `""`, `"1772370000"`, `"never"`, "true", "[1772370000]", "{}", "1772370000.", ".5", "1772370000.5.5",
 			"-1", "-1772370000", "-0", "1e300", "-1e300", "9223372036854775807", "9223372036854775808", "1772370000000000", "1e999"} {
-			bad[claim+" "+value] = timed(claim, value)
+			bad[claim+" "+value] = tokenWithRawTime(claim, value)
 		}
 	}
 	return bad
@@ -234,13 +234,13 @@ func crooked() map[string]string {
 
 func TestBadTokensOfAnOutsideIssuer(t *testing.T) {
 	t.Parallel()
-	g := frontier(t, serving(saying(published(allKeys()...))), (&clock{}).now)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(allKeys()...))), (&clock{}).now)
 	for _, s := range append(allKeys(), rsaKey().as("PS256")) {
-		_, err := g.Authenticate(t.Context(), visa(s, start).by(s))
+		_, err := g.Authenticate(t.Context(), acmeToken(s, start).by(s))
 		require.NoError(t, err, "the tokens that all others are made of")
 	}
-	distinct := map[string]string{visa(edKey, start).by(edKey): "the good one"}
-	for _, bad := range []map[string]string{confused(), foreign(), crooked()} {
+	distinct := map[string]string{acmeToken(edKey, start).by(edKey): "the good one"}
+	for _, bad := range []map[string]string{algorithmConfusionTokens(), tokensWithBadClaims(), malformedExternalTokens()} {
 		for what, token := range bad {
 			if before, ok := distinct[token]; ok {
 				t.Errorf("%s is the same token as %s", what, before)
@@ -268,10 +268,10 @@ func TestAlgorithmsAreTheIssuersOwn(t *testing.T) {
 	beta.Name, beta.Issuer, beta.Algorithms = "beta", "https://beta.example", []string{"RS256", "EdDSA"}
 	strict := acme()
 	strict.Algorithms = []string{"PS256", "ES256"}
-	g := frontier(t, serving(saying(published(allKeys()...))), (&clock{}).now, strict, beta)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(allKeys()...))), (&clock{}).now, strict, beta)
 	for _, s := range append(allKeys(), rsaKey().as("PS256")) {
 		for iss, list := range map[string][]string{acmeIss: strict.Algorithms, beta.Issuer: beta.Algorithms} {
-			_, err := g.Authenticate(t.Context(), visa(s, start).claim("iss", iss).by(s))
+			_, err := g.Authenticate(t.Context(), acmeToken(s, start).claim("iss", iss).by(s))
 			if slices.Contains(list, s.alg) {
 				require.NoError(t, err, "%s at %s", s.alg, iss)
 			} else {
@@ -285,22 +285,22 @@ func TestAlgorithmsAreTheIssuersOwn(t *testing.T) {
 func TestAlgorithmOfAKey(t *testing.T) {
 	t.Parallel()
 	only := set(rsaKey().jwk(), "alg", "PS256")
-	g := frontier(t, serving(saying(jwks(only))), (&clock{}).now)
-	_, err := g.Authenticate(t.Context(), visa(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")))
+	g := newExternalAuthenticator(t, newIDP(returnBody(jwks(only))), (&clock{}).now)
+	_, err := g.Authenticate(t.Context(), acmeToken(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")))
 	require.NoError(t, err)
-	_, err = g.Authenticate(t.Context(), visa(rsaKey(), start).by(rsaKey()))
+	_, err = g.Authenticate(t.Context(), acmeToken(rsaKey(), start).by(rsaKey()))
 	modulestest.Refused(t, err, status.Unauthenticated, "invalid_token")
 }
 
 func TestExpiredTokenOfAnOutsideIssuer(t *testing.T) {
 	t.Parallel()
 	c := &clock{}
-	g := frontier(t, serving(saying(published(edKey))), c.now)
-	token := visa(edKey, start).by(edKey)
-	c.pass(time.Hour + 30*time.Second - 1)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), c.now)
+	token := acmeToken(edKey, start).by(edKey)
+	c.advance(time.Hour + 30*time.Second - 1)
 	_, err := g.Authenticate(t.Context(), token)
 	require.NoError(t, err)
-	c.pass(1)
+	c.advance(1)
 	_, err = g.Authenticate(t.Context(), token)
 	e := modulestest.Refused(t, err, status.Unauthenticated, "token_expired")
 	require.NotContains(t, e.Details[status.DetailHint], "/sessions", "that is not where it came from")

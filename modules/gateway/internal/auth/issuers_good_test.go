@@ -15,7 +15,7 @@ import (
 func TestGoodTokensOfAnOutsideIssuer(t *testing.T) {
 	t.Parallel()
 	c := &clock{}
-	g := frontier(t, serving(saying(published(allKeys()...))), c.now)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(allKeys()...))), c.now)
 	ada := contract.Principal{Subject: "acme|ada"}
 	roles := func(names ...string) contract.Principal {
 		return contract.Principal{Subject: "acme|ada", Roles: names}
@@ -23,16 +23,16 @@ func TestGoodTokensOfAnOutsideIssuer(t *testing.T) {
 	scopes := func(names ...string) contract.Principal {
 		return contract.Principal{Subject: "acme|ada", Scopes: names}
 	}
-	ok := visa(edKey, start)
+	ok := acmeToken(edKey, start)
 	for what, row := range map[string]struct {
 		token string
 		want  contract.Principal
 	}{
 		"EdDSA":                  {ok.by(edKey), ada},
-		"ES256":                  {visa(ecKey(), start).by(ecKey()), ada},
-		"ES384":                  {visa(ec3Key(), start).by(ec3Key()), ada},
-		"RS256":                  {visa(rsaKey(), start).by(rsaKey()), ada},
-		"PS256 by the same key":  {visa(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")), ada},
+		"ES256":                  {acmeToken(ecKey(), start).by(ecKey()), ada},
+		"ES384":                  {acmeToken(ec3Key(), start).by(ec3Key()), ada},
+		"RS256":                  {acmeToken(rsaKey(), start).by(rsaKey()), ada},
+		"PS256 by the same key":  {acmeToken(rsaKey().as("PS256"), start).by(rsaKey().as("PS256")), ada},
 		"no type":                {ok.head("typ", nil).by(edKey), ada},
 		"access token":           {ok.head("typ", "at+JWT").by(edKey), ada},
 		"access token in full":   {ok.head("typ", "application/at+jwt").by(edKey), ada},
@@ -84,8 +84,8 @@ func TestClaimsAreNamedByTheOperator(t *testing.T) {
 	t.Parallel()
 	i := acme()
 	i.RolesClaim, i.ScopesClaim, i.Roles = "https://acme.example/roles", "scp", []string{"clerk"}
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now, i)
-	p, err := g.Authenticate(t.Context(), visa(edKey, start).claim(i.RolesClaim, []string{"admin", "clerk"}).
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now, i)
+	p, err := g.Authenticate(t.Context(), acmeToken(edKey, start).claim(i.RolesClaim, []string{"admin", "clerk"}).
 		claim("roles", []string{"admin"}).claim("scp", []string{"a"}).claim("scope", "b").by(edKey))
 	require.NoError(t, err)
 	require.Equal(t, contract.Principal{Subject: "acme|ada", Roles: []string{"clerk"}, Scopes: []string{"a"}}, p)
@@ -96,18 +96,18 @@ func TestClaimsInsideOthers(t *testing.T) {
 	t.Parallel()
 	i := acme()
 	i.RolesClaim, i.ScopesClaim, i.Roles = "realm_access.roles", "a.b.c", []string{"clerk", "admin"}
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now, i)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now, i)
 	clerk := object{"roles": []string{"clerk"}}
 	for what, row := range map[string]struct {
-		token forge
+		token tokenBuilder
 		want  contract.Principal
 	}{
-		"inside":            {visa(edKey, start).claim("realm_access", clerk), contract.Principal{Subject: "acme|ada", Roles: []string{"clerk"}}},
-		"deeper":            {visa(edKey, start).claim("a", object{"b": object{"c": "x y"}}), contract.Principal{Subject: "acme|ada", Scopes: []string{"x", "y"}}},
-		"by its own name":   {visa(edKey, start).claim("realm_access", clerk).claim("realm_access.roles", "admin"), contract.Principal{Subject: "acme|ada", Roles: []string{"admin"}}},
-		"not there":         {visa(edKey, start).claim("roles", "admin"), contract.Principal{Subject: "acme|ada"}},
-		"nothing is inside": {visa(edKey, start).claim("realm_access", "roles"), contract.Principal{Subject: "acme|ada"}},
-		"null":              {visa(edKey, start).claim("realm_access", nil), contract.Principal{Subject: "acme|ada"}},
+		"inside":            {acmeToken(edKey, start).claim("realm_access", clerk), contract.Principal{Subject: "acme|ada", Roles: []string{"clerk"}}},
+		"deeper":            {acmeToken(edKey, start).claim("a", object{"b": object{"c": "x y"}}), contract.Principal{Subject: "acme|ada", Scopes: []string{"x", "y"}}},
+		"by its own name":   {acmeToken(edKey, start).claim("realm_access", clerk).claim("realm_access.roles", "admin"), contract.Principal{Subject: "acme|ada", Roles: []string{"admin"}}},
+		"not there":         {acmeToken(edKey, start).claim("roles", "admin"), contract.Principal{Subject: "acme|ada"}},
+		"nothing is inside": {acmeToken(edKey, start).claim("realm_access", "roles"), contract.Principal{Subject: "acme|ada"}},
+		"null":              {acmeToken(edKey, start).claim("realm_access", nil), contract.Principal{Subject: "acme|ada"}},
 	} {
 		p, err := g.Authenticate(t.Context(), row.token.by(edKey))
 		require.NoError(t, err, what)
@@ -120,9 +120,9 @@ func TestNoRolesUnlessListed(t *testing.T) {
 	t.Parallel()
 	i := acme()
 	i.Roles = nil
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now, i)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now, i)
 	for _, roles := range []any{"admin", []string{"admin"}, 7, object{}} {
-		p, err := g.Authenticate(t.Context(), visa(edKey, start).claim("roles", roles).by(edKey))
+		p, err := g.Authenticate(t.Context(), acmeToken(edKey, start).claim("roles", roles).by(edKey))
 		require.NoError(t, err)
 		require.Equal(t, contract.Principal{Subject: "acme|ada"}, p)
 	}
@@ -133,28 +133,28 @@ func TestIssuersSideBySide(t *testing.T) {
 	t.Parallel()
 	beta := acme()
 	beta.Name, beta.Issuer, beta.JWKS, beta.Roles = "beta", "https://beta.example", "https://beta.example/keys", nil
-	betaKey := edSigner("beta").named(key.id)
-	acmeKey := edKey.named(key.id)
-	server := serving(nil)
-	server.will(func(_ context.Context, url string) ([]byte, error) {
+	betaKey := edSigner("beta").named(userKey.id)
+	acmeKey := edKey.named(userKey.id)
+	server := newIDP(nil)
+	server.respondWith(func(_ context.Context, url string) ([]byte, error) {
 		if url == beta.JWKS {
 			return published(betaKey), nil
 		}
 		return published(acmeKey), nil
 	})
-	g := frontier(t, server, (&clock{}).now, acme(), beta)
+	g := newExternalAuthenticator(t, server, (&clock{}).now, acme(), beta)
 	for want, token := range map[string]string{
-		"ada":      good().signed(),
-		"acme|ada": visa(acmeKey, start).by(acmeKey),
-		"beta|ada": visa(betaKey, start).claim("iss", beta.Issuer).by(betaKey),
+		"ada":      validToken().signed(),
+		"acme|ada": acmeToken(acmeKey, start).by(acmeKey),
+		"beta|ada": acmeToken(betaKey, start).claim("iss", beta.Issuer).by(betaKey),
 	} {
 		p, err := g.Authenticate(t.Context(), token)
 		require.NoError(t, err)
 		require.Equal(t, want, p.Subject)
 	}
 	for _, token := range []string{
-		visa(betaKey, start).by(betaKey), visa(acmeKey, start).claim("iss", beta.Issuer).by(acmeKey),
-		visa(acmeKey, start).claim("iss", "holon").claim("aud", "holon").by(acmeKey), good().claim("iss", acmeIss).claim("aud", acmeAud).signed(),
+		acmeToken(betaKey, start).by(betaKey), acmeToken(acmeKey, start).claim("iss", beta.Issuer).by(acmeKey),
+		acmeToken(acmeKey, start).claim("iss", "holon").claim("aud", "holon").by(acmeKey), validToken().claim("iss", acmeIss).claim("aud", acmeAud).signed(),
 	} {
 		_, err := g.Authenticate(t.Context(), token)
 		require.ErrorContains(t, err, "invalid_token")
@@ -166,12 +166,12 @@ func TestAudienceOfAnotherClaim(t *testing.T) {
 	t.Parallel()
 	i := acme()
 	i.AudienceClaim = "client_id"
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now, i)
-	ok := visa(edKey, start).claim("aud", nil)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now, i)
+	ok := acmeToken(edKey, start).claim("aud", nil)
 	p, err := g.Authenticate(t.Context(), ok.claim("client_id", acmeAud).by(edKey))
 	require.NoError(t, err)
 	require.Equal(t, "acme|ada", p.Subject)
-	for _, other := range []forge{ok, ok.claim("client_id", "shop"), ok.claim("aud", acmeAud)} {
+	for _, other := range []tokenBuilder{ok, ok.claim("client_id", "shop"), ok.claim("aud", acmeAud)} {
 		_, err = g.Authenticate(t.Context(), other.by(edKey))
 		require.Error(t, err)
 	}
@@ -180,9 +180,9 @@ func TestAudienceOfAnotherClaim(t *testing.T) {
 // TestClockThatIsWrong is told with by how much.
 func TestClockThatIsWrong(t *testing.T) {
 	t.Parallel()
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now)
 	for _, name := range []string{"iat", "nbf"} {
-		_, err := g.Authenticate(t.Context(), visa(edKey, start).claim(name, start.Unix()+75).by(edKey))
+		_, err := g.Authenticate(t.Context(), acmeToken(edKey, start).claim(name, start.Unix()+75).by(edKey))
 		require.ErrorContains(t, err, "begins in 1m15s: a clock is wrong", name)
 	}
 }
@@ -192,9 +192,9 @@ func TestRolesOfAClientWithADot(t *testing.T) {
 	t.Parallel()
 	i := acme()
 	i.RolesClaim, i.Roles = "resource_access.shop.example.com.roles", []string{"clerk"}
-	g := frontier(t, serving(saying(published(edKey))), (&clock{}).now, i)
+	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now, i)
 	access := object{"shop": object{"roles": "x"}, "shop.example.com": object{"roles": []string{"clerk", "root"}}}
-	p, err := g.Authenticate(t.Context(), visa(edKey, start).claim("resource_access", access).by(edKey))
+	p, err := g.Authenticate(t.Context(), acmeToken(edKey, start).claim("resource_access", access).by(edKey))
 	require.NoError(t, err)
 	require.Equal(t, []string{"clerk"}, p.Roles)
 }

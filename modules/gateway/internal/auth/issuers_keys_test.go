@@ -19,9 +19,9 @@ import (
 )
 
 // authenticate tries a fresh token of ada's.
-func authenticate(t testing.TB, g *auth.Gatekeeper, s signer) error {
+func authenticate(t testing.TB, g *auth.Authenticator, s signer) error {
 	t.Helper()
-	_, err := g.Authenticate(t.Context(), visa(s, time.Now()).claim("jti", time.Now().String()).by(s))
+	_, err := g.Authenticate(t.Context(), acmeToken(s, time.Now()).claim("jti", time.Now().String()).by(s))
 	return err
 }
 
@@ -34,24 +34,24 @@ func TestRotationUnderLoad(t *testing.T) {
 		const rotation, life = 7 * time.Minute, 3 * time.Minute // a key signs for so long, its tokens live for so long
 		began := time.Now()
 		keyAt := func(age time.Duration) signer { return edSigner(fmt.Sprint("key-", age/rotation)) }
-		server := serving(slowly(300*time.Millisecond, func(context.Context, string) ([]byte, error) {
+		server := newIDP(delayedFetch(300*time.Millisecond, func(context.Context, string) ([]byte, error) {
 			age := time.Since(began)
 			if current, before := keyAt(age), keyAt(max(age-life-time.Minute, 0)); before.id != current.id {
 				return published(before, current), nil
 			}
 			return published(keyAt(age)), nil
 		}))
-		g := frontier(t, server, time.Now)
+		g := newExternalAuthenticator(t, server, time.Now)
 		var tried atomic.Int32
 		var all sync.WaitGroup
 		for worker := range 4 {
 			all.Go(func() {
-				pass(time.Duration(worker) * 7 * time.Millisecond)
+				advanceTime(time.Duration(worker) * 7 * time.Millisecond)
 				var old string // a token in the middle of its life, from before a rotation now and then
 				var until time.Time
 				for i := 0; time.Since(began) < 40*time.Minute; i++ {
 					s := keyAt(time.Since(began))
-					fresh := visa(s, time.Now()).claim("jti", fmt.Sprint(worker, i)).claim("exp", time.Now().Add(life).Unix()).by(s)
+					fresh := acmeToken(s, time.Now()).claim("jti", fmt.Sprint(worker, i)).claim("exp", time.Now().Add(life).Unix()).by(s)
 					if time.Now().After(until) {
 						old, until = fresh, time.Now().Add(life)
 					}
@@ -61,7 +61,7 @@ func TestRotationUnderLoad(t *testing.T) {
 						}
 						tried.Add(1)
 					}
-					pass(3 * time.Second)
+					advanceTime(3 * time.Second)
 				}
 			})
 		}
@@ -78,11 +78,11 @@ func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var asked []time.Time
-		server := serving(slowly(200*time.Millisecond, func(context.Context, string) ([]byte, error) { return published(edKey), nil }))
+		server := newIDP(delayedFetch(200*time.Millisecond, func(context.Context, string) ([]byte, error) { return published(edKey), nil }))
 		other := acme()
 		other.Name, other.Issuer, other.JWKS = "other", "https://other.example", "https://other.example/jwks"
 		of := map[string]int{}
-		is := runs(t, newIssuers(t, func(ctx context.Context, url string) ([]byte, error) {
+		is := startForTest(t, newIssuers(t, func(ctx context.Context, url string) ([]byte, error) {
 			mu.Lock()
 			if of[url]++; url != other.JWKS {
 				asked = append(asked, time.Now())
@@ -90,10 +90,10 @@ func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 			mu.Unlock()
 			return server.fetch(ctx, url)
 		}, t.TempDir(), time.Now, acme(), other))
-		g := gate(t, is, time.Now)
-		pass(time.Second)
-		known := visa(edKey, time.Now()).by(edKey)
-		began, claims := time.Now(), encode(text(visa(edKey, time.Now()).claims))
+		g := authenticatorFor(t, is, time.Now)
+		advanceTime(time.Second)
+		known := acmeToken(edKey, time.Now()).by(edKey)
+		began, claims := time.Now(), encode(text(acmeToken(edKey, time.Now()).claims))
 		var all sync.WaitGroup
 		for tick := range 6000 { // ten of them every hundredth of a second
 			all.Go(func() {
@@ -108,7 +108,7 @@ func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 			_, err := g.Authenticate(t.Context(), known)
 			require.NoError(t, err)
 			require.Equal(t, at, time.Now(), "who has a good token waits for nobody")
-			pass(10 * time.Millisecond)
+			advanceTime(10 * time.Millisecond)
 		}
 		all.Wait()
 		require.Equal(t, time.Minute, time.Since(began).Truncate(time.Second))
@@ -121,17 +121,17 @@ func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 // While the server hangs or is down, invented ids have it asked no more often either.
 func TestUnknownKeysWhileTheIssuerIsDown(t *testing.T) {
 	t.Parallel()
-	for what, f := range map[string]auth.Fetch{"down": down, "hanging": slowly(time.Hour, down)} {
+	for what, f := range map[string]auth.FetchFunc{"down": down, "hanging": delayedFetch(time.Hour, down)} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				server := serving(saying(published(edKey)))
-				g := frontier(t, server, time.Now)
+				server := newIDP(returnBody(published(edKey)))
+				g := newExternalAuthenticator(t, server, time.Now)
 				synctest.Wait()
-				server.will(f)
+				server.respondWith(f)
 				for i := range 600 {
 					go func() { _ = authenticate(t, g, edKey.named(fmt.Sprint("invented", i))) }()
-					pass(time.Second)
+					advanceTime(time.Second)
 				}
 				require.NoError(t, authenticate(t, g, edKey))
 				require.LessOrEqual(t, server.fetched.Load(), int32(1+600/30+600/27+6))
@@ -143,59 +143,59 @@ func TestUnknownKeysWhileTheIssuerIsDown(t *testing.T) {
 func TestOutageOfAnOutsideIssuer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(saying(published(edKey)))
-		g := frontier(t, server, time.Now)
-		pass(time.Hour)
-		server.will(down)
-		pass(refresh)
+		server := newIDP(returnBody(published(edKey)))
+		g := newExternalAuthenticator(t, server, time.Now)
+		advanceTime(time.Hour)
+		server.respondWith(down)
+		advanceTime(refresh)
 		before := server.fetched.Load()
-		pass(23*time.Hour - refresh)
+		advanceTime(23*time.Hour - refresh)
 		require.NoError(t, authenticate(t, g, edKey))
-		cached := visa(edKey, time.Now()).by(edKey)
+		cached := acmeToken(edKey, time.Now()).by(edKey)
 		_, err := g.Authenticate(t.Context(), cached)
 		require.NoError(t, err)
 		require.InDelta(t, 23*120*1.05, float64(server.fetched.Load()-before), 120, "it is asked about every 30 seconds")
 
-		pass(30 * time.Minute)
+		advanceTime(30 * time.Minute)
 		_, err = g.Authenticate(t.Context(), cached)
 		require.NoError(t, err)
-		pass(90 * time.Minute)
+		advanceTime(90 * time.Minute)
 		e := modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 		require.Contains(t, e.Message, "acme")
 		require.NotEmpty(t, e.Details[status.DetailRetryAfter])
-		fresh := visa(edKey, time.Now().Add(-50*time.Minute)).by(edKey)
+		fresh := acmeToken(edKey, time.Now().Add(-50*time.Minute)).by(edKey)
 		_, err = g.Authenticate(t.Context(), fresh)
 		modulestest.Refused(t, err, status.Unavailable, "no_keys")
 
-		server.will(saying(published(edKey)))
-		pass(31 * time.Second)
+		server.respondWith(returnBody(published(edKey)))
+		advanceTime(31 * time.Second)
 		require.NoError(t, authenticate(t, g, edKey))
 	})
 }
 
 // A token that was checked is good no longer than the keys are.
-func TestOldKeysTakeTheirTokensWithThem(t *testing.T) {
+func TestCachedTokensExpireWithKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		i := acme()
 		i.MaxLifetime = 48 * time.Hour
-		server := serving(saying(published(edKey)))
-		g := frontier(t, server, time.Now, i)
+		server := newIDP(returnBody(published(edKey)))
+		g := newExternalAuthenticator(t, server, time.Now, i)
 		synctest.Wait()
-		server.will(down)
-		long := visa(edKey, time.Now()).lastingFrom(time.Now(), 48*time.Hour).by(edKey)
+		server.respondWith(down)
+		long := acmeToken(edKey, time.Now()).lastingFrom(time.Now(), 48*time.Hour).by(edKey)
 		for range 2 {
 			_, err := g.Authenticate(t.Context(), long)
 			require.NoError(t, err)
 		}
-		pass(24*time.Hour + time.Second)
-		require.True(t, g.Remembers(long))
+		advanceTime(24*time.Hour + time.Second)
+		require.True(t, g.IsCached(long))
 		_, err := g.Authenticate(t.Context(), long)
 		modulestest.Refused(t, err, status.Unavailable, "no_keys")
 	})
 }
 
-func (f forge) lastingFrom(now time.Time, d time.Duration) forge {
+func (f tokenBuilder) lastingFrom(now time.Time, d time.Duration) tokenBuilder {
 	return f.claim("iat", now.Unix()).claim("exp", now.Add(d).Unix())
 }
 
@@ -203,17 +203,17 @@ func (f forge) lastingFrom(now time.Time, d time.Duration) forge {
 func TestRefreshForgetsNoTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(saying(published(edKey)))
-		g := frontier(t, server, time.Now)
-		token := visa(edKey, time.Now()).by(edKey)
+		server := newIDP(returnBody(published(edKey)))
+		g := newExternalAuthenticator(t, server, time.Now)
+		token := acmeToken(edKey, time.Now()).by(edKey)
 		_, err := g.Authenticate(t.Context(), token)
 		require.NoError(t, err)
-		server.will(saying(published(edSigner("next"), edKey)))
-		pass(refresh * 2)
-		require.True(t, g.Trusts(token))
-		server.will(saying(published(edSigner("next"))))
-		pass(refresh)
-		require.False(t, g.Trusts(token))
+		server.respondWith(returnBody(published(edSigner("next"), edKey)))
+		advanceTime(refresh * 2)
+		require.True(t, g.SkipsVerification(token))
+		server.respondWith(returnBody(published(edSigner("next"))))
+		advanceTime(refresh)
+		require.False(t, g.SkipsVerification(token))
 	})
 }
 
@@ -221,13 +221,13 @@ func TestRefreshForgetsNoTokens(t *testing.T) {
 func TestKeyExchangedUnderItsID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(saying(published(edKey)))
-		g := frontier(t, server, time.Now)
-		token := visa(edKey, time.Now()).by(edKey)
+		server := newIDP(returnBody(published(edKey)))
+		g := newExternalAuthenticator(t, server, time.Now)
+		token := acmeToken(edKey, time.Now()).by(edKey)
 		_, err := g.Authenticate(t.Context(), token)
 		require.NoError(t, err)
-		server.will(saying(published(edSigner("x").named(edKey.id))))
-		pass(refresh + time.Second)
+		server.respondWith(returnBody(published(edSigner("x").named(edKey.id))))
+		advanceTime(refresh + time.Second)
 		_, err = g.Authenticate(t.Context(), token)
 		modulestest.Refused(t, err, status.Unauthenticated, "invalid_token")
 	})
@@ -241,15 +241,15 @@ func TestBadSetsLeaveTheGoodOne(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				server := serving(saying(published(edKey)))
-				is := runs(t, newIssuers(t, server.fetch, t.TempDir(), time.Now, acme()))
-				g := gate(t, is, time.Now)
+				server := newIDP(returnBody(published(edKey)))
+				is := startForTest(t, newIssuers(t, server.fetch, t.TempDir(), time.Now, acme()))
+				g := authenticatorFor(t, is, time.Now)
 				require.NoError(t, authenticate(t, g, edKey))
-				server.will(saying([]byte(raw)))
-				pass(23 * time.Hour)
+				server.respondWith(returnBody([]byte(raw)))
+				advanceTime(23 * time.Hour)
 				require.NoError(t, authenticate(t, g, edKey))
 				require.Equal(t, 1, is.States()[0].Keys)
-				pass(2 * time.Hour)
+				advanceTime(2 * time.Hour)
 				modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 			})
 		})
@@ -259,14 +259,14 @@ func TestBadSetsLeaveTheGoodOne(t *testing.T) {
 func TestFetchThatPanics(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(saying(published(edKey)))
-		g := frontier(t, server, time.Now)
+		server := newIDP(returnBody(published(edKey)))
+		g := newExternalAuthenticator(t, server, time.Now)
 		require.NoError(t, authenticate(t, g, edKey))
-		server.will(func(context.Context, string) ([]byte, error) { panic("boom") })
-		pass(time.Hour)
+		server.respondWith(func(context.Context, string) ([]byte, error) { panic("boom") })
+		advanceTime(time.Hour)
 		require.NoError(t, authenticate(t, g, edKey))
-		server.will(saying(published(edSigner("next"))))
-		pass(time.Minute)
+		server.respondWith(returnBody(published(edSigner("next"))))
+		advanceTime(time.Minute)
 		require.NoError(t, authenticate(t, g, edSigner("next")))
 	})
 }
@@ -275,19 +275,19 @@ func TestFetchThatPanics(t *testing.T) {
 func TestIssuerThatIsNotThereYet(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(down)
-		g := frontier(t, server, time.Now)
+		server := newIDP(down)
+		g := newExternalAuthenticator(t, server, time.Now)
 		for range 600 {
 			e := modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 			require.Contains(t, e.Message, "acme")
-			pass(100 * time.Millisecond)
+			advanceTime(100 * time.Millisecond)
 		}
 		require.LessOrEqual(t, server.fetched.Load(), int32(10), "1, 2, 4, 8, 16, 30 seconds apart, and for tokens twice a minute")
-		server.will(saying(published(edKey)))
-		pass(30 * time.Second)
+		server.respondWith(returnBody(published(edKey)))
+		advanceTime(30 * time.Second)
 		require.NoError(t, authenticate(t, g, edKey))
 
-		_, err := g.Authenticate(t.Context(), good().lastingFrom(time.Now(), time.Hour).signed())
+		_, err := g.Authenticate(t.Context(), validToken().lastingFrom(time.Now(), time.Hour).signed())
 		require.NoError(t, err, "holon's own tokens have nothing to do with it")
 	})
 }
@@ -296,26 +296,26 @@ func TestIssuerThatIsNotThereYet(t *testing.T) {
 func TestFirstTokenWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := frontier(t, serving(slowly(2*time.Second, saying(published(edKey)))), time.Now)
+		g := newExternalAuthenticator(t, newIDP(delayedFetch(2*time.Second, returnBody(published(edKey)))), time.Now)
 		began := time.Now()
 		require.NoError(t, authenticate(t, g, edKey))
 		require.Equal(t, 2*time.Second, time.Since(began))
 	})
 }
 
-func TestIssuersAreAskedApart(t *testing.T) {
+func TestIssuerFetchesAreJittered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var asked []time.Time
-		server := serving(func(context.Context, string) ([]byte, error) {
+		server := newIDP(func(context.Context, string) ([]byte, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			asked = append(asked, time.Now())
 			return published(edKey), nil
 		})
-		runs(t, newIssuers(t, server.fetch, t.TempDir(), time.Now, acme()))
-		pass(10 * time.Hour)
+		startForTest(t, newIssuers(t, server.fetch, t.TempDir(), time.Now, acme()))
+		advanceTime(10 * time.Hour)
 		mu.Lock()
 		defer mu.Unlock()
 		pauses := map[time.Duration]bool{}
@@ -332,15 +332,15 @@ func TestIssuersAreAskedApart(t *testing.T) {
 func TestIssuerStates(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := serving(slowly(2*time.Second, saying(jwks(edKey.jwk(), object{"kty": "oct", "k": "AAAA"}, object{}))))
+		server := newIDP(delayedFetch(2*time.Second, returnBody(jwks(edKey.jwk(), object{"kty": "oct", "k": "AAAA"}, object{}))))
 		is := newIssuers(t, server.fetch, t.TempDir(), time.Now, acme())
 		require.Equal(t, []gateway.IssuerState{{Name: "acme"}}, is.States())
-		runs(t, is)
+		startForTest(t, is)
 		began := time.Now()
-		pass(3 * time.Second)
+		advanceTime(3 * time.Second)
 		require.Equal(t, []gateway.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.States())
-		server.will(down)
-		pass(25 * time.Hour)
+		server.respondWith(down)
+		advanceTime(25 * time.Hour)
 		require.Zero(t, is.States()[0].Keys)
 	})
 }
@@ -348,7 +348,7 @@ func TestIssuerStates(t *testing.T) {
 func TestStopEndsAFetch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		is := newIssuers(t, slowly(time.Hour, down), t.TempDir(), time.Now, acme())
+		is := newIssuers(t, delayedFetch(time.Hour, down), t.TempDir(), time.Now, acme())
 		require.NoError(t, is.Start(t.Context()))
 		synctest.Wait()
 		began := time.Now()
@@ -361,24 +361,24 @@ func TestStopEndsAFetch(t *testing.T) {
 func TestIssuerThatNamesNoKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		unnamed := func(signers ...signer) auth.Fetch {
+		unnamed := func(signers ...signer) auth.FetchFunc {
 			var keys []object
 			for _, s := range signers {
 				keys = append(keys, set(s.jwk(), "kid", nil))
 			}
-			return saying(jwks(keys...))
+			return returnBody(jwks(keys...))
 		}
-		server := serving(unnamed(edKey, ecKey()))
-		g := frontier(t, server, time.Now)
+		server := newIDP(unnamed(edKey, ecKey()))
+		g := newExternalAuthenticator(t, server, time.Now)
 		try := func(s signer) error {
-			_, err := g.Authenticate(t.Context(), visa(s, time.Now()).head("kid", nil).by(s))
+			_, err := g.Authenticate(t.Context(), acmeToken(s, time.Now()).head("kid", nil).by(s))
 			return err
 		}
 		require.NoError(t, try(edKey))
 		require.NoError(t, try(ecKey()))
 		next := edSigner("next")
-		server.will(unnamed(next, ecKey()))
-		pass(30 * time.Second) // nobody may ask more often
+		server.respondWith(unnamed(next, ecKey()))
+		advanceTime(30 * time.Second) // nobody may ask more often
 		require.NoError(t, try(next), "it is asked at once")
 		require.NoError(t, try(ecKey()))
 		asked := server.fetched.Load()

@@ -13,13 +13,13 @@ import (
 
 type object = map[string]any
 
-// forge writes tokens by hand, because a library for it refuses most of what is tried here.
-type forge struct{ header, claims object }
+// tokenBuilder writes tokens by hand, because a library for it refuses most of what is tried here.
+type tokenBuilder struct{ header, claims object }
 
-// good is a token that is good for an hour from the clocks' start.
-func good() forge {
-	return forge{
-		header: object{"alg": "EdDSA", "typ": "JWT", "kid": key.id},
+// validToken is a token that is good for an hour from the clocks' start.
+func validToken() tokenBuilder {
+	return tokenBuilder{
+		header: object{"alg": "EdDSA", "typ": "JWT", "kid": userKey.id},
 		claims: object{
 			"iss": user.Issuer, "aud": []string{user.Audience}, "sub": "ada", "jti": "1",
 			"iat": start.Unix(), "exp": start.Add(time.Hour).Unix(),
@@ -28,14 +28,16 @@ func good() forge {
 }
 
 // head and claim return the token with a name set, or taken out by nil.
-func (f forge) head(name string, value any) forge { return forge{set(f.header, name, value), f.claims} }
+func (f tokenBuilder) head(name string, value any) tokenBuilder {
+	return tokenBuilder{set(f.header, name, value), f.claims}
+}
 
-func (f forge) claim(name string, value any) forge {
-	return forge{f.header, set(f.claims, name, value)}
+func (f tokenBuilder) claim(name string, value any) tokenBuilder {
+	return tokenBuilder{f.header, set(f.claims, name, value)}
 }
 
 // lasting sets both times, relative to the clocks' start.
-func (f forge) lasting(from, to time.Duration) forge {
+func (f tokenBuilder) lasting(from, to time.Duration) tokenBuilder {
 	return f.claim("iat", start.Add(from).Unix()).claim("exp", start.Add(to).Unix())
 }
 
@@ -47,11 +49,11 @@ func set(o object, name string, value any) object {
 	return o
 }
 
-// key signs what the tests' rings know; stranger signs what they do not.
-var key, stranger = newPair("key-1"), newPair("stranger")
+// userKey signs what the tests' rings know; stranger signs what they do not.
+var userKey, unknownKey = newPair("key-1"), newPair("stranger")
 
 // signed returns the token with the good key's signature.
-func (f forge) signed() string { return sign(text(f.header), text(f.claims), key) }
+func (f tokenBuilder) signed() string { return sign(text(f.header), text(f.claims), userKey) }
 
 func text(o object) string {
 	raw, err := json.Marshal(o)

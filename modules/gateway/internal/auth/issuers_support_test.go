@@ -106,33 +106,33 @@ func published(signers ...signer) []byte {
 	return jwks(keys...)
 }
 
-// visa is a good token of acme's, of ada's, from now on for an hour.
-func visa(s signer, now time.Time) forge {
-	return forge{
+// acmeToken is a good token of acme's, of ada's, from now on for an hour.
+func acmeToken(s signer, now time.Time) tokenBuilder {
+	return tokenBuilder{
 		header: object{"alg": s.alg, "typ": "JWT", "kid": s.id},
 		claims: object{"iss": acmeIss, "aud": acmeAud, "sub": "ada", "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()},
 	}
 }
 
-func (f forge) by(s signer) string { return s.sign(text(f.header), text(f.claims)) }
+func (f tokenBuilder) by(s signer) string { return s.sign(text(f.header), text(f.claims)) }
 
 // idp is an outside issuer's server; it counts how often it was asked.
 type idp struct {
 	fetched atomic.Int32
-	does    atomic.Pointer[auth.Fetch]
+	does    atomic.Pointer[auth.FetchFunc]
 }
 
 var errDown = errors.New("dial tcp: connection refused")
 
 func down(context.Context, string) ([]byte, error) { return nil, errDown }
 
-// saying answers at once.
-func saying(raw []byte) auth.Fetch {
+// returnBody answers at once.
+func returnBody(raw []byte) auth.FetchFunc {
 	return func(context.Context, string) ([]byte, error) { return raw, nil }
 }
 
-// slowly answers after a while.
-func slowly(after time.Duration, f auth.Fetch) auth.Fetch {
+// delayedFetch answers after a while.
+func delayedFetch(after time.Duration, f auth.FetchFunc) auth.FetchFunc {
 	return func(ctx context.Context, url string) ([]byte, error) {
 		select {
 		case <-time.After(after):
@@ -143,14 +143,14 @@ func slowly(after time.Duration, f auth.Fetch) auth.Fetch {
 	}
 }
 
-func serving(f auth.Fetch) *idp {
+func newIDP(f auth.FetchFunc) *idp {
 	i := &idp{}
-	i.will(f)
+	i.respondWith(f)
 	return i
 }
 
-// will changes what the server does.
-func (i *idp) will(f auth.Fetch) { i.does.Store(&f) }
+// respondWith changes what the server does.
+func (i *idp) respondWith(f auth.FetchFunc) { i.does.Store(&f) }
 
 func (i *idp) fetch(ctx context.Context, url string) ([]byte, error) {
 	i.fetched.Add(1)
@@ -160,15 +160,15 @@ func (i *idp) fetch(ctx context.Context, url string) ([]byte, error) {
 const refresh = 5 * time.Minute
 
 // newIssuers returns issuers that are not started.
-func newIssuers(t testing.TB, f auth.Fetch, dir string, now func() time.Time, list ...auth.Issuer) *auth.Issuers {
+func newIssuers(t testing.TB, f auth.FetchFunc, dir string, now func() time.Time, list ...auth.Issuer) *auth.Issuers {
 	t.Helper()
-	is, err := auth.NewIssuers(auth.IssuersParams{List: list, Fetch: f, Dir: dir, Every: refresh, Log: discard, Now: now})
+	is, err := auth.NewIssuers(auth.IssuersParams{List: list, Fetch: f, Dir: dir, RefreshInterval: refresh, Log: discard, Now: now})
 	require.NoError(t, err)
 	return is
 }
 
-// runs starts issuers or programs until the test ends.
-func runs[R interface {
+// startForTest starts issuers or programs until the test ends.
+func startForTest[R interface {
 	Start(context.Context) error
 	Stop()
 }](t testing.TB, r R) R {
@@ -178,18 +178,18 @@ func runs[R interface {
 	return r
 }
 
-// frontier is a gatekeeper that knows acme beside holon, and remembers few tokens. Holon's own ring is not started.
-func frontier(t testing.TB, i *idp, now func() time.Time, list ...auth.Issuer) *auth.Gatekeeper {
+// newExternalAuthenticator is a gatekeeper that knows acme beside holon, and remembers few tokens. Holon's own ring is not started.
+func newExternalAuthenticator(t testing.TB, i *idp, now func() time.Time, list ...auth.Issuer) *auth.Authenticator {
 	t.Helper()
 	if list == nil {
 		list = []auth.Issuer{acme()}
 	}
-	is := runs(t, newIssuers(t, i.fetch, t.TempDir(), now, list...))
-	return gate(t, is, now)
+	is := startForTest(t, newIssuers(t, i.fetch, t.TempDir(), now, list...))
+	return authenticatorFor(t, is, now)
 }
 
-func gate(t testing.TB, is *auth.Issuers, now func() time.Time) *auth.Gatekeeper {
+func authenticatorFor(t testing.TB, is *auth.Issuers, now func() time.Time) *auth.Authenticator {
 	t.Helper()
-	own := runs(t, auth.NewKeyring(answering(with(key)), t.TempDir()+"/keys.json", every, discard, now))
-	return auth.New(auth.Params{Keys: own, Issuers: is, Remembered: 100, Now: now})
+	own := startForTest(t, auth.NewKeyring(newKeySource(returnKeys(userKey)), t.TempDir()+"/keys.json", keyRefreshInterval, discard, now))
+	return auth.New(auth.Params{Keys: own, Issuers: is, CacheSize: 100, Now: now})
 }

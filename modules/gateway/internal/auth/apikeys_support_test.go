@@ -1,0 +1,151 @@
+package auth_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/gateway/internal/auth"
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// apiKey is the text of a key, always the same for a number.
+func apiKey(n int) string {
+	return fmt.Sprintf("holon_%016d_%040d", n, n)
+}
+
+// keyID is the id in it.
+func keyID(n int) string { return fmt.Sprintf("%016d", n) }
+
+// fakeKeyChecker is a user module with keys: it tells, after a while, what was so when the question came.
+type fakeKeyChecker struct {
+	mu      sync.Mutex
+	good    map[string]user.CheckAPIKeyReply // by digest
+	delay   time.Duration
+	failing error
+	// calls counts all questions, of counts them by key; most is how many were under way at once, of all and of one key.
+	calls, running, peak, peakPerKey int
+	callsByKey, runningByKey         map[string]int
+}
+
+func newKeyChecker(numbers ...int) *fakeKeyChecker {
+	d := &fakeKeyChecker{good: map[string]user.CheckAPIKeyReply{}, callsByKey: map[string]int{}, runningByKey: map[string]int{}}
+	for _, n := range numbers {
+		d.issue(n, time.Time{})
+	}
+	return d
+}
+
+func tokenDigest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return string(sum[:])
+}
+
+// issue makes a key good, until it expires.
+func (d *fakeKeyChecker) issue(n int, expires time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.good[tokenDigest(apiKey(n))] = user.CheckAPIKeyReply{Subject: fmt.Sprint("user", n), Scopes: []string{"module:order"}, Key: keyID(n), ExpiresAt: expires}
+}
+
+func (d *fakeKeyChecker) revoke(n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.good, tokenDigest(apiKey(n)))
+}
+
+// respondWith sets how long an answer takes, and how all of them fail, nil for not.
+func (d *fakeKeyChecker) respondWith(takes time.Duration, failing error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.delay, d.failing = takes, failing
+}
+
+func (d *fakeKeyChecker) callCount() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.calls
+}
+
+// callsFor is how many of them were about a key.
+func (d *fakeKeyChecker) callsFor(n int) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.callsByKey[keyID(n)]
+}
+
+// peakCalls is how many were under way at once, at most, of all and of any one key.
+func (d *fakeKeyChecker) peakCalls() (all, ofOne int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.peak, d.peakPerKey
+}
+
+func (d *fakeKeyChecker) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+	d.mu.Lock()
+	k, ok := d.good[string(r.Digest)]
+	takes, failing := d.delay, d.failing
+	d.calls++
+	d.running++
+	d.callsByKey[r.ID]++
+	d.runningByKey[r.ID]++
+	d.peak, d.peakPerKey = max(d.peak, d.running), max(d.peakPerKey, d.runningByKey[r.ID])
+	d.mu.Unlock()
+	defer func() {
+		d.mu.Lock()
+		d.running--
+		d.runningByKey[r.ID]--
+		d.mu.Unlock()
+	}()
+	if takes > 0 {
+		select {
+		case <-time.After(takes):
+		case <-ctx.Done():
+			return user.CheckAPIKeyReply{}, ctx.Err()
+		}
+	}
+	switch {
+	case failing != nil:
+		return user.CheckAPIKeyReply{}, failing
+	case !ok || k.Key != r.ID:
+		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid")
+	}
+	return k, nil
+}
+
+// newAPIKeys returns programs that ask so many questions at once and run until the test ends.
+func newAPIKeys(t testing.TB, users auth.APIKeyChecker, questions int) *auth.APIKeys {
+	t.Helper()
+	return startForTest(t, auth.NewAPIKeys(auth.APIKeysParams{Users: users, CacheSize: 100, MaxChecks: questions, Log: discard, Now: time.Now}))
+}
+
+// authenticateKey asks for a program and how long that took.
+func authenticateKey(ctx context.Context, p *auth.APIKeys, n int) (time.Duration, error) {
+	began := time.Now()
+	who, err := p.Authenticate(ctx, apiKey(n))
+	if want := keyPrincipal(n); err == nil && who.Subject != want.Subject {
+		err = fmt.Errorf("%v taken for %v", want, who)
+	}
+	return time.Since(began), err
+}
+
+func keyPrincipal(n int) contract.Principal {
+	return contract.Principal{Subject: fmt.Sprint("user", n), Scopes: []string{"module:order"}, Key: keyID(n)}
+}
+
+func TestKeysOfTheTests(t *testing.T) {
+	t.Parallel()
+	id, sum, ok := user.ParseAPIKey(apiKey(7))
+	require.True(t, ok)
+	require.Equal(t, keyID(7), id)
+	require.Equal(t, tokenDigest(apiKey(7)), string(sum))
+	require.True(t, strings.HasPrefix(apiKey(7), user.APIKeyPrefix))
+}
