@@ -85,7 +85,7 @@ func (a *ACME) validate() error {
 		}
 	}
 	if !a.AcceptTerms {
-		errs = append(errs, configs.Invalid("acme.accept_terms", "must be true: certificates are only for those who accept the terms of service of %s", a.Directory))
+		errs = append(errs, configs.Invalid("acme.accept_terms", "must be true: you have to accept the terms of service of %s to get certificates", a.Directory))
 	}
 	if to, err := mail.ParseAddress(a.Email); a.Email != "" && (err != nil || to.Address != a.Email) {
 		errs = append(errs, configs.Invalid("acme.email", "must be an e-mail address, not %q", a.Email))

@@ -27,7 +27,7 @@ func TestPrefixes(t *testing.T) {
 	t.Parallel()
 	gateway := gatewayfx.Module()
 	for prefix, says := range map[string]string{
-		"/users/": "module market: below its Prefix /users/ is GET /users of module user", "/docs/": "of module gateway", "/": "", "/market/": "",
+		"/users/": "module market: its Prefix /users/ covers GET /users of module user", "/docs/": "of module gateway", "/": "", "/market/": "",
 	} {
 		market := modules.FromHTTP(modules.HTTP{Name: "market", About: "sells", Version: "1.0.0", Prefix: prefix, Handler: http.NewServeMux})
 		graph, err := modules.Placement{All: []modules.Module{gateway, userfx.Module(), market}, Placed: []string{"gateway"},

@@ -103,7 +103,7 @@ func (s *Settings) validateExternal() error {
 	var errs []error
 	for i := range s.Issuers {
 		if err := s.Issuers[i].Validate(); err != nil {
-			errs = append(errs, configs.Invalid(configs.Item("issuers", i)+".name", "is an issuer that cannot be: %v", err))
+			errs = append(errs, configs.Invalid(configs.Item("issuers", i)+".name", "belongs to an invalid issuer: %v", err))
 		}
 	}
 	if err := auth.ValidateDistinct(s.Issuers); err != nil {
@@ -187,10 +187,10 @@ func validateRateLimits(all []RateLimit) error {
 	for i, r := range all {
 		at := configs.Item("rate_limits", i)
 		if err := r.policy().Validate(); err != nil {
-			errs = append(errs, configs.Invalid(at+".name", "is a rate limit that cannot be: %v", err))
+			errs = append(errs, configs.Invalid(at+".name", "belongs to an invalid rate limit: %v", err))
 		}
 		if seen[r.Name] {
-			errs = append(errs, configs.Invalid(at+".name", "is %q, as is that of another", r.Name))
+			errs = append(errs, configs.Invalid(at+".name", "is %q, which another rate limit already uses", r.Name))
 		}
 		seen[r.Name] = true
 		errs = append(errs, configs.OneOf(at+".by", r.By, byClient, byAddress))

@@ -197,7 +197,7 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 	}
 	for _, authzURL := range o.AuthzURLs {
 		if err := authorize(ctx, c, authzURL, host, presentChallenge); err != nil {
-			return none, fmt.Errorf("prove that the name leads here: %w", err)
+			return none, fmt.Errorf("complete the tls-alpn-01 challenge: %w", err)
 		}
 	}
 	if o, err = c.WaitOrder(ctx, o.URI); err != nil {

@@ -26,7 +26,7 @@ const (
 	// maxConcurrentOrders is how many orders are made at once.
 	maxConcurrentOrders = 4
 	// retryHint tells an operator how to end a backoff.
-	retryHint = "when you have mended the cause, holon routes reload or SIGHUP tries again at once"
+	retryHint = "when you have fixed the cause, holon routes reload or SIGHUP tries again at once"
 )
 
 // Params are what a keeper needs.
@@ -424,7 +424,7 @@ func (m *Manager) obtainCertificate(ctx context.Context, host string) (*keyPair,
 		err = p.Leaf.VerifyHostname(host)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the issuer sent an unusable answer: %w", err)
+		return nil, fmt.Errorf("the issuer sent an unusable certificate: %w", err)
 	}
 	return p, nil
 }

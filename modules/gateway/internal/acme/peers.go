@@ -83,7 +83,7 @@ func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
 	proofs := make(map[string]*keyPair)
 	for i, node := range others {
 		if errs[i] != nil {
-			m.params.Log.Debug("a gateway does not tell what certificates it has", "node", node, "err", errs[i])
+			m.params.Log.Debug("could not get the certificates of another gateway", "node", node, "err", errs[i])
 			result.mayOrder = false
 			continue
 		}

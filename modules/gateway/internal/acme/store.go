@@ -175,7 +175,7 @@ func parseAccount(text []byte) (*account, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("its key does not sign")
+		return nil, errors.New("its key cannot sign")
 	}
 	return &account{signer, text}, nil
 }

@@ -40,7 +40,7 @@ func fetch(ctx context.Context, client *http.Client, url string) ([]byte, error)
 	}
 	defer func() { _ = resp.Body.Close() }() // it only read
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", url, resp.Status)
+		return nil, fmt.Errorf("%s responded with %s", url, resp.Status)
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxKeySetSize))
 }

@@ -248,7 +248,7 @@ func (a *APIKeys) cacheReply(id string, d digest, checkedAt time.Time, reply use
 		a.rejectedKeys.put(d, rejectedKey{err, checkedAt})
 		return nil, err
 	case err != nil || late || reply.Subject == "" || reply.Key != id:
-		err = cmp.Or(err, errors.New("the answer came too late, or is about another key"))
+		err = cmp.Or(err, errors.New("the user module's reply came too late, or is for another key"))
 		a.log.Debug("API key not checked", "key", id, "err", err)
 		if k, ok := a.validKeys.get(d); ok {
 			k.renewAtAge.Store(int64(a.now().Sub(k.checkedAt) + renewRetryDelay))

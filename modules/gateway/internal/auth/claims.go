@@ -31,7 +31,7 @@ func (c *claims) UnmarshalJSON(raw []byte) error {
 	}
 	for _, name := range []string{"exp", "nbf", "iat"} {
 		if value, ok := c.raw[name]; ok && !isValidTimestamp(value) {
-			return fmt.Errorf("%s is no number of seconds", name)
+			return fmt.Errorf("%s is not a valid number of seconds", name)
 		}
 	}
 	return nil
@@ -119,7 +119,7 @@ func (c *claims) roles(name string) (roles []string, err error) {
 				}
 			}
 		default:
-			return nil, errors.New("a role is neither a text nor the key of an object")
+			return nil, errors.New("a role is neither a string nor the key of an object")
 		}
 	}
 	return roles, err
@@ -153,7 +153,7 @@ func (c *claims) scopes(name string) ([]string, error) {
 	}
 	for _, s := range texts {
 		if s == "" || !isPrintableASCII(s) || strings.ContainsAny(s, ` "\`) {
-			return nil, fmt.Errorf("%.40q is no scope", s)
+			return nil, fmt.Errorf("%.40q is not a valid scope", s)
 		}
 	}
 	return texts, nil
@@ -211,9 +211,9 @@ func checkMemberNames(raw []byte) error {
 		folded := strings.ToLower(strings.ToUpper(name))
 		switch {
 		case seen[name]:
-			return fmt.Errorf("%.16q stands in it twice", name)
+			return fmt.Errorf("%.16q appears twice in the token", name)
 		case name != folded && registeredClaims[folded]:
-			return fmt.Errorf("%.16q is no way to write %s", name, folded)
+			return fmt.Errorf("%.16q must be written as %s", name, folded)
 		}
 		seen[name] = true
 		var value json.RawMessage

@@ -59,7 +59,7 @@ func (i *Issuer) Validate() error {
 		bad("issuer must be what the tokens say in iss, not %q", i.Issuer)
 	}
 	if i.Audience == "" {
-		bad("audience must be what the tokens say in aud: without it tokens for other services would be good here")
+		bad("audience must be what the tokens say in aud: without it, tokens for other services would be accepted")
 	}
 	if err := validateJWKSURL(i.JWKS, i.InsecureJWKS); err != nil {
 		bad("jwks %w, not %q", err, i.JWKS)
@@ -92,7 +92,7 @@ func ValidateDistinct(list []Issuer) error {
 		case names[i.Name]:
 			return fmt.Errorf("two issuers have the name %q", i.Name)
 		case issuers[i.Issuer]:
-			return fmt.Errorf("two issuers have the issuer %q: a token could not tell them apart", i.Issuer)
+			return fmt.Errorf("two issuers have the issuer %q: their tokens could not be told apart", i.Issuer)
 		}
 		names[i.Name], issuers[i.Issuer] = true, true
 	}

@@ -148,7 +148,7 @@ func (e *externalIssuer) hasCustomAudienceClaim() bool {
 // principalFromClaims takes over no more than what the operator has said.
 func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract.Principal, error) {
 	if !isValidSubject(c.Subject) {
-		return contract.Principal{}, invalidToken("the token has no subject that can be taken over: 1 to %d printable ASCII characters, no |", maxSubjectLength)
+		return contract.Principal{}, invalidToken("the token has no valid subject: it must be 1 to %d printable ASCII characters", maxSubjectLength)
 	}
 	if e.hasCustomAudienceClaim() {
 		if audiences, err := c.stringList(e.AudienceClaim); err != nil || !slices.Contains(audiences, e.Audience) {
@@ -161,14 +161,14 @@ func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract
 	p := contract.Principal{Subject: e.Name + "|" + c.Subject}
 	var err error
 	if p.Scopes, err = c.scopes(e.ScopesClaim); err != nil {
-		return contract.Principal{}, invalidToken("the token's claim %s is no list of scopes", e.ScopesClaim)
+		return contract.Principal{}, invalidToken("the token's claim %s is not a list of scopes", e.ScopesClaim)
 	}
 	if len(e.Roles) == 0 {
 		return p, nil
 	}
 	roles, err := c.roles(e.RolesClaim)
 	if err != nil {
-		return contract.Principal{}, invalidToken("the token's claim %s is no list of roles", e.RolesClaim)
+		return contract.Principal{}, invalidToken("the token's claim %s is not a list of roles", e.RolesClaim)
 	}
 	for _, role := range e.Roles {
 		if slices.Contains(roles, role) {
@@ -215,9 +215,9 @@ func (f issuerKeyFile) read() (keySet, error) {
 	}
 	switch {
 	case saved.Issuer != f.issuer.Issuer || saved.JWKS != f.issuer.JWKS:
-		return keySet{}, fmt.Errorf("%s: these are keys of issuer %q at %s", f.path, saved.Issuer, saved.JWKS)
+		return keySet{}, fmt.Errorf("%s: the keys belong to issuer %q at %s", f.path, saved.Issuer, saved.JWKS)
 	case saved.FetchedAt.Sub(f.now()) > clockLeeway: // nobody can say how old they are
-		return keySet{}, fmt.Errorf("%s: these keys are of the future: %s", f.path, saved.FetchedAt)
+		return keySet{}, fmt.Errorf("%s: the keys have a fetch time in the future: %s", f.path, saved.FetchedAt)
 	}
 	s, err := parseJWKS(saved.Set, f.issuer.Algorithms)
 	if err != nil {

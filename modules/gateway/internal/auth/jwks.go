@@ -47,9 +47,9 @@ func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
 		switch {
 		case err != nil:
 		case !slices.ContainsFunc(algorithms, k.allowsAlgorithm):
-			err = fmt.Errorf("key %.40q is for no algorithm of this issuer", id)
+			err = fmt.Errorf("key %.40q fits none of this issuer's algorithms", id)
 		case s.keys[id] != nil:
-			err = fmt.Errorf("key %.40q is there twice", id)
+			err = fmt.Errorf("key %.40q appears twice", id)
 		default:
 			s.keys[id] = k
 			continue
@@ -58,7 +58,7 @@ func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
 		s.skipped++
 	}
 	if len(s.keys) == 0 && lastErr != nil {
-		return keySet{}, fmt.Errorf("the key set has no key of use among %d: %w", s.skipped, lastErr)
+		return keySet{}, fmt.Errorf("none of the %d keys in the key set is usable: %w", s.skipped, lastErr)
 	}
 	if len(s.keys) == 0 {
 		return keySet{}, fmt.Errorf("the key set is empty")
@@ -111,7 +111,7 @@ func parseJWK(raw []byte) (id string, k *publicKey, err error) {
 	case j.Type == "RSA":
 		k, err = j.rsaKey()
 	default: // shared secrets (oct) among others
-		err = fmt.Errorf("there is no use for type %.16q with curve %.16q", j.Type, j.Curve)
+		err = fmt.Errorf("unsupported key type %.16q with curve %.16q", j.Type, j.Curve)
 	}
 	if err != nil {
 		return "", nil, fmt.Errorf("key %.40q: %w", j.ID, err)
@@ -154,7 +154,7 @@ func (j *jwk) rsaKey() (*publicKey, error) {
 	bits := modulus.BitLen()
 	switch {
 	case bits < minModulusBits || bits > maxModulusBits || modulus.Bit(0) == 0:
-		return nil, fmt.Errorf("a modulus of %d bits is no good one: %d to %d, odd", bits, minModulusBits, maxModulusBits)
+		return nil, fmt.Errorf("the modulus has %d bits, but must be odd and have %d to %d", bits, minModulusBits, maxModulusBits)
 	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0: // 1 signs by itself
 		return nil, fmt.Errorf("the exponent must be odd and from 3 to %d", maxExponent)
 	}

@@ -20,7 +20,7 @@ import (
 const unknownKeyFetchInterval = 30 * time.Second
 
 // errStopped is what those get who wait for an answer of somebody who asks no more.
-var errStopped = errors.New("nobody asks any more: the gateway is stopping")
+var errStopped = errors.New("the gateway is stopping")
 
 // fetchPolicy are in what rings differ.
 type fetchPolicy struct {
@@ -84,7 +84,7 @@ func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Ti
 // as good as an empty one.
 func (c *keyCache) start(ctx context.Context) {
 	if s, err := c.store.read(); err != nil {
-		c.log.Warn("kept keys not read, asking for them anew", "err", err)
+		c.log.Warn("could not read the saved keys, fetching them again", "err", err)
 	} else if len(s.keys) > 0 {
 		c.set.Store(&s)
 		c.saved, c.savedAt = true, s.fetchedAt
@@ -117,7 +117,7 @@ func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 		c.log.DebugContext(ctx, "keys not refreshed for an unknown key id", "err", err)
 	}
 	return nil, status.New(status.Unauthenticated, "invalid_token", "the token is signed by an unknown key").
-		WithCause(fmt.Errorf("its kid is %.40q, and there are %.200q", id, slices.Sorted(maps.Keys(keys))))
+		WithCause(fmt.Errorf("its kid is %.40q, and the known keys are %.200q", id, slices.Sorted(maps.Keys(keys))))
 }
 
 // soleKeyID returns the id of the one key that fits an algorithm, for tokens that name none.
@@ -290,7 +290,7 @@ func (c *keyCache) useAndSave(s keySet) {
 	if !same {
 		c.saved = false
 		if c.verbose {
-			c.log.Info("keys taken", "keys", len(next.keys), "skipped", next.skipped)
+			c.log.Info("new keys in use", "keys", len(next.keys), "skipped", next.skipped)
 		}
 	}
 	if !isClosed(c.fetchedOnce) {

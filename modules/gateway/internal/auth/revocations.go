@@ -76,7 +76,7 @@ func NewRevocations(p RevocationsParams) *Revocations {
 func (r *Revocations) Start(ctx context.Context) error {
 	list, err := r.file.read()
 	if err != nil {
-		r.params.Log.Warn("could not read all saved revocations, asking the user module for the rest", "err", err)
+		r.params.Log.Warn("could not read all saved revocations, fetching the rest from the user module", "err", err)
 	}
 	r.replace(newRevocationSet(list))
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))

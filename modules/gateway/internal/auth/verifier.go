@@ -98,11 +98,11 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 // checkHeader ignores jku, jwk, x5u and x5c: keys come only from the configured address, never from a token.
 func (v *verifier) checkHeader(header map[string]any) error {
 	if _, ok := header["crit"]; ok {
-		return invalidToken("the token's header names a crit")
+		return invalidToken("the token's header has a crit parameter, which is not supported")
 	}
 	if typ, ok := header["typ"]; ok && v.allowedTypes != nil {
 		if text, _ := typ.(string); !slices.Contains(v.allowedTypes, strings.ToLower(text)) {
-			return invalidToken("the token's type does not sign in a user")
+			return invalidToken("the token's type is not that of an access token")
 		}
 	}
 	return nil
@@ -130,7 +130,7 @@ func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error)
 	case c.ExpiresAt.Sub(c.IssuedAt.Time) > maxUserTokenLifetime:
 		return contract.Principal{}, invalidToken("the token's lifetime is longer than %s", maxUserTokenLifetime)
 	case err != nil || len(roles) > 0 && c.raw["roles"][0] != '[':
-		return contract.Principal{}, invalidToken("the token's roles are no list of names")
+		return contract.Principal{}, invalidToken("the token's roles are not a list of strings")
 	}
 	return contract.Principal{Subject: c.Subject, Roles: roles}, nil
 }
@@ -179,7 +179,7 @@ func (v *verifier) translateError(err error, t *jwt.Token, c *claims) error {
 	case errors.Is(err, jwt.ErrTokenInvalidAudience), errors.Is(err, jwt.ErrTokenRequiredClaimMissing):
 		return errWrongAudience.WithCause(audienceMismatch(defaultAudienceClaim, c.Audience, v.audience))
 	case t != nil && t.Method != nil && !slices.Contains(v.algorithms, t.Method.Alg()):
-		err = fmt.Errorf("it is signed by %s, and only %s is taken", t.Method.Alg(), strings.Join(v.algorithms, ", "))
+		err = fmt.Errorf("it is signed with %s, but only %s is accepted", t.Method.Alg(), strings.Join(v.algorithms, ", "))
 	}
 	return errMalformed.WithCause(err)
 }
@@ -207,5 +207,5 @@ func withKeyID(err error, text string) error {
 	if id, _, ok := user.ParseAPIKey(text); ok {
 		return e.WithCause(fmt.Errorf("key %s", id))
 	}
-	return e.WithCause(errors.New("it is not whole"))
+	return e.WithCause(errors.New("the key is incomplete"))
 }

@@ -46,7 +46,7 @@ func checkPrefixCollisions(handlers []routes.Route, moduleRoutes []routes.Module
 		prefix := strings.TrimSuffix(h.Path, "{rest...}")
 		for _, b := range moduleRoutes {
 			if prefix != "/" && strings.HasPrefix(b.Path+"/", prefix) {
-				return fmt.Errorf("module %s: below its Prefix %s is %s %s of module %s: give it another", h.Service, prefix, b.Method, b.Path, b.Module)
+				return fmt.Errorf("module %s: its Prefix %s covers %s %s of module %s: choose another Prefix", h.Service, prefix, b.Method, b.Path, b.Module)
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 	case <-w.done:
 	case <-timer.C:
 	case <-ctx.Done():
-		err = fmt.Errorf("wait for a turn: %w", ctx.Err())
+		err = fmt.Errorf("wait for a free slot: %w", ctx.Err())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

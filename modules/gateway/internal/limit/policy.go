@@ -46,7 +46,7 @@ func (p Policy) Validate() error {
 	case p.Burst < 0 || p.Burst > MaxRequests:
 		return fmt.Errorf("policy %q: burst %d is not between 0 and %d", p.Name, p.Burst, MaxRequests)
 	case float64(p.Burst)/float64(p.Requests)*float64(p.Per) > float64(MaxRefill):
-		return fmt.Errorf("policy %q: a burst of %d takes longer than %s to come back", p.Name, p.Burst, MaxRefill)
+		return fmt.Errorf("policy %q: a burst of %d takes longer than %s to refill", p.Name, p.Burst, MaxRefill)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestPolicyValidate(t *testing.T) {
 		"a week":         {limit.Policy{Name: "a", Requests: 1, Per: 7 * 24 * time.Hour}, "is not whole seconds between"},
 		"a negative one": {limit.Policy{Name: "a", Requests: 1, Per: time.Second, Burst: -1}, "burst -1 is not between 0 and"},
 		"a burst for two weeks": {
-			limit.Policy{Name: "a", Requests: 1, Per: 24 * time.Hour, Burst: 14}, "a burst of 14 takes longer than 168h0m0s to come back",
+			limit.Policy{Name: "a", Requests: 1, Per: 24 * time.Hour, Burst: 14}, "a burst of 14 takes longer than 168h0m0s to refill",
 		},
 	} {
 		t.Run(name, func(t *testing.T) { require.ErrorContains(t, row.policy.Validate(), row.says) })

@@ -25,7 +25,7 @@ func parsePattern(text string) (pattern, error) {
 		case !wild && strings.ContainsAny(s, "{}"):
 			return pattern{}, fmt.Errorf("must have {names} that fill their segment, not %s", quote(text))
 		case strings.HasSuffix(name, "...") && i != len(p.segments)-1:
-			return pattern{}, fmt.Errorf("must have {%s} at its end, not amid %s", name, quote(text))
+			return pattern{}, fmt.Errorf("must have {%s} at its end, not in the middle of %s", name, quote(text))
 		case s == "." || s == "..":
 			return pattern{}, fmt.Errorf("must have no segment %s", quote(s))
 		case s == "" && i != len(p.segments)-1:
@@ -84,7 +84,7 @@ func (p pattern) wildcardValues(path string) map[string]string {
 func (p pattern) validateRewrite(strip, rewrite string) error {
 	switch {
 	case strip != "" && rewrite != "":
-		return errors.New("and strip are two ways to say it: leave one out")
+		return errors.New("and strip are both set: remove one of them")
 	case strip != "" && (!strings.HasPrefix(strip, "/") || strings.HasSuffix(strip, "/") || strings.Contains(strip, "{")):
 		return fmt.Errorf("must be the beginning of the path, such as /shop, without a wildcard or a slash at its end, not %s", quote(strip))
 	case strip != "" && p.text != "" && p.text != strip && !strings.HasPrefix(p.text, strip+"/"):

@@ -71,7 +71,7 @@ func (r *Route) validate(prefix string, policies []string) error {
 	add(configs.Between(prefix+".max_body", r.MaxBody, 1, configs.GiB))
 	add(configs.OneOf(prefix+".auth", r.Auth, AuthNone, AuthAny))
 	if r.Auth == AuthNone && len(r.Roles)+len(r.Scopes) > 0 {
-		add(invalid("auth", "is none, and roles or scopes are asked for: leave one out"))
+		add(invalid("auth", "is none, but roles or scopes are required: remove one of the two"))
 	}
 	if r.RateLimit != "" && !slices.Contains(policies, r.RateLimit) {
 		add(invalid("rate_limit", "must name one of gateway.rate_limits, not %q", r.RateLimit))
@@ -112,12 +112,12 @@ func (r *Route) validateTarget(prefix string, invalid func(key, format string, a
 	if err != nil {
 		add(invalid("version", "%v", err))
 	} else if r.Service == "" && len(r.Upstreams) > 0 && len(choice.Of(r.upstreamVersions())) == 0 {
-		add(invalid("version", "is %q, and no upstream is of such a version", r.Version))
+		add(invalid("version", "is %q, and no upstream has such a version", r.Version))
 	}
 	sum := 0
 	for _, w := range r.Weights {
 		if r.Service == "" && !slices.Contains(r.upstreamVersions(), canonicalVersion(w.Version)) {
-			add(invalid("weights", "are for version %q, of which there is no upstream", w.Version))
+			add(invalid("weights", "name version %q, which no upstream has", w.Version))
 		}
 		if w.Weight < 0 || w.Weight > maxWeight {
 			add(invalid("weights", "must be between 0 and %d, not %d", maxWeight, w.Weight))
@@ -125,7 +125,7 @@ func (r *Route) validateTarget(prefix string, invalid func(key, format string, a
 		sum += w.Weight
 	}
 	if len(r.Weights) > 0 && sum == 0 {
-		add(invalid("weights", "must leave something to at least one version"))
+		add(invalid("weights", "must be above 0 for at least one version"))
 	}
 	return errors.Join(errs...)
 }
@@ -187,13 +187,13 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 	case r.Guard && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):
 		return configs.Invalid(prefix+".guard", "is not for a route to a module: leave it out, and add %s to guarded_modules", r.Service)
 	case r.Service != "" && program.isHandler(r.Service) && len(r.Weights) > 0:
-		return configs.Invalid(prefix+".weights", "are not for a module: %s is asked where it is, by version at the most", r.Service)
+		return configs.Invalid(prefix+".weights", "are not for a module: requests go to wherever %s runs, and only version can restrict that", r.Service)
 	case i < 0 || r.Service == "" || program.isHandler(r.Service): // a handler's module has routes too, if it has webhook inlets
 		return nil
 	case r.Upgrade || r.Streams || r.EncodedSlashes || r.RawPaths || len(r.Weights) > 0:
 		return configs.Invalid(prefix+".service", "is a module: its routes neither stream nor upgrade nor take encoded slashes or raw paths, and there is one version of it")
 	case len(r.Roles)+len(r.Scopes) > 0 || r.RateLimit != "" || r.Priority != PriorityAuto || r.Auth != AuthAny:
-		return configs.Invalid(prefix+".service", "is a module: who may ask it and how often is said by its own routes (gateway.rate_limits with module:%s), not here", r.Service)
+		return configs.Invalid(prefix+".service", "is a module: access and rate limits are set by its own routes (gateway.rate_limits with module:%s), not here", r.Service)
 	case !VersionMatches(r.Version, program.ModuleRoutes[i].Version):
 		return configs.Invalid(prefix+".version", "is %q, and module %s is version %s", r.Version, r.Service, program.ModuleRoutes[i].Version)
 	}
@@ -230,7 +230,7 @@ func (c CORS) validateFields(invalid func(key, format string, args ...any) error
 		origin, err := url.Parse(o)
 		switch {
 		case o == "*" && c.Credentials:
-			errs = append(errs, invalid("cors.origins", "cannot be everybody together with credentials"))
+			errs = append(errs, invalid("cors.origins", "cannot be * together with credentials"))
 		case o == "*":
 		case err != nil, origin.Scheme == "", origin.Host == "", origin.Path != "", o != strings.ToLower(o):
 			errs = append(errs, invalid("cors.origins", "must be scheme://host[:port] in lower case, not %q", o))
