@@ -89,6 +89,24 @@ type hostState struct {
 	backoffUnsaved bool
 }
 
+// setCertificate gives a name its certificate. Who calls it has the lock, or is alone.
+func (h *hostState) setCertificate(p *keyPair) {
+	if h.cert == nil {
+		close(h.firstCertReady)
+	}
+	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, backoff{}, false
+}
+
+// orderDue reports whether a certificate is to be ordered.
+func (h *hostState) orderDue(now time.Time) bool {
+	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
+}
+
+// windowPollDue reports whether the issuer is to be asked for the window. Nobody may ask about an expired certificate.
+func (h *hostState) windowPollDue(now time.Time) bool {
+	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
+}
+
 // New returns a keeper that has nothing before Start.
 func New(p Params) *Manager {
 	m := &Manager{params: p, store: newDiskStore(p.DataDir, p.Directory), hosts: make(map[string]*hostState)}
@@ -132,125 +150,30 @@ func (m *Manager) Stop() {
 // Retry ends the backoff of all hosts, as far as the issuer's Retry-After allows. It does not wait for the orders.
 func (m *Manager) Retry() { wake.Notify(m.retryNow) }
 
-// loadFromDisk reads the shelf. What is damaged is ordered again.
-func (m *Manager) loadFromDisk() error {
-	var err error
-	if m.account, err = m.store.readAccount(); isFileError(err) {
-		return err
-	} else if err != nil {
-		m.params.Log.Warn("the account at the issuer is lost, creating a new one", "file", m.store.path(accountFile), "err", err)
+// States returns the status of the certificate file, if there is one, and then of each host that the file does not cover, in the order
+// of the settings.
+func (m *Manager) States() (all []gateway.Certificate) {
+	if m.params.File != nil {
+		leaf := m.params.File.Leaf()
+		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
 	}
-	for host, h := range m.hosts {
-		switch p, err := m.store.readKeyPair(host); {
-		case isFileError(err):
-			return err
-		case err != nil:
-			m.params.Log.Warn("a certificate is lost, requesting a new one", "file", m.store.path(host), "err", err)
-		case p != nil:
-			h.setCertificate(p)
-		}
-	}
-	for _, old := range m.store.legacyStores(m.params.DataDir, m.params.Self) {
-		m.importLegacyStore(old)
-	}
-	for host, h := range m.hosts {
-		if h.cert != nil {
-			m.saveLegacyCopy(host, h.cert.pem)
-		}
-	}
-	m.reloadSharedStore()
-	return nil
-}
-
-// importLegacyStore copies the account from the shelf of an earlier release, if there is none yet, and each newer certificate. The originals
-// stay, for a node that goes back to that release. What cannot be read there is skipped.
-func (m *Manager) importLegacyStore(old diskStore) {
-	if a, _ := old.readAccount(); a != nil && m.account == nil {
-		m.account = a
-		m.save(accountFile, a.pem)
-	}
-	for host, h := range m.hosts {
-		if p, _ := old.readKeyPair(host); p != nil && p.replaces(h.cert) {
-			h.setCertificate(p)
-			m.save(host, p.pem)
-		}
-	}
-}
-
-func isFileError(err error) bool {
-	_, is := errors.AsType[*fs.PathError](err)
-	return is
-}
-
-// reloadSharedStore takes over what other gateways of the data dir have put on the shelf. What cannot be read changes nothing.
-func (m *Manager) reloadSharedStore() {
-	a, _ := m.store.readAccount()
-	m.mu.Lock()
-	m.account = cmp.Or(m.account, a)
-	m.mu.Unlock()
-	for host, h := range m.hosts {
-		p, _ := m.store.readKeyPair(host)
-		m.mu.Lock()
-		if p != nil && p.replaces(h.cert) {
-			h.setCertificate(p)
-			m.saveLegacyCopy(host, p.pem)
-			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
-		}
-		if !h.backoffUnsaved {
-			h.backoff = m.store.readBackoff(host, h.cert)
-		}
-		m.mu.Unlock()
-	}
-}
-
-// setCertificate gives a name its certificate. Who calls it has the lock, or is alone.
-func (h *hostState) setCertificate(p *keyPair) {
-	if h.cert == nil {
-		close(h.firstCertReady)
-	}
-	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, backoff{}, false
-}
-
-// setBackoff sets and saves the backoff of a name. The caller has the lock.
-func (m *Manager) setBackoff(h *hostState, b backoff) {
-	err := m.store.writeBackoff(h.host, h.cert, b)
-	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {
-		m.params.Log.Warn("could not save the time of the next order: the next start orders at once", "file", m.store.backoffPath(h.host), "err", err)
-	}
-}
-
-// clearBackoffs does what Retry asks for.
-func (m *Manager) clearBackoffs() {
-	m.reloadSharedStore()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for host, h := range m.hosts {
-		now := time.Now()
-		if !h.backoff.Next.After(now) {
+	for _, host := range m.params.Hosts {
+		h := m.hosts[host]
+		if m.coveredByFile(host) {
 			continue
 		}
-		m.setBackoff(h, h.backoff.cleared(now))
-		if h.backoff.LastError != "" {
-			m.params.Log.Info("ordering a certificate again, as soon as the issuer allows", "host", host, "next_try", h.backoff.Next)
+		s := gateway.Certificate{Hosts: []string{host}}
+		if h.cert != nil {
+			s.Until = h.cert.notAfter()
 		}
+		if h.backoff.LastError != "" {
+			s.Fault, s.NextOrder = h.backoff.LastError, h.backoff.Next
+		}
+		all = append(all, s)
 	}
-}
-
-// save puts something on the shelf. A keeper without goes on: it lacks it only after the next start.
-func (m *Manager) save(name string, text []byte) {
-	if err := m.store.write(name, text); err != nil {
-		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
-	}
-	m.saveLegacyCopy(name, text)
-}
-
-// saveLegacyCopy updates the shelf that this node has from an earlier release, if it has one. So the node can go back to that release
-// without an order.
-func (m *Manager) saveLegacyCopy(name string, text []byte) {
-	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
-	if err := old.updateIfExists(name, text); err != nil {
-		m.params.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(name), "err", err)
-	}
+	return all
 }
 
 func (m *Manager) run(ctx context.Context) {
@@ -296,18 +219,16 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
 }
 
-// forEachHost calls do for a few hosts at a time, until the context ends.
-func forEachHost(ctx context.Context, hosts []string, do func(context.Context, string)) {
-	for batch := range slices.Chunk(hosts, maxConcurrentOrders) {
-		if ctx.Err() != nil {
-			return
+// selectHosts are those that this gateway orders for and that something is due for now, in the order of the settings.
+func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time) bool) (hosts []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, host := range m.params.Hosts {
+		if due(m.hosts[host], time.Now()) && !m.coveredByFile(host) && !polled.peerOrders(host) {
+			hosts = append(hosts, host)
 		}
-		var calls sync.WaitGroup
-		for _, host := range batch {
-			calls.Go(func() { do(ctx, host) })
-		}
-		calls.Wait()
 	}
+	return hosts
 }
 
 // anyCertificateMissing reports whether a host has no certificate at all.
@@ -322,53 +243,23 @@ func (m *Manager) anyCertificateMissing() bool {
 	return false
 }
 
-// selectHosts are those that this gateway orders for and that something is due for now, in the order of the settings.
-func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time) bool) (hosts []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, host := range m.params.Hosts {
-		if due(m.hosts[host], time.Now()) && !m.coveredByFile(host) && !polled.peerOrders(host) {
-			hosts = append(hosts, host)
-		}
-	}
-	return hosts
-}
-
-// orderDue reports whether a certificate is to be ordered.
-func (h *hostState) orderDue(now time.Time) bool {
-	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
-}
-
-// windowPollDue reports whether the issuer is to be asked for the window. Nobody may ask about an expired certificate.
-func (h *hostState) windowPollDue(now time.Time) bool {
-	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
-}
-
-// pollRenewalWindow asks the issuer when the certificate of a host is to be renewed.
-func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
-	callCtx, done := context.WithTimeout(ctx, windowTimeout)
-	defer done()
-	h := m.hosts[host]
-	p, _ := m.currentCertificate(h)
-	w, err := m.params.Issuer.Window(callCtx, p.Leaf)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if h.cert != p || ctx.Err() != nil {
-		return
-	}
-	before := h.renewal.renewAt(p.Leaf)
-	h.renewal.update(time.Now(), w)
-	switch due := h.renewal.renewAt(p.Leaf); {
-	case err != nil:
-		m.params.Log.Warn("the issuer did not say when to renew a certificate", "host", host, "err", err, "renewal", due, "next_try", h.renewal.nextPollAt)
-	case !due.Equal(before):
-		m.params.Log.Info("the issuer has set the time to renew a certificate", "host", host, "renewal", due, "explanation", w.Explanation)
-	}
-}
-
 // coveredByFile reports whether the file's certificate is for a host.
 func (m *Manager) coveredByFile(host string) bool {
 	return m.params.File != nil && m.params.File.Leaf().VerifyHostname(host) == nil
+}
+
+// forEachHost calls do for a few hosts at a time, until the context ends.
+func forEachHost(ctx context.Context, hosts []string, do func(context.Context, string)) {
+	for batch := range slices.Chunk(hosts, maxConcurrentOrders) {
+		if ctx.Err() != nil {
+			return
+		}
+		var calls sync.WaitGroup
+		for _, host := range batch {
+			calls.Go(func() { do(ctx, host) })
+		}
+		calls.Wait()
+	}
 }
 
 func (m *Manager) order(ctx context.Context, host string) {
@@ -444,28 +335,137 @@ func (m *Manager) accountKey() (crypto.Signer, error) {
 	return m.account.key, nil
 }
 
-// States returns the status of the certificate file, if there is one, and then of each host that the file does not cover, in the order
-// of the settings.
-func (m *Manager) States() (all []gateway.Certificate) {
-	if m.params.File != nil {
-		leaf := m.params.File.Leaf()
-		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
-	}
+// pollRenewalWindow asks the issuer when the certificate of a host is to be renewed.
+func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
+	callCtx, done := context.WithTimeout(ctx, windowTimeout)
+	defer done()
+	h := m.hosts[host]
+	p, _ := m.currentCertificate(h)
+	w, err := m.params.Issuer.Window(callCtx, p.Leaf)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, host := range m.params.Hosts {
-		h := m.hosts[host]
-		if m.coveredByFile(host) {
+	if h.cert != p || ctx.Err() != nil {
+		return
+	}
+	before := h.renewal.renewAt(p.Leaf)
+	h.renewal.update(time.Now(), w)
+	switch due := h.renewal.renewAt(p.Leaf); {
+	case err != nil:
+		m.params.Log.Warn("the issuer did not say when to renew a certificate", "host", host, "err", err, "renewal", due, "next_try", h.renewal.nextPollAt)
+	case !due.Equal(before):
+		m.params.Log.Info("the issuer has set the time to renew a certificate", "host", host, "renewal", due, "explanation", w.Explanation)
+	}
+}
+
+// loadFromDisk reads the shelf. What is damaged is ordered again.
+func (m *Manager) loadFromDisk() error {
+	var err error
+	if m.account, err = m.store.readAccount(); isFileError(err) {
+		return err
+	} else if err != nil {
+		m.params.Log.Warn("the account at the issuer is lost, creating a new one", "file", m.store.path(accountFile), "err", err)
+	}
+	for host, h := range m.hosts {
+		switch p, err := m.store.readKeyPair(host); {
+		case isFileError(err):
+			return err
+		case err != nil:
+			m.params.Log.Warn("a certificate is lost, requesting a new one", "file", m.store.path(host), "err", err)
+		case p != nil:
+			h.setCertificate(p)
+		}
+	}
+	for _, old := range m.store.legacyStores(m.params.DataDir, m.params.Self) {
+		m.importLegacyStore(old)
+	}
+	for host, h := range m.hosts {
+		if h.cert != nil {
+			m.saveLegacyCopy(host, h.cert.pem)
+		}
+	}
+	m.reloadSharedStore()
+	return nil
+}
+
+// importLegacyStore copies the account from the shelf of an earlier release, if there is none yet, and each newer certificate. The originals
+// stay, for a node that goes back to that release. What cannot be read there is skipped.
+func (m *Manager) importLegacyStore(old diskStore) {
+	if a, _ := old.readAccount(); a != nil && m.account == nil {
+		m.account = a
+		m.save(accountFile, a.pem)
+	}
+	for host, h := range m.hosts {
+		if p, _ := old.readKeyPair(host); p != nil && p.replaces(h.cert) {
+			h.setCertificate(p)
+			m.save(host, p.pem)
+		}
+	}
+}
+
+// reloadSharedStore takes over what other gateways of the data dir have put on the shelf. What cannot be read changes nothing.
+func (m *Manager) reloadSharedStore() {
+	a, _ := m.store.readAccount()
+	m.mu.Lock()
+	m.account = cmp.Or(m.account, a)
+	m.mu.Unlock()
+	for host, h := range m.hosts {
+		p, _ := m.store.readKeyPair(host)
+		m.mu.Lock()
+		if p != nil && p.replaces(h.cert) {
+			h.setCertificate(p)
+			m.saveLegacyCopy(host, p.pem)
+			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
+		}
+		if !h.backoffUnsaved {
+			h.backoff = m.store.readBackoff(host, h.cert)
+		}
+		m.mu.Unlock()
+	}
+}
+
+// setBackoff sets and saves the backoff of a name. The caller has the lock.
+func (m *Manager) setBackoff(h *hostState, b backoff) {
+	err := m.store.writeBackoff(h.host, h.cert, b)
+	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {
+		m.params.Log.Warn("could not save the time of the next order: the next start orders at once", "file", m.store.backoffPath(h.host), "err", err)
+	}
+}
+
+// clearBackoffs does what Retry asks for.
+func (m *Manager) clearBackoffs() {
+	m.reloadSharedStore()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for host, h := range m.hosts {
+		now := time.Now()
+		if !h.backoff.Next.After(now) {
 			continue
 		}
-		s := gateway.Certificate{Hosts: []string{host}}
-		if h.cert != nil {
-			s.Until = h.cert.notAfter()
-		}
+		m.setBackoff(h, h.backoff.cleared(now))
 		if h.backoff.LastError != "" {
-			s.Fault, s.NextOrder = h.backoff.LastError, h.backoff.Next
+			m.params.Log.Info("ordering a certificate again, as soon as the issuer allows", "host", host, "next_try", h.backoff.Next)
 		}
-		all = append(all, s)
 	}
-	return all
+}
+
+// save puts something on the shelf. A keeper without goes on: it lacks it only after the next start.
+func (m *Manager) save(name string, text []byte) {
+	if err := m.store.write(name, text); err != nil {
+		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
+	}
+	m.saveLegacyCopy(name, text)
+}
+
+// saveLegacyCopy updates the shelf that this node has from an earlier release, if it has one. So the node can go back to that release
+// without an order.
+func (m *Manager) saveLegacyCopy(name string, text []byte) {
+	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
+	if err := old.updateIfExists(name, text); err != nil {
+		m.params.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(name), "err", err)
+	}
+}
+
+func isFileError(err error) bool {
+	_, is := errors.AsType[*fs.PathError](err)
+	return is
 }

@@ -22,6 +22,47 @@ const unknownKeyFetchInterval = 30 * time.Second
 // errStopped is what those get who wait for an answer of somebody who asks no more.
 var errStopped = errors.New("the gateway is stopping")
 
+// maxSavedTimeLag is how far the time on a shelf may lag behind that of the last answer, where an answer's age matters.
+const maxSavedTimeLag = time.Minute
+
+// keySet is an answer to the question for an issuer's keys.
+type keySet struct {
+	keys map[string]*publicKey
+	// fetchedAt is when the question was put: a key taken back since then may still be among them.
+	fetchedAt time.Time
+	// skipped is how many keys were of no use.
+	skipped int
+	// raw is the answer as it came, for a shelf that keeps that.
+	raw []byte
+}
+
+// reuseKeysOf returns the set as it follows another, and whether it has the same keys. A key that is in both stays the very
+// same one, by which tokens that were checked know it again.
+func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
+	if old == nil {
+		return &s, false
+	}
+	keys := maps.Clone(s.keys)
+	same = len(keys) == len(old.keys)
+	for id, k := range keys {
+		if before, ok := old.keys[id]; ok && before.equal(k) {
+			keys[id] = before
+		} else {
+			same = false
+		}
+	}
+	s.keys = keys
+	return &s, same
+}
+
+// keyStore is where a ring keeps its last good answer between starts.
+type keyStore interface {
+	// read returns an empty set where nothing was kept.
+	read() (keySet, error)
+	// write replaces what was kept in one step.
+	write(s keySet) error
+}
+
 // fetchPolicy are in what rings differ.
 type fetchPolicy struct {
 	fetch    func(context.Context) (keySet, error)
@@ -172,55 +213,6 @@ func (c *keyCache) expired(s *keySet, now time.Time) bool {
 	return c.maxAge > 0 && now.Sub(s.fetchedAt) > c.maxAge
 }
 
-// nextFetchDelay is how long the goroutine waits before it asks by itself.
-func (c *keyCache) nextFetchDelay(failures int) time.Duration {
-	d := c.interval
-	if failures > 0 {
-		d = min(d, c.backoff.Delay(failures-1))
-	}
-	if c.jitter {
-		d -= rand.N(d/10 + 1)
-	}
-	return d
-}
-
-// maxSavedTimeLag is how far the time on a shelf may lag behind that of the last answer, where an answer's age matters.
-const maxSavedTimeLag = time.Minute
-
-// run is the ring's goroutine.
-func (c *keyCache) run(ctx context.Context) {
-	defer close(c.done)
-	for failures := 0; ; {
-		c.beginFetch()
-		err := c.refresh(ctx)
-		c.endFetch(err)
-		failures = c.logResult(ctx, err, failures)
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.fetchNow:
-		case <-time.After(c.nextFetchDelay(failures)):
-		}
-	}
-}
-
-// logResult counts failures in a row. Only the first and the last are news.
-func (c *keyCache) logResult(ctx context.Context, err error, failures int) int {
-	switch {
-	case ctx.Err() != nil:
-	case err != nil && failures == 0 && c.verbose:
-		c.log.Warn("keys not refreshed", "err", err)
-	case err != nil:
-		c.log.Debug("keys not refreshed", "err", err)
-	case failures > 0 && c.verbose:
-		c.log.Info("keys refreshed again")
-	}
-	if err != nil {
-		return failures + 1
-	}
-	return 0
-}
-
 // fetchForMissingKey waits for the running fetch, or starts one, because a token needs a key that is not cached. It reports whether a fetch
 // has succeeded. Anybody can invent key IDs, so it starts at most one fetch per unknownKeyFetchInterval, and otherwise returns at once.
 func (c *keyCache) fetchForMissingKey(ctx context.Context) (fetched bool, err error) {
@@ -252,6 +244,23 @@ func (c *keyCache) fetchForMissingKey(ctx context.Context) (fetched bool, err er
 	}
 }
 
+// run is the ring's goroutine.
+func (c *keyCache) run(ctx context.Context) {
+	defer close(c.done)
+	for failures := 0; ; {
+		c.beginFetch()
+		err := c.refresh(ctx)
+		c.endFetch(err)
+		failures = c.logResult(ctx, err, failures)
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.fetchNow:
+		case <-time.After(c.nextFetchDelay(failures)):
+		}
+	}
+}
+
 // beginFetch makes the question that follows the one that everybody waits for.
 func (c *keyCache) beginFetch() {
 	c.mu.Lock()
@@ -261,14 +270,6 @@ func (c *keyCache) beginFetch() {
 	case <-c.fetchNow:
 	default:
 	}
-}
-
-// endFetch hands the answer to those who wait and makes room for the next.
-func (c *keyCache) endFetch(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.fetching, c.lastErr = false, err
-	c.fetched.Send()
 }
 
 // refresh asks for the keys. Who is asked is foreign to this package, and a panic there must not end the process.
@@ -307,40 +308,39 @@ func (c *keyCache) useAndSave(s keySet) {
 	c.saved, c.savedAt = true, next.fetchedAt
 }
 
-// keySet is an answer to the question for an issuer's keys.
-type keySet struct {
-	keys map[string]*publicKey
-	// fetchedAt is when the question was put: a key taken back since then may still be among them.
-	fetchedAt time.Time
-	// skipped is how many keys were of no use.
-	skipped int
-	// raw is the answer as it came, for a shelf that keeps that.
-	raw []byte
+// endFetch hands the answer to those who wait and makes room for the next.
+func (c *keyCache) endFetch(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fetching, c.lastErr = false, err
+	c.fetched.Send()
 }
 
-// reuseKeysOf returns the set as it follows another, and whether it has the same keys. A key that is in both stays the very
-// same one, by which tokens that were checked know it again.
-func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
-	if old == nil {
-		return &s, false
+// logResult counts failures in a row. Only the first and the last are news.
+func (c *keyCache) logResult(ctx context.Context, err error, failures int) int {
+	switch {
+	case ctx.Err() != nil:
+	case err != nil && failures == 0 && c.verbose:
+		c.log.Warn("keys not refreshed", "err", err)
+	case err != nil:
+		c.log.Debug("keys not refreshed", "err", err)
+	case failures > 0 && c.verbose:
+		c.log.Info("keys refreshed again")
 	}
-	keys := maps.Clone(s.keys)
-	same = len(keys) == len(old.keys)
-	for id, k := range keys {
-		if before, ok := old.keys[id]; ok && before.equal(k) {
-			keys[id] = before
-		} else {
-			same = false
-		}
+	if err != nil {
+		return failures + 1
 	}
-	s.keys = keys
-	return &s, same
+	return 0
 }
 
-// keyStore is where a ring keeps its last good answer between starts.
-type keyStore interface {
-	// read returns an empty set where nothing was kept.
-	read() (keySet, error)
-	// write replaces what was kept in one step.
-	write(s keySet) error
+// nextFetchDelay is how long the goroutine waits before it asks by itself.
+func (c *keyCache) nextFetchDelay(failures int) time.Duration {
+	d := c.interval
+	if failures > 0 {
+		d = min(d, c.backoff.Delay(failures-1))
+	}
+	if c.jitter {
+		d -= rand.N(d/10 + 1)
+	}
+	return d
 }

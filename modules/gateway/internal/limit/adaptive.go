@@ -196,17 +196,6 @@ type probe struct {
 	limitBefore, latencyBefore, previousLatency float64
 }
 
-const (
-	// minOverloadDrops in a window that are overloadDropRatio of its answers say overload. Fewer have other reasons, which no limit helps
-	// against.
-	minOverloadDrops  = 5
-	overloadDropRatio = 0.1
-	// firstCutRatio is the part of the limit taken away at first; it doubles for every further time without a good window in
-	// between, up to maxCutRatio.
-	firstCutRatio = 0.1
-	maxCutRatio   = 0.5
-)
-
 // dropCeiling remembers where the target dropped requests, as TCP does where packets were lost (ssthresh, RFC 5681): up to
 // there the limit comes back fast, and then by one in each window.
 type dropCeiling struct {

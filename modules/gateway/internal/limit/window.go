@@ -16,6 +16,17 @@ const (
 	maxWindowWait  = 5 * time.Second
 )
 
+const (
+	// minOverloadDrops in a window that are overloadDropRatio of its answers say overload. Fewer have other reasons, which no limit helps
+	// against.
+	minOverloadDrops  = 5
+	overloadDropRatio = 0.1
+	// firstCutRatio is the part of the limit taken away at first; it doubles for every further time without a good window in
+	// between, up to maxCutRatio.
+	firstCutRatio = 0.1
+	maxCutRatio   = 0.5
+)
+
 // window watches some requests that begin one after the other under one limit, until they are answered. Those admitted
 // under another limit tell of that one. Waiting for the slow ones too is what makes it fair: the answers that come in any
 // tenth of a second are mostly the fast ones.
