@@ -13,7 +13,7 @@ import (
 
 func TestCallsForAKeyStayTogether(t *testing.T) {
 	t.Parallel()
-	s, other := newSet(t, at("a"), at("b"), at("c")), newSet(t, at("c"), at("a"), at("b"))
+	s, other := newSet(t, readyAt("a"), readyAt("b"), readyAt("c")), newSet(t, readyAt("c"), readyAt("a"), readyAt("b"))
 	first := s.PickFor("user.orders", false, nil)
 	node, used := first.Instance().Node(), make(map[string]bool)
 	for i := range 50 { // none of the calls ends, so the instance gets busy
@@ -33,7 +33,7 @@ func TestCallsForAKeyStayTogether(t *testing.T) {
 func TestCallForAnInstanceProbesNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet(t, at("a"), at("b"), at("c"))
+		s := newSet(t, readyAt("a"), readyAt("b"), readyAt("c"))
 		fail(t, s, "b", 5)
 		<-time.After(time.Hour)
 		require.Equal(t, "a", s.PickFor("a~b1", false, nil).Instance().Node())

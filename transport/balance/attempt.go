@@ -13,67 +13,67 @@ import (
 type Attempt struct {
 	*Entry
 
-	trial *trial
+	guarded *guardedCall
 }
 
-// trial is an attempt as its guard sees it.
-type trial struct {
+// guardedCall is an attempt as its guard sees it.
+type guardedCall struct {
 	guard *Guard
 	// round is the guard's, and breaks the entry's, when the attempt began.
 	round, breaks int
 	began         time.Time
 	// block is nil where there was no other version to draw.
 	block *block
-	// counted is the result that the guard has so far. The guard's lock protects it.
-	counted tally
+	// result is the result that the guard has so far. The guard's lock protects it.
+	result requestCounts
 }
 
-// streamAge is the age from which a call whose response has begun well is taken for a stream.
-const streamAge = time.Second
+// minStreamAge is the age from which a call whose response has begun well is taken for a stream.
+const minStreamAge = time.Second
 
-func (t *trial) isStream() bool {
-	t.guard.mu.Lock()
-	defer t.guard.mu.Unlock()
-	return t.counted.worked > 0 && time.Since(t.began) >= streamAge
+func (c *guardedCall) isStream() bool {
+	c.guard.mu.Lock()
+	defer c.guard.mu.Unlock()
+	return c.result.worked > 0 && time.Since(c.began) >= minStreamAge
 }
 
-// Works says in the middle of a call that the instance works. The call may still fail.
-func (a Attempt) Works() {
-	a.Entry.Works()
-	a.Answered()
+// MarkHealthy says in the middle of a call that the instance works. The call may still fail.
+func (a Attempt) MarkHealthy() {
+	a.Entry.MarkHealthy()
+	a.MarkResponding()
 }
 
-// Answered tells the guard that the response has begun well, so that the call counts as a success unless it fails later.
-func (a Attempt) Answered() {
-	if a.trial != nil {
-		a.trial.guard.count(a, tally{worked: 1})
+// MarkResponding tells the guard that the response has begun well, so that the call counts as a success unless it fails later.
+func (a Attempt) MarkResponding() {
+	if a.guarded != nil {
+		a.guarded.guard.count(a, requestCounts{worked: 1})
 	}
 }
 
-// Erred tells the guard that the response has begun with an error of the application. However the call ends, it counts as a failure.
-func (a Attempt) Erred() {
-	if a.trial != nil {
-		a.trial.guard.count(a, tally{failed: 1})
+// MarkErrorResponse tells the guard that the response has begun with an error of the application. However the call ends, it counts as a failure.
+func (a Attempt) MarkErrorResponse() {
+	if a.guarded != nil {
+		a.guarded.guard.count(a, requestCounts{failed: 1})
 	}
 }
 
 // Done ends the call.
 func (a Attempt) Done(o Outcome) {
-	if a.trial == nil {
+	if a.guarded == nil {
 		a.Entry.Done(o)
 		return
 	}
 	judged := o
-	if o == Failed && a.trial.isStream() {
+	if o == Failed && a.guarded.isStream() {
 		judged = Broken // one fault ends all streams, and reaches one version a moment before the other
 	}
-	ofVersion := a.blames(judged, a.trial.breaks)
+	blamesVersion := a.blamesVersion(judged, a.guarded.breaks)
 	a.end(o, o != Unreached)
 	switch {
 	case o == Worked:
-		a.Answered()
-	case ofVersion:
-		a.Erred()
+		a.MarkResponding()
+	case blamesVersion:
+		a.MarkErrorResponse()
 	}
 }
 
@@ -84,27 +84,27 @@ type Share struct {
 	Set     *Set
 }
 
-// has reports whether pick would find an instance.
-func (sh Share) has(repeatable bool, leaveOut []*Entry, ranks int) bool {
+// canPick reports whether pick would find an instance.
+func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	sh.Set.mu.Lock()
 	defer sh.Set.mu.Unlock()
 	return slices.ContainsFunc(sh.Set.entries, func(e *Entry) bool {
-		return e.version == sh.Version && !slices.Contains(leaveOut, e) && (rank(e) <= ranks || e.mayProbe(time.Now(), repeatable))
+		return e.version == sh.Version && !slices.Contains(exclude, e) && (currentRank(e) <= worstRank || e.mayProbe(time.Now(), repeatable))
 	})
 }
 
 // pick is Set.pick among the instances of the version. It also returns the breaks of the instance.
-func (sh Share) pick(repeatable bool, leaveOut []*Entry, ranks int) (_ *Entry, breaks int) {
+func (sh Share) pick(repeatable bool, exclude []*Entry, worstRank int) (_ *Entry, breaks int) {
 	s := sh.Set
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	leaveOut = slices.Clip(leaveOut)
+	exclude = slices.Clip(exclude)
 	for _, e := range s.entries {
 		if e.version != sh.Version {
-			leaveOut = append(leaveOut, e)
+			exclude = append(exclude, e)
 		}
 	}
-	e := s.begin("", repeatable, leaveOut, ranks)
+	e := s.pickLocked("", repeatable, exclude, worstRank)
 	if e == nil {
 		return nil, 0
 	}
@@ -118,8 +118,8 @@ func newRandom() *rand.Rand {
 	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])))
 }
 
-// draw returns one of the shares at random, by their weights.
-func draw(random *rand.Rand, shares []Share) Share {
+// drawShare returns one of the shares at random, by their weights.
+func drawShare(random *rand.Rand, shares []Share) Share {
 	sum := 0
 	for _, s := range shares {
 		sum += s.Weight

@@ -8,7 +8,7 @@ import (
 
 func BenchmarkPick(b *testing.B) {
 	s := balance.NewSet(balance.Params{Factory: factory})
-	s.Update([]string{at("a"), at("b"), at("c")})
+	s.Update([]string{readyAt("a"), readyAt("b"), readyAt("c")})
 	b.ReportAllocs()
 	for b.Loop() {
 		s.Pick(true, nil).Done(balance.Worked)

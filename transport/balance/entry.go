@@ -20,24 +20,24 @@ type Entry struct {
 
 	inFlight int
 	// calls are those that tell how the instance does, failed those of them that failed, since the entry was made.
-	calls, failed uint64
-	// failures are those in a row; ejections how often it was ejected without working in between.
-	failures, ejections int
+	calls, failedCalls uint64
+	// consecutiveFailures are those in a row; ejections how often it was ejected without working in between.
+	consecutiveFailures, ejections int
 	// breaks are the rounds of calls that broke since the instance last answered: see blames.
 	breaks int
-	// until is when an ejected instance may be tried by a call that may be repeated, zero for one that is not ejected; anyway
+	// ejectedUntil is when an ejected instance may be tried by a call that may be repeated, zero for one that is not ejected; anyway
 	// is when any call may. probing says that it is being tried, and probed since when.
-	until, anyway, probed time.Time
-	probing               bool
-	gone                  bool
-	// away is nil where nobody tries whether the instance can be reached.
-	away *atomic.Bool
+	ejectedUntil, anyProbeAt, probeStarted time.Time
+	probing                                bool
+	removed                                bool
+	// unreachable is nil where nobody tries whether the instance can be reached.
+	unreachable *atomic.Bool
 	// rank is read once for each pick. away changes without the lock, and a pick that read it for each rank could miss the entry.
 	rank int
 }
 
-// Away reports whether the instance cannot be reached, as far as somebody knows.
-func (e *Entry) Away() bool { return e.away != nil && e.away.Load() }
+// Unreachable reports whether the instance cannot be reached, as far as somebody knows.
+func (e *Entry) Unreachable() bool { return e.unreachable != nil && e.unreachable.Load() }
 
 // Instance returns where the entry is.
 func (e *Entry) Instance() Instance {
@@ -67,35 +67,35 @@ const (
 	Unreached
 )
 
-// Works says in the middle of a call that the instance works: a call may last for hours.
-func (e *Entry) Works() {
+// MarkHealthy says in the middle of a call that the instance works: a call may last for hours.
+func (e *Entry) MarkHealthy() {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
-	e.well()
+	e.markHealthyLocked()
 }
 
-// well forgets what was held against the instance. The caller holds the set's lock.
-func (e *Entry) well() {
-	if !e.until.IsZero() {
+// markHealthyLocked forgets what was held against the instance. The caller holds the set's lock.
+func (e *Entry) markHealthyLocked() {
+	if !e.ejectedUntil.IsZero() {
 		e.set.changed.Send() // one more to choose from
 	}
-	e.admit()
-	e.failures, e.ejections, e.probing = 0, 0, false
+	e.endEjection()
+	e.consecutiveFailures, e.ejections, e.probing = 0, 0, false
 }
 
-// admit ends an ejection. The caller holds the set's lock.
-func (e *Entry) admit() {
-	if !e.until.IsZero() && !e.gone {
+// endEjection ends an ejection. The caller holds the set's lock.
+func (e *Entry) endEjection() {
+	if !e.ejectedUntil.IsZero() && !e.removed {
 		e.set.params.Group.ejected.Add(-1)
 	}
-	e.until = time.Time{}
+	e.ejectedUntil = time.Time{}
 }
 
 // Done ends a call that Pick began.
 func (e *Entry) Done(o Outcome) { e.end(o, false) }
 
 // end ends a call. With spare it does not eject the last instance of a version: a guard judges the version, and needs calls for that.
-func (e *Entry) end(o Outcome, spare bool) {
+func (e *Entry) end(o Outcome, spareLast bool) {
 	s := e.set
 	s.mu.Lock()
 	e.inFlight--
@@ -103,23 +103,23 @@ func (e *Entry) end(o Outcome, spare bool) {
 	switch o {
 	case Worked, Erred:
 		e.calls++
-		e.well()
+		e.markHealthyLocked()
 	case Failed, Broken, Unreached:
 		e.calls++
-		e.failed++
-		e.failures++
-		spared := spare && e.lastOfVersion()
+		e.failedCalls++
+		e.consecutiveFailures++
+		spared := spareLast && e.isLastOfVersion()
 		switch {
 		case spared && e.probing: // calls from before the ejection must not end it: the next one would last twice as long
-			e.admit()
-		case !spared && (e.probing || e.until.IsZero() && e.failures >= failuresInARow && s.mayEject()):
+			e.endEjection()
+		case !spared && (e.probing || e.ejectedUntil.IsZero() && e.consecutiveFailures >= failuresToEject && s.mayEject()):
 			ejected = s.eject(e)
 		}
 		e.probing = false
 	case Unknown, Late:
 		e.probing = false
 	}
-	in, gone := e.instance, e.gone
+	in, gone := e.instance, e.removed
 	s.mu.Unlock()
 	if ejected > 0 && !gone && s.params.Ejected != nil {
 		s.params.Ejected(in, ejected)
@@ -128,17 +128,17 @@ func (e *Entry) end(o Outcome, spare bool) {
 
 // mayProbe reports whether a call may try the ejected instance. The caller holds mu.
 func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
-	if e.until.IsZero() || e.probing && now.Sub(e.probed) < longestProbe || e.Away() {
+	if e.ejectedUntil.IsZero() || e.probing && now.Sub(e.probeStarted) < maxProbeDuration || e.Unreachable() {
 		return false
 	}
-	return repeatable && !now.Before(e.until) || !now.Before(e.anyway)
+	return repeatable && !now.Before(e.ejectedUntil) || !now.Before(e.anyProbeAt)
 }
 
-func rank(e *Entry) int {
+func currentRank(e *Entry) int {
 	switch {
-	case e.Away():
+	case e.Unreachable():
 		return rankUnreachable
-	case !e.until.IsZero():
+	case !e.ejectedUntil.IsZero():
 		return rankEjected
 	case e.instance.Draining:
 		return rankDraining
@@ -147,18 +147,18 @@ func rank(e *Entry) int {
 	}
 }
 
-// lastOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
-func (e *Entry) lastOfVersion() bool {
-	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && rank(o) == rankReady })
+// isLastOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
+func (e *Entry) isLastOfVersion() bool {
+	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && currentRank(o) == rankReady })
 }
 
-// breaksOfOneDeath is how many rounds of broken connections an instance that dies may cause before it refuses new ones.
-const breaksOfOneDeath = 3
+// maxBreaksPerCrash is how many rounds of broken connections an instance that dies may cause before it refuses new ones.
+const maxBreaksPerCrash = 3
 
-// blames reports whether an outcome counts against the instance's version. A handler that panics breaks its connection. So does an
+// blamesVersion reports whether an outcome counts against the instance's version. A handler that panics breaks its connection. So does an
 // instance that dies, for all its calls at once: calls that break together count as one, until that has happened more than
-// breaksOfOneDeath times in a row. Before is the entry's breaks when the call began.
-func (e *Entry) blames(o Outcome, before int) bool {
+// maxBreaksPerCrash times in a row. Before is the entry's breaks when the call began.
+func (e *Entry) blamesVersion(o Outcome, breaksAtStart int) bool {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
 	switch o {
@@ -166,11 +166,11 @@ func (e *Entry) blames(o Outcome, before int) bool {
 		e.breaks = 0
 		return o != Worked
 	case Broken:
-		if before >= e.breaks {
+		if breaksAtStart >= e.breaks {
 			e.breaks++
 			return true
 		}
-		return e.breaks > breaksOfOneDeath
+		return e.breaks > maxBreaksPerCrash
 	case Unreached:
 		e.breaks = 1
 	case Late:

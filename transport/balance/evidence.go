@@ -13,81 +13,83 @@ import (
 // (Fisher's noncentral against the central hypergeometric distribution), and the evidence of blocks adds up. A guard looks for the
 // stretch of blocks with the most evidence (Page's CUSUM), so what came before that stretch does not count.
 const (
-	// falseAlarms is the chance of a wrong pull that the test spends in each alarmPeriod: see doubt.
-	falseAlarms = 1e-5
-	alarmPeriod = 24 * time.Hour
-	// leastFailures and leastDifference are the floor: a version needs so many failures, and a failure rate so far above the other's.
-	leastFailures   = 10
-	leastDifference = 0.05
+	// falseAlarmRate is the chance of a wrong pull that the test spends in each alarmPeriod: see doubt.
+	falseAlarmRate = 1e-5
+	alarmPeriod    = 24 * time.Hour
+	// minFailures and minRateDifference are the floor: a version needs so many failures, and a failure rate so far above the other's.
+	minFailures       = 10
+	minRateDifference = 0.05
 
-	// A block has about blockShare requests of its smallest version, and leastBlock requests or more.
-	blockShare = 4
-	leastBlock = 16
-	// A result is judged with the blocks that are up to nearBlocks from its own. A guard has keptBlocks for results that come late.
+	// A block has about minShareRequests requests of its smallest version, and minBlockSize requests or more.
+	minShareRequests = 4
+	minBlockSize     = 16
+	// A result is judged with the blocks that are up to nearBlocks from its own. A guard has maxBlocks for results that come late.
 	nearBlocks = 128
-	keptBlocks = 4096
+	maxBlocks  = 4096
 )
 
-// doubt counts the failures of about the last alarmPeriod. Each failure is one more occasion for a wrong pull, so they share
-// falseAlarms among them. That keeps wrong pulls rare at any rate of requests, and a quiet service needs less evidence.
-type doubt struct {
-	failures float64
-	at       time.Time
+// failureCounter counts the failures of about the last alarmPeriod. Each failure is one more occasion for a wrong pull, so they share
+// falseAlarmRate among them. That keeps wrong pulls rare at any rate of requests, and a quiet service needs less evidence.
+type failureCounter struct {
+	failures  float64
+	updatedAt time.Time
 }
 
-func (d *doubt) fail(now time.Time) {
-	d.failures, d.at = 1+d.failures*math.Exp(-now.Sub(d.at).Seconds()/alarmPeriod.Seconds()), now
+func (c *failureCounter) add(now time.Time) {
+	c.failures, c.updatedAt = 1+c.failures*math.Exp(-now.Sub(c.updatedAt).Seconds()/alarmPeriod.Seconds()), now
 }
 
-// enough returns how much evidence a pull needs. Equal versions reach evidence x with a chance of exp(-x) at most.
-func (d *doubt) enough() float64 { return math.Log(max(d.failures, leastFailures) / falseAlarms) }
+// evidenceThreshold returns how much evidence a pull needs. Equal versions reach evidence x with a chance of exp(-x) at most.
+func (c *failureCounter) evidenceThreshold() float64 {
+	return math.Log(max(c.failures, minFailures) / falseAlarmRate)
+}
 
 // oddsRatios are how much worse the test supposes a version to be. Each is tested by itself.
 var oddsRatios = [...]float64{4, 16, 256}
 
 // comparison is the requests of a suspect and of another version.
-type comparison struct{ suspect, other tally }
+type comparison struct{ suspect, other requestCounts }
 
 func (c *comparison) add(o comparison) {
 	c.suspect.add(o.suspect)
 	c.other.add(o.other)
 }
 
-// differs reports whether the suspect's failure rate is leastDifference above the other's.
+// differs reports whether the suspect's failure rate is minRateDifference above the other's.
 func (c comparison) differs() bool {
-	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.least()-c.other.most() >= leastDifference
+	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.minFailureRate()-c.other.maxFailureRate() >= minRateDifference
 }
 
-// weighing is the comparison of one block, with the evidence against the suspect for each of oddsRatios.
-type weighing struct {
+// blockEvidence is the comparison of one block, with the evidence against the suspect for each of oddsRatios.
+type blockEvidence struct {
 	comparison
 
 	evidence [len(oddsRatios)]float64
 }
 
-// tally counts requests. Those that have neither worked nor failed are still running, or told nothing.
-type tally struct{ begun, worked, failed int }
+// requestCounts counts requests. Those that have neither worked nor failed are still running, or told nothing.
+type requestCounts struct{ begun, worked, failed int }
 
-func (t *tally) add(o tally) {
-	t.begun, t.worked, t.failed = t.begun+o.begun, t.worked+o.worked, t.failed+o.failed
+func (c *requestCounts) add(o requestCounts) {
+	c.begun, c.worked, c.failed = c.begun+o.begun, c.worked+o.worked, c.failed+o.failed
 }
 
-// least and most bound the failure rate: a request without a result may have gone either way.
-func (t tally) least() float64 { return float64(t.failed) / float64(t.begun) }
-func (t tally) most() float64  { return float64(t.begun-t.worked) / float64(t.begun) }
+// minFailureRate and most bound the failure rate: a request without a result may have gone either way.
+func (c requestCounts) minFailureRate() float64 { return float64(c.failed) / float64(c.begun) }
+func (c requestCounts) maxFailureRate() float64 { return float64(c.begun-c.worked) / float64(c.begun) }
 
-func (t tally) results() int { return t.worked + t.failed }
+func (c requestCounts) results() int { return c.worked + c.failed }
 
 // block is requests whose version was drawn with the same weights. Its guard's lock protects it.
 type block struct {
 	// number counts the blocks of the guard.
 	number int
 	shares []Share
-	// room is how many more requests it takes, failed how many of its requests have failed.
-	room, failed int
-	of           map[*Entry]*tally
-	// weighed caches the evidence for a suspect and another version, until a tally changes.
-	weighed map[[2]string]weighing
+	// capacityLeft is how many more requests it takes, failed how many of its requests have failed.
+	capacityLeft, failed int
+	countsByEntry        map[*Entry]*requestCounts
+	// evidenceCache caches the evidence for a suspect and another version, until a tally changes.
+	evidenceCache map[[2]string]blockEvidence
 }
 
 func newBlock(number int, shares []Share) *block {
@@ -95,22 +97,22 @@ func newBlock(number int, shares []Share) *block {
 	for _, s := range shares {
 		sum, smallest = sum+s.Weight, min(smallest, s.Weight)
 	}
-	return &block{number: number, shares: slices.Clone(shares), room: max(blockShare*sum/smallest, leastBlock),
-		of: make(map[*Entry]*tally), weighed: make(map[[2]string]weighing)}
+	return &block{number: number, shares: slices.Clone(shares), capacityLeft: max(minShareRequests*sum/smallest, minBlockSize),
+		countsByEntry: make(map[*Entry]*requestCounts), evidenceCache: make(map[[2]string]blockEvidence)}
 }
 
 // count changes the tally of an instance.
-func (b *block) count(e *Entry, change tally) {
-	if b.of[e] == nil {
-		b.of[e] = new(tally)
+func (b *block) count(e *Entry, change requestCounts) {
+	if b.countsByEntry[e] == nil {
+		b.countsByEntry[e] = new(requestCounts)
 	}
-	b.of[e].add(change)
-	b.room, b.failed = b.room-change.begun, b.failed+change.failed
-	clear(b.weighed)
+	b.countsByEntry[e].add(change)
+	b.capacityLeft, b.failed = b.capacityLeft-change.begun, b.failed+change.failed
+	clear(b.evidenceCache)
 }
 
-func (b *block) tally(version string) (sum tally) {
-	for e, t := range b.of {
+func (b *block) versionCounts(version string) (sum requestCounts) {
+	for e, t := range b.countsByEntry {
 		if e.version == version {
 			sum.add(*t)
 		}
@@ -118,28 +120,28 @@ func (b *block) tally(version string) (sum tally) {
 	return sum
 }
 
-// weigh returns the evidence that suspect fails more than other. A request without a result counts in the suspect's favour on both
+// evidence returns the evidence that suspect fails more than other. A request without a result counts in the suspect's favour on both
 // sides. Else a version that fails fast would look worse than one that hangs.
-func (b *block) weigh(suspect, other string) weighing {
+func (b *block) evidence(suspect, other string) blockEvidence {
 	pair := [2]string{suspect, other}
-	w, known := b.weighed[pair]
+	w, known := b.evidenceCache[pair]
 	if !known {
-		s, o := b.tally(suspect), b.tally(other)
+		s, o := b.versionCounts(suspect), b.versionCounts(other)
 		w.suspect, w.other = s, o
 		for i, ratio := range oddsRatios {
 			w.evidence[i] = logRatio(s.begun, s.failed, o.begun, o.begun-o.worked, ratio)
 		}
-		b.weighed[pair] = w
+		b.evidenceCache[pair] = w
 	}
 	return w
 }
 
-// accuses reports whether the block has any evidence that suspect fails more than other.
-func (b *block) accuses(suspect, other string) bool {
+// hasEvidence reports whether the block has any evidence that suspect fails more than other.
+func (b *block) hasEvidence(suspect, other string) bool {
 	if b.failed == 0 {
 		return false
 	}
-	w := b.weigh(suspect, other)
+	w := b.evidence(suspect, other)
 	return w.suspect.failed > 0 && slices.Max(w.evidence[:]) > 0
 }
 
@@ -161,28 +163,28 @@ func logRatio(n, x, m, y int, ratio float64) float64 {
 // logSum is log(exp(a) + exp(b)).
 func logSum(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// stretch is blocks that follow each other, with the sums of their comparisons and of their evidence.
-type stretch struct {
+// blockRange is blocks that follow each other, with the sums of their comparisons and of their evidence.
+type blockRange struct {
 	comparison
 
 	from, to int
 	evidence float64
 }
 
-// strongest returns the stretch with the most evidence that suspect fails more than other, among those that are above the floor. A
+// strongestRange returns the stretch with the most evidence that suspect fails more than other, among those that are above the floor. A
 // stretch ends when it falls below the floor. Else the successes after one stray failure would hide the failures that come later.
-func strongest(blocks []*block, suspect, other string) (best stretch) {
-	var open [len(oddsRatios)]stretch
+func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
+	var open [len(oddsRatios)]blockRange
 	for at, b := range blocks {
-		w := b.weigh(suspect, other)
+		w := b.evidence(suspect, other)
 		for i := range open {
 			s := &open[i]
 			if s.evidence <= 0 || !s.differs() {
-				*s = stretch{from: at}
+				*s = blockRange{from: at}
 			}
 			s.add(w.comparison)
 			s.to, s.evidence = at+1, s.evidence+w.evidence[i]
-			if s.evidence > best.evidence && s.suspect.failed >= leastFailures && s.differs() {
+			if s.evidence > best.evidence && s.suspect.failed >= minFailures && s.differs() {
 				best = *s
 			}
 		}
@@ -190,16 +192,16 @@ func strongest(blocks []*block, suspect, other string) (best stretch) {
 	return best
 }
 
-// verdict says why suspect is to be pulled in favour of other, or "" if it is not.
-func verdict(blocks []*block, suspect, other string, enough float64) string {
-	best := strongest(blocks, suspect, other)
-	if best.evidence <= enough {
+// pullReason says why suspect is to be pulled in favour of other, or "" if it is not.
+func pullReason(blocks []*block, suspect, other string, threshold float64) string {
+	best := strongestRange(blocks, suspect, other)
+	if best.evidence <= threshold {
 		return ""
 	}
 	s, o := best.suspect, best.other
-	instances := make(map[*Entry]tally)
+	instances := make(map[*Entry]requestCounts)
 	for _, b := range blocks[best.from:best.to] {
-		for e, t := range b.of {
+		for e, t := range b.countsByEntry {
 			if e.version == suspect {
 				sum := instances[e]
 				sum.add(*t)
@@ -207,15 +209,15 @@ func verdict(blocks []*block, suspect, other string, enough float64) string {
 			}
 		}
 	}
-	if oneInstance(instances, s, o) {
+	if explainedByOneInstance(instances, s, o) {
 		return ""
 	}
 	return fmt.Sprintf("version %s failed %d of %d requests (%d%%) while version %s failed %d of %d (%d%%)",
-		suspect, s.failed, s.results(), percent(s), other, o.failed, o.results(), percent(o))
+		suspect, s.failed, s.results(), failurePercent(s), other, o.failed, o.results(), failurePercent(o))
 }
 
-// oneInstance reports whether one instance explains the suspect's failures: others are ready, and show less than half of the difference.
-func oneInstance(instances map[*Entry]tally, suspect, other tally) bool {
+// explainedByOneInstance reports whether one instance explains the suspect's failures: others are ready, and show less than half of the difference.
+func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
 	var worst *Entry
 	for e, t := range instances {
 		if t.failed > instances[worst].failed {
@@ -225,9 +227,9 @@ func oneInstance(instances map[*Entry]tally, suspect, other tally) bool {
 	failed, results := suspect.failed-instances[worst].failed, suspect.results()-instances[worst].results()
 	worst.set.mu.Lock()
 	defer worst.set.mu.Unlock()
-	return !worst.lastOfVersion() && float64(failed) <= float64(results)*(suspect.least()+other.most())/2
+	return !worst.isLastOfVersion() && float64(failed) <= float64(results)*(suspect.minFailureRate()+other.maxFailureRate())/2
 }
 
-func percent(t tally) int {
+func failurePercent(t requestCounts) int {
 	return int(math.Round(100 * float64(t.failed) / float64(max(t.results(), 1))))
 }

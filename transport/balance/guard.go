@@ -19,9 +19,9 @@ type Guard struct {
 	// sources say which versions have instances, for each user of the guard.
 	sources map[any]func() []Share
 	// blocks are the latest ones, the oldest first.
-	blocks []*block
-	doubt  doubt
-	random *rand.Rand
+	blocks         []*block
+	recentFailures failureCounter
+	random         *rand.Rand
 	// round counts the retries. An attempt that began before the last one is not counted.
 	round int
 }
@@ -40,49 +40,49 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 	}
 }
 
-// preferences are where Pick looks, in this order: ready instances, draining ones, those of pulled versions, and at last those that
+// pickOrder are where Pick looks, in this order: ready instances, draining ones, those of pulled versions, and at last those that
 // are ejected or cannot be reached.
-var preferences = [...]struct {
+var pickOrder = [...]struct {
 	pulled bool
 	ranks  int
 }{{false, rankReady}, {false, rankDraining}, {true, rankDraining}, {false, rankUnreachable}, {true, rankUnreachable}}
 
 // Pick draws a version by its weight, chooses one of its instances as Set.Pick does, and begins a call on it.
-func (g *Guard) Pick(shares []Share, repeatable bool, leaveOut []*Entry) Attempt {
+func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var few [4]Share
-	for i, p := range preferences {
-		among := few[:0]
+	var buffer [4]Share
+	for i, p := range pickOrder {
+		candidates := buffer[:0]
 		for _, s := range shares {
-			if s.Weight > 0 && g.pulled(s.Version) == p.pulled && s.has(repeatable, leaveOut, p.ranks) {
-				among = append(among, s)
+			if s.Weight > 0 && g.pulledLocked(s.Version) == p.pulled && s.canPick(repeatable, exclude, p.ranks) {
+				candidates = append(candidates, s)
 			}
 		}
-		if len(among) == 0 {
+		if len(candidates) == 0 {
 			continue
 		}
-		e, breaks := draw(g.random, among).pick(repeatable, leaveOut, p.ranks)
+		e, breaks := drawShare(g.random, candidates).pick(repeatable, exclude, p.ranks)
 		if e == nil {
 			continue // it has changed in this moment
 		}
-		t := &trial{guard: g, round: g.round, breaks: breaks, began: time.Now()}
-		if i == 0 && len(among) > 1 {
-			t.block = g.blockFor(among)
-			t.block.count(e, tally{begun: 1})
+		t := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
+		if i == 0 && len(candidates) > 1 {
+			t.block = g.blockFor(candidates)
+			t.block.count(e, requestCounts{begun: 1})
 		}
-		return Attempt{Entry: e, trial: t}
+		return Attempt{Entry: e, guarded: t}
 	}
 	return Attempt{}
 }
 
-// openBlocks is how many of the latest blocks may still take requests. Retries and routes of one module draw with different shares.
-const openBlocks = 4
+// maxOpenBlocks is how many of the latest blocks may still take requests. Retries and routes of one module draw with different shares.
+const maxOpenBlocks = 4
 
 // blockFor returns a block with room for a request that was drawn from these shares. The caller holds mu.
 func (g *Guard) blockFor(shares []Share) *block {
-	for _, b := range g.blocks[max(len(g.blocks)-openBlocks, 0):] {
-		if b.room > 0 && slices.EqualFunc(b.shares, shares, sameShare) {
+	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
+		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameShare) {
 			return b
 		}
 	}
@@ -91,13 +91,13 @@ func (g *Guard) blockFor(shares []Share) *block {
 		number = g.blocks[len(g.blocks)-1].number + 1
 	}
 	b := newBlock(number, shares)
-	g.blocks = append(g.blocks[max(len(g.blocks)+1-keptBlocks, 0):], b)
+	g.blocks = append(g.blocks[max(len(g.blocks)+1-maxBlocks, 0):], b)
 	return b
 }
 
-// near returns the blocks of about the time of b, or none if b is too old. So a timeout is compared with the requests of its own time.
+// blocksNear returns the blocks of about the time of b, or none if b is too old. So a timeout is compared with the requests of its own time.
 // The caller holds mu.
-func (g *Guard) near(b *block) []*block {
+func (g *Guard) blocksNear(b *block) []*block {
 	at := b.number - g.blocks[0].number
 	if at < 0 {
 		return nil
@@ -108,11 +108,11 @@ func (g *Guard) near(b *block) []*block {
 func sameShare(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
 
 // count makes result the result of an attempt, and pulls the versions that it convicts.
-func (g *Guard) count(a Attempt, result tally) {
+func (g *Guard) count(a Attempt, result requestCounts) {
 	var pulls []Pull
 	g.mu.Lock()
 	if g.record(a, result) {
-		pulls = g.judge(a.trial.block, a.version, result.failed > 0)
+		pulls = g.judge(a.guarded.block, a.version, result.failed > 0)
 	}
 	g.mu.Unlock()
 	for _, p := range pulls {
@@ -121,13 +121,13 @@ func (g *Guard) count(a Attempt, result tally) {
 }
 
 // record counts a result, and reports whether it has changed a block. The caller holds mu.
-func (g *Guard) record(a Attempt, result tally) bool {
-	t := a.trial
-	if t.round != g.round || t.counted == result || t.counted.failed > 0 {
+func (g *Guard) record(a Attempt, result requestCounts) bool {
+	t := a.guarded
+	if t.round != g.round || t.result == result || t.result.failed > 0 {
 		return false
 	}
-	v, before := g.version(a.version), t.counted
-	if t.counted = result; before.results() == 0 {
+	v, before := g.versionState(a.version), t.result
+	if t.result = result; before.results() == 0 {
 		v.Requests++
 	}
 	if result.failed > 0 {
@@ -136,9 +136,9 @@ func (g *Guard) record(a Attempt, result tally) bool {
 	if t.block == nil {
 		return false
 	}
-	t.block.count(a.Entry, tally{worked: result.worked - before.worked, failed: result.failed})
+	t.block.count(a.Entry, requestCounts{worked: result.worked - before.worked, failed: result.failed})
 	if result.failed > 0 {
-		g.doubt.fail(time.Now())
+		g.recentFailures.add(time.Now())
 	}
 	return true
 }
@@ -151,13 +151,13 @@ func (g *Guard) judge(b *block, version string, failed bool) (pulls []Pull) {
 		if failed {
 			suspect, other = other, suspect
 		}
-		if suspect == other || !b.accuses(suspect, other) || g.pulled(suspect) || g.pulled(other) {
+		if suspect == other || !b.hasEvidence(suspect, other) || g.pulledLocked(suspect) || g.pulledLocked(other) {
 			continue
 		}
-		if why := verdict(g.near(b), suspect, other, g.doubt.enough()); why != "" {
-			v := g.version(suspect)
+		if why := pullReason(g.blocksNear(b), suspect, other, g.recentFailures.evidenceThreshold()); why != "" {
+			v := g.versionState(suspect)
 			v.Pulled, v.Why = time.Now(), why
-			pulls = append(pulls, g.pullOf(v))
+			pulls = append(pulls, g.newPull(v))
 		}
 	}
 	return pulls
@@ -170,11 +170,11 @@ func (g *Guard) Pulled(version string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.pulled(version)
+	return g.pulledLocked(version)
 }
 
-// pulled is Pulled for a caller that holds mu.
-func (g *Guard) pulled(version string) bool {
+// pulledLocked is Pulled for a caller that holds mu.
+func (g *Guard) pulledLocked(version string) bool {
 	v := g.versions[version]
 	return v != nil && !v.Pulled.IsZero()
 }
@@ -191,7 +191,7 @@ func (g *Guard) state() GuardState {
 	}
 	maps.DeleteFunc(g.versions, func(name string, v *VersionState) bool { return v.Pulled.IsZero() && !slices.Contains(present, name) })
 	for _, name := range present {
-		g.version(name)
+		g.versionState(name)
 	}
 	s := GuardState{Kind: g.kind, Name: g.name, Versions: []VersionState{}}
 	for _, name := range slices.Sorted(maps.Keys(g.versions)) {
@@ -200,8 +200,8 @@ func (g *Guard) state() GuardState {
 	return s
 }
 
-// version returns the record of a version, which it makes at first sight. The caller holds mu.
-func (g *Guard) version(name string) *VersionState {
+// versionState returns the record of a version, which it makes at first sight. The caller holds mu.
+func (g *Guard) versionState(name string) *VersionState {
 	if g.versions[name] == nil {
 		g.versions[name] = &VersionState{Version: name}
 	}
@@ -214,7 +214,7 @@ func (g *Guard) retry(version string) (ended []Pull) {
 	defer g.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(g.versions)) {
 		if v := g.versions[name]; !v.Pulled.IsZero() && (version == "" || sameVersion(version, name)) {
-			ended = append(ended, g.pullOf(v))
+			ended = append(ended, g.newPull(v))
 			v.Pulled, v.Why, v.Requests, v.Failures = time.Time{}, "", 0, 0
 			g.blocks, g.round = nil, g.round+1
 		}
@@ -222,6 +222,6 @@ func (g *Guard) retry(version string) (ended []Pull) {
 	return ended
 }
 
-func (g *Guard) pullOf(v *VersionState) Pull {
+func (g *Guard) newPull(v *VersionState) Pull {
 	return Pull{Kind: g.kind, Name: g.name, Version: v.Version, At: v.Pulled, Why: v.Why}
 }

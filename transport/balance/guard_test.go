@@ -114,7 +114,7 @@ func TestGuardCountsOnlyFailuresOfTheVersion(t *testing.T) {
 	}
 }
 
-func TestGuardSaysWhyAndRetries(t *testing.T) {
+func TestGuardGivesReasonAndRetries(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(1, 50, 50)
 	late := g.hold(40)["2.0.0"]
@@ -224,7 +224,7 @@ func TestGuardForgetsVeryOldRequests(t *testing.T) {
 	require.Empty(t, g.pulled(), "an open stream keeps no history in memory")
 }
 
-func TestGuardTellsAnInstanceFromItsVersion(t *testing.T) {
+func TestGuardDistinguishesAnInstanceFromItsVersion(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(2, 90, 10)
 	g.send(3000, map[string]balance.Outcome{"2.0.0~0": balance.Erred})
@@ -266,7 +266,7 @@ func TestGuardTakesAFailureAfterAGoodBeginning(t *testing.T) {
 		g := newGuarded(1, 50, 50)
 		held := g.hold(200)
 		for _, a := range append(held["1.0.0"], held["2.0.0"]...) {
-			a.Works()
+			a.MarkHealthy()
 		}
 		end(held["2.0.0"], balance.Failed) // the streams of the other version stay open
 		require.Equal(t, []string{"2.0.0"}, g.pulled())
@@ -282,7 +282,7 @@ func TestGuardTakesStreamsThatEndTogetherForOneFailure(t *testing.T) {
 		streams := func() map[string][]balance.Attempt {
 			held := g.hold(200)
 			for _, a := range append(held["1.0.0"], held["2.0.0"]...) {
-				a.Works()
+				a.MarkHealthy()
 			}
 			<-time.After(time.Minute)
 			return held

@@ -63,13 +63,13 @@ type Guards struct {
 func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	gs := &Guards{log: log, modules: make(map[string]*Guard), routes: make(map[string]*Guard)}
 	for _, name := range modules {
-		gs.modules[name] = newGuard(KindModule, name, gs.pulled)
+		gs.modules[name] = newGuard(KindModule, name, gs.logPull)
 	}
 	return gs
 }
 
-// pulled writes the log line of a pull, which is also that of the audit log.
-func (gs *Guards) pulled(p Pull) {
+// logPull writes the log line of a pull, which is also that of the audit log.
+func (gs *Guards) logPull(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
@@ -88,7 +88,7 @@ func (gs *Guards) Routes(names []string) map[string]*Guard {
 	next := make(map[string]*Guard, len(names))
 	for _, name := range names {
 		if next[name] = gs.routes[name]; next[name] == nil {
-			next[name] = newGuard(KindRoute, name, gs.pulled)
+			next[name] = newGuard(KindRoute, name, gs.logPull)
 		}
 	}
 	gs.routes = next
@@ -134,10 +134,10 @@ func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	switch {
 	case !slices.Contains(names, name):
 		return nil, status.New(status.NotFound, "no_such_guard", "this node guards no route or module named %q", name).
-			With(status.DetailHint, "it guards: "+listed(names))
+			With(status.DetailHint, "it guards: "+joinNames(names))
 	case version != "" && !slices.ContainsFunc(known, func(v string) bool { return sameVersion(v, version) }):
 		return nil, status.New(status.NotFound, "no_such_version", "%s has no version %q", name, version).
-			With(status.DetailHint, "its versions: "+listed(known))
+			With(status.DetailHint, "its versions: "+joinNames(known))
 	}
 	return ended, nil
 }
@@ -149,7 +149,9 @@ func sameVersion(a, b string) bool {
 	return a == b
 }
 
-func listed(names []string) string { return cmp.Or(strings.Join(slices.Compact(names), ", "), "none") }
+func joinNames(names []string) string {
+	return cmp.Or(strings.Join(slices.Compact(names), ", "), "none")
+}
 
 var (
 	guardLabels   = []string{"kind", "name", "version"}

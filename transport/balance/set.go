@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// failuresInARow eject an instance.
-	failuresInARow = 5
-	// longestProbe is how long a probe keeps others from beginning. It may be a stream that stays quiet for hours.
-	longestProbe = 30 * time.Second
+	// failuresToEject eject an instance.
+	failuresToEject = 5
+	// maxProbeDuration is how long a probe keeps others from beginning. It may be a stream that stays quiet for hours.
+	maxProbeDuration = 30 * time.Second
 )
 
 // ejectionBackoff gives the length of an ejection, which doubles each time that the instance fails again.
@@ -78,14 +78,14 @@ func NewSet(p Params) *Set {
 
 // Update makes these the instances. What is known of those that stay is kept. It returns what closes those that went,
 // which may wait for their calls, and the texts that could not be read, which are passed over.
-func (s *Set) Update(instances []string) (gone []io.Closer, bad []error) {
+func (s *Set) Update(instances []string) (closers []io.Closer, errs []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kept := make([]*Entry, 0, len(instances))
 	for _, text := range instances {
 		in, err := Parse(text)
 		if err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 			continue
 		}
 		if in.ID == s.params.Self {
@@ -99,11 +99,11 @@ func (s *Set) Update(instances []string) (gone []io.Closer, bad []error) {
 		}
 		e := &Entry{set: s, instance: in}
 		if e.endpoint, e.closer, err = s.params.Factory(text); err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 			continue
 		}
 		if s.params.Away != nil {
-			e.away = s.params.Away(in)
+			e.unreachable = s.params.Away(in)
 		}
 		if s.params.Version != nil {
 			e.version = s.params.Version(in)
@@ -112,17 +112,17 @@ func (s *Set) Update(instances []string) (gone []io.Closer, bad []error) {
 	}
 	for _, e := range s.entries {
 		if !slices.Contains(kept, e) {
-			e.admit()
-			e.gone = true
+			e.endEjection()
+			e.removed = true
 			if e.closer != nil {
-				gone = append(gone, e.closer)
+				closers = append(closers, e.closer)
 			}
 		}
 	}
 	s.params.Group.total.Add(int64(len(kept) - len(s.entries)))
 	s.entries = kept
 	s.changed.Send()
-	return gone, bad
+	return closers, errs
 }
 
 // Changed is closed when there may be more to choose from than at this moment. Ask before Pick, to miss nothing.
@@ -142,44 +142,44 @@ func (s *Set) Instances() []Instance {
 // Pick chooses an instance and begins a call on it, which Done ends; nil when there is none but those to leave out. A
 // repeatable call may be a probe of an ejected instance whose time has come. Where nobody makes such calls any call
 // is one after twice the time.
-func (s *Set) Pick(repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick("", repeatable, leaveOut, rankUnreachable)
+func (s *Set) Pick(repeatable bool, exclude []*Entry) *Entry {
+	return s.pick("", repeatable, exclude, rankUnreachable)
 }
 
 // PickFor is Pick that gives the same instance for a key on every node, however busy it is, as long as no other is wanted more. An
 // instance's ID is a key for that instance. With an empty key it is Pick.
-func (s *Set) PickFor(key string, repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick(key, repeatable, leaveOut, rankUnreachable)
+func (s *Set) PickFor(key string, repeatable bool, exclude []*Entry) *Entry {
+	return s.pick(key, repeatable, exclude, rankUnreachable)
 }
 
-// PickWell is Pick that takes no ejected instance, but for a probe, and none that cannot be reached.
-func (s *Set) PickWell(repeatable bool, leaveOut []*Entry) *Entry {
-	return s.pick("", repeatable, leaveOut, rankDraining)
+// PickHealthy is Pick that takes no ejected instance, but for a probe, and none that cannot be reached.
+func (s *Set) PickHealthy(repeatable bool, exclude []*Entry) *Entry {
+	return s.pick("", repeatable, exclude, rankDraining)
 }
 
 // pick chooses among those that are wanted so much.
-func (s *Set) pick(key string, repeatable bool, leaveOut []*Entry, ranks int) *Entry {
+func (s *Set) pick(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.begin(key, repeatable, leaveOut, ranks)
+	return s.pickLocked(key, repeatable, exclude, worstRank)
 }
 
-// begin is pick for a caller that holds mu.
-func (s *Set) begin(key string, repeatable bool, leaveOut []*Entry, ranks int) *Entry {
+// pickLocked is pick for a caller that holds mu.
+func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	now := time.Now()
 	named := key != "" && slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.instance.ID == key })
 	for _, e := range s.entries {
-		if e.mayProbe(now, repeatable) && !slices.Contains(leaveOut, e) && (!named || e.instance.ID == key) {
-			e.probing, e.probed = true, now
+		if e.mayProbe(now, repeatable) && !slices.Contains(exclude, e) && (!named || e.instance.ID == key) {
+			e.probing, e.probeStarted = true, now
 			e.inFlight++
 			return e
 		}
-		e.rank = rank(e)
+		e.rank = currentRank(e)
 	}
 	// By how much they are wanted: ready ones, draining ones, and when there is nothing else ejected ones and those that cannot
 	// be reached.
-	for wanted := range ranks + 1 {
-		if e := s.choose(key, wanted, leaveOut); e != nil {
+	for rank := range worstRank + 1 {
+		if e := s.choose(key, rank, exclude); e != nil {
 			e.inFlight++
 			return e
 		}
@@ -188,9 +188,9 @@ func (s *Set) begin(key string, repeatable bool, leaveOut []*Entry, ranks int) *
 }
 
 // choose returns one of the instances that are wanted so much, nil for none. The caller holds mu.
-func (s *Set) choose(key string, wanted int, leaveOut []*Entry) *Entry {
+func (s *Set) choose(key string, rank int, exclude []*Entry) *Entry {
 	if key == "" {
-		one, other := s.two(wanted, leaveOut)
+		one, other := s.sampleTwo(rank, exclude)
 		if other != nil && other.inFlight < one.inFlight {
 			return other
 		}
@@ -198,7 +198,7 @@ func (s *Set) choose(key string, wanted int, leaveOut []*Entry) *Entry {
 	}
 	byID := make(map[string]*Entry)
 	for _, e := range s.entries {
-		if e.rank == wanted && !slices.Contains(leaveOut, e) {
+		if e.rank == rank && !slices.Contains(exclude, e) {
 			byID[e.instance.ID] = e
 		}
 	}
@@ -221,12 +221,12 @@ func (s *Set) PickAt(node string) *Entry {
 	return nil
 }
 
-// two returns up to two different instances at random of those that are wanted so much, nil for those that are not
+// sampleTwo returns up to two different instances at random of those that are wanted so much, nil for those that are not
 // there. The caller holds mu.
-func (s *Set) two(wanted int, leaveOut []*Entry) (one, other *Entry) {
+func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
-		if e.rank != wanted || slices.Contains(leaveOut, e) {
+		if e.rank != rank || slices.Contains(exclude, e) {
 			continue
 		}
 		// Each pair is as likely as any other: reservoir sampling of two (Vitter's algorithm R).
@@ -258,15 +258,15 @@ func (s *Set) mayEject() bool {
 
 // eject keeps calls away from an instance for a while and returns how long. The caller holds mu.
 func (s *Set) eject(e *Entry) time.Duration {
-	lasts := ejectionBackoff.Delay(e.ejections)
-	if e.until.IsZero() && !e.gone {
+	duration := ejectionBackoff.Delay(e.ejections)
+	if e.ejectedUntil.IsZero() && !e.removed {
 		s.params.Group.ejected.Add(1)
 	}
 	e.ejections++
-	e.failures = 0
-	e.until = time.Now().Add(lasts)
-	e.anyway = e.until.Add(lasts)
-	return lasts
+	e.consecutiveFailures = 0
+	e.ejectedUntil = time.Now().Add(duration)
+	e.anyProbeAt = e.ejectedUntil.Add(duration)
+	return duration
 }
 
 // Endpoint chooses as Pick does for calls that may not be repeated, for those who know go-kit's lb.Balancer. How the
@@ -291,7 +291,7 @@ func (s *Set) Shares() (shares []Share) {
 		if at < 0 {
 			at, shares = len(shares), append(shares, Share{Version: e.version, Set: s})
 		}
-		if rank(e) == rankReady {
+		if currentRank(e) == rankReady {
 			shares[at].Weight++
 		}
 	}
@@ -304,13 +304,13 @@ func (s *Set) Shares() (shares []Share) {
 // Follow keeps the set as the instancer tells it, until stop is called, which returns when nothing runs any more. While
 // the instancer has nothing but an error to tell, the set stays: what was known last may still be there. tell is given
 // what could not be used; it may be nil. Connections to instances that went are closed in the background.
-func (s *Set) Follow(i sd.Instancer, tell func(error)) (stop func()) {
+func (s *Set) Follow(instancer sd.Instancer, onError func(error)) (stop func()) {
 	events := make(chan sd.Event, 1)
-	over := make(chan struct{})
+	stopped := make(chan struct{})
 	var running sync.WaitGroup
 	report := func(err error) {
-		if err != nil && tell != nil && !errors.Is(err, io.EOF) {
-			tell(err)
+		if err != nil && onError != nil && !errors.Is(err, io.EOF) {
+			onError(err)
 		}
 	}
 	update := func(instances []string) {
@@ -329,16 +329,16 @@ func (s *Set) Follow(i sd.Instancer, tell func(error)) (stop func()) {
 				if report(e.Err); e.Err == nil {
 					update(e.Instances)
 				}
-			case <-over:
+			case <-stopped:
 				update(nil)
 				return
 			}
 		}
 	})
-	i.Register(events)
+	instancer.Register(events)
 	return func() {
-		i.Deregister(events)
-		close(over)
+		instancer.Deregister(events)
+		close(stopped)
 		running.Wait()
 	}
 }
@@ -362,7 +362,7 @@ func (s *Set) States() []State {
 	defer s.mu.Unlock()
 	out := make([]State, len(s.entries))
 	for i, e := range s.entries {
-		out[i] = State{Instance: e.instance, InFlight: e.inFlight, Failures: e.failures, Calls: e.calls, Failed: e.failed, Until: e.until, Away: e.Away()}
+		out[i] = State{Instance: e.instance, InFlight: e.inFlight, Failures: e.consecutiveFailures, Calls: e.calls, Failed: e.failedCalls, Until: e.ejectedUntil, Away: e.Unreachable()}
 	}
 	return out
 }
@@ -379,7 +379,7 @@ func (s *Set) AppendLoads(to []Load) []Load {
 	defer s.mu.Unlock()
 	for _, e := range s.entries {
 		if e.calls > 0 {
-			to = append(to, Load{Node: e.instance.Node(), Calls: e.calls, Failed: e.failed})
+			to = append(to, Load{Node: e.instance.Node(), Calls: e.calls, Failed: e.failedCalls})
 		}
 	}
 	return to

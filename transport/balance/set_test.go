@@ -26,19 +26,19 @@ func newSet(t *testing.T, instances ...string) *balance.Set {
 	return s
 }
 
-func at(node string) string         { return node + "~b1@127.0.0.1:1;ready" }
+func readyAt(node string) string    { return node + "~b1@127.0.0.1:1;ready" }
 func drainingAt(node string) string { return node + "~b1@127.0.0.1:1;draining" }
 
 // fail lets calls on an instance fail.
 func fail(t *testing.T, s *balance.Set, node string, times int) {
 	t.Helper()
 	for range times {
-		on(t, s, node, balance.Failed)
+		callNode(t, s, node, balance.Failed)
 	}
 }
 
-// on makes a call that goes to the node, leaving out the others.
-func on(t *testing.T, s *balance.Set, node string, o balance.Outcome) {
+// callNode makes a call that goes to the node, leaving out the others.
+func callNode(t *testing.T, s *balance.Set, node string, o balance.Outcome) {
 	t.Helper()
 	var others []*balance.Entry
 	for {
@@ -55,8 +55,8 @@ func on(t *testing.T, s *balance.Set, node string, o balance.Outcome) {
 	}
 }
 
-// share counts where calls go, one after the other.
-func share(s *balance.Set, calls int) map[string]int {
+// countPicks counts where calls go, one after the other.
+func countPicks(s *balance.Set, calls int) map[string]int {
 	nodes := make(map[string]int)
 	for range calls {
 		if e := s.Pick(false, nil); e != nil {
@@ -69,8 +69,8 @@ func share(s *balance.Set, calls int) map[string]int {
 
 func TestCallsAreSpread(t *testing.T) {
 	t.Parallel()
-	s := newSet(t, at("a"), at("b"), at("c"))
-	nodes := share(s, 3000)
+	s := newSet(t, readyAt("a"), readyAt("b"), readyAt("c"))
+	nodes := countPicks(s, 3000)
 	for _, node := range []string{"a", "b", "c"} {
 		require.InDelta(t, 1000, nodes[node], 200)
 	}
@@ -78,7 +78,7 @@ func TestCallsAreSpread(t *testing.T) {
 
 func TestTheLessBusyOfTwo(t *testing.T) {
 	t.Parallel()
-	s := newSet(t, at("a"), at("b"))
+	s := newSet(t, readyAt("a"), readyAt("b"))
 	first := s.Pick(false, nil)
 	for range 100 {
 		second := s.Pick(false, nil)
@@ -90,22 +90,22 @@ func TestTheLessBusyOfTwo(t *testing.T) {
 
 func TestDrainingOnesComeLast(t *testing.T) {
 	t.Parallel()
-	s := newSet(t, at("a"), drainingAt("b"))
-	require.Equal(t, map[string]int{"a": 100}, share(s, 100))
+	s := newSet(t, readyAt("a"), drainingAt("b"))
+	require.Equal(t, map[string]int{"a": 100}, countPicks(s, 100))
 	s.Update([]string{drainingAt("b")})
-	require.Equal(t, map[string]int{"b": 100}, share(s, 100))
-	s.Update([]string{at("b")})
+	require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100))
+	s.Update([]string{readyAt("b")})
 	require.False(t, s.Instances()[0].Draining, "it came back")
 }
 
-func TestNobody(t *testing.T) {
+func TestEmptySet(t *testing.T) {
 	t.Parallel()
 	s := newSet(t)
 	require.Nil(t, s.Pick(true, nil))
 	_, err := s.Endpoint()
 	require.ErrorIs(t, err, lb.ErrNoEndpoints)
 	changed := s.Changed()
-	s.Update([]string{at("a")})
+	s.Update([]string{readyAt("a")})
 	<-changed
 	_, err = s.Endpoint()
 	require.NoError(t, err)
@@ -114,21 +114,21 @@ func TestNobody(t *testing.T) {
 func TestFiveFailuresEject(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet(t, at("a"), at("b"))
+		s := newSet(t, readyAt("a"), readyAt("b"))
 		fail(t, s, "a", 4)
-		on(t, s, "a", balance.Worked)
+		callNode(t, s, "a", balance.Worked)
 		fail(t, s, "a", 4)
-		on(t, s, "a", balance.Unknown)
-		require.Positive(t, share(s, 100)["a"], "not five in a row")
+		callNode(t, s, "a", balance.Unknown)
+		require.Positive(t, countPicks(s, 100)["a"], "not five in a row")
 		fail(t, s, "a", 5) // share's calls worked
-		require.Equal(t, map[string]int{"b": 100}, share(s, 100))
+		require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100))
 
 		lasts := time.Second
 		for range 8 {
 			wait(lasts - time.Millisecond)
 			require.Equal(t, "b", picked(s, true), "too early to try")
 			wait(time.Millisecond)
-			require.Equal(t, map[string]int{"b": 100}, share(s, 100), "not with calls that may not be repeated")
+			require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100), "not with calls that may not be repeated")
 			probe := s.Pick(true, nil)
 			require.Equal(t, "a", probe.Instance().Node())
 			require.Equal(t, "b", picked(s, true), "one probe at a time")
@@ -141,7 +141,7 @@ func TestFiveFailuresEject(t *testing.T) {
 		changed := s.Changed()
 		probe.Done(balance.Worked)
 		<-changed
-		require.Positive(t, share(s, 100)["a"])
+		require.Positive(t, countPicks(s, 100)["a"])
 	})
 }
 
@@ -149,10 +149,10 @@ func TestFiveFailuresEject(t *testing.T) {
 func TestAnyCallIsAProbeInTheEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet(t, at("a"), at("b"))
+		s := newSet(t, readyAt("a"), readyAt("b"))
 		fail(t, s, "a", 5)
 		wait(2*time.Second - time.Millisecond)
-		require.Equal(t, map[string]int{"b": 100}, share(s, 100))
+		require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100))
 		wait(time.Millisecond)
 		probe := s.Pick(false, nil)
 		require.Equal(t, "a", probe.Instance().Node())
@@ -163,12 +163,12 @@ func TestAnyCallIsAProbeInTheEnd(t *testing.T) {
 		require.Equal(t, "a", probe.Instance().Node(), "a probe that never ends does not keep the instance out")
 		probe.Done(balance.Worked)
 		quiet.Done(balance.Unknown)
-		require.Positive(t, share(s, 100)["a"])
+		require.Positive(t, countPicks(s, 100)["a"])
 	})
 }
 
-// TestEjectedIsToldOutsideTheLock holds that whoever is told may look at the set.
-func TestEjectedIsToldOutsideTheLock(t *testing.T) {
+// TestEjectedIsCalledOutsideTheLock holds that whoever is told may look at the set.
+func TestEjectedIsCalledOutsideTheLock(t *testing.T) {
 	t.Parallel()
 	var s *balance.Set
 	told := 0
@@ -178,7 +178,7 @@ func TestEjectedIsToldOutsideTheLock(t *testing.T) {
 		require.False(t, s.States()[0].Until.IsZero())
 		told++
 	}})
-	s.Update([]string{at("a"), at("b")})
+	s.Update([]string{readyAt("a"), readyAt("b")})
 	fail(t, s, "a", 5)
 	require.Equal(t, 1, told)
 }
@@ -195,23 +195,23 @@ func picked(s *balance.Set, repeatable bool) string {
 // idle is for a set that only chooses.
 func idle(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// TestWorksInTheMiddle holds that a call that goes on for hours says at once that its instance works.
-func TestWorksInTheMiddle(t *testing.T) {
+// TestMarkHealthyDuringACall holds that a call that goes on for hours says at once that its instance works.
+func TestMarkHealthyDuringACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := balance.NewSet(balance.Params{Factory: idle})
 		s.Update([]string{"a~1@h:1;ready", "b~1@h:2;ready"})
 		for range 5 {
 			s.PickAt("a").Done(balance.Failed)
 		}
-		require.Equal(t, "b", s.PickWell(true, nil).Instance().Node())
+		require.Equal(t, "b", s.PickHealthy(true, nil).Instance().Node())
 		<-time.After(1001 * time.Millisecond)
 		probe := s.Pick(true, nil)
 		require.Equal(t, "a", probe.Instance().Node())
 		require.Equal(t, "b", s.Pick(true, nil).Instance().Node(), "one probe at a time")
-		probe.Works()
+		probe.MarkHealthy()
 		seen := make(map[string]bool)
 		for range 20 {
-			seen[s.PickWell(false, nil).Instance().Node()] = true
+			seen[s.PickHealthy(false, nil).Instance().Node()] = true
 		}
 		require.True(t, seen["a"])
 	})
@@ -229,54 +229,54 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	eject(one, "a")
-	require.Nil(t, one.PickWell(false, nil))
+	require.Nil(t, one.PickHealthy(false, nil))
 	eject(other, "b")
-	require.NotNil(t, other.PickWell(false, nil), "half stays")
+	require.NotNil(t, other.PickHealthy(false, nil), "half stays")
 	one.Update(nil)
 	other.Update([]string{"b~1@h:2;ready", "c~1@h:3;ready"})
 	eject(other, "b")
-	require.Equal(t, "c", other.PickWell(false, nil).Instance().Node(), "what has gone is not counted")
+	require.Equal(t, "c", other.PickHealthy(false, nil).Instance().Node(), "what has gone is not counted")
 }
 
-func TestHalfStays(t *testing.T) {
+func TestAtMostHalfAreEjected(t *testing.T) {
 	t.Parallel()
-	s := newSet(t, at("a"), at("b"), at("c"))
+	s := newSet(t, readyAt("a"), readyAt("b"), readyAt("c"))
 	for _, node := range []string{"a", "b", "c"} {
 		fail(t, s, node, 10)
 	}
-	require.Len(t, share(s, 100), 2)
+	require.Len(t, countPicks(s, 100), 2)
 
-	alone := newSet(t, at("a"))
+	alone := newSet(t, readyAt("a"))
 	fail(t, alone, "a", 10)
-	require.Equal(t, map[string]int{"a": 1}, share(alone, 1), "the only one is better than none")
+	require.Equal(t, map[string]int{"a": 1}, countPicks(alone, 1), "the only one is better than none")
 
-	s = newSet(t, at("a"), at("b"))
+	s = newSet(t, readyAt("a"), readyAt("b"))
 	fail(t, s, "a", 5)
-	s.Update([]string{at("a")})
-	require.Equal(t, map[string]int{"a": 1}, share(s, 1), "the others have gone")
+	s.Update([]string{readyAt("a")})
+	require.Equal(t, map[string]int{"a": 1}, countPicks(s, 1), "the others have gone")
 }
 
-func TestWhatIsKnownOfAnInstanceIsKept(t *testing.T) {
+func TestUpdateKeepsInstanceState(t *testing.T) {
 	t.Parallel()
-	s := newSet(t, at("a"), at("b"))
+	s := newSet(t, readyAt("a"), readyAt("b"))
 	fail(t, s, "a", 5)
-	s.Update([]string{at("b"), drainingAt("a")})
-	require.Equal(t, map[string]int{"b": 100}, share(s, 100))
-	s.Update([]string{at("b"), "a~b2@127.0.0.1:1;ready"})
-	require.Positive(t, share(s, 100)["a"], "started again it is another")
+	s.Update([]string{readyAt("b"), drainingAt("a")})
+	require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100))
+	s.Update([]string{readyAt("b"), "a~b2@127.0.0.1:1;ready"})
+	require.Positive(t, countPicks(s, 100)["a"], "started again it is another")
 }
 
-func TestInstancesThatCannotBe(t *testing.T) {
+func TestInvalidInstances(t *testing.T) {
 	t.Parallel()
 	s := newSet(t)
-	_, bad := s.Update([]string{"", "a", "a~b", "a~b@", "@x;ready", "a~b@x", "a~b@x;starting", "a~b@x;ready", at("me")})
+	_, bad := s.Update([]string{"", "a", "a~b", "a~b@", "@x;ready", "a~b@x", "a~b@x;starting", "a~b@x;ready", readyAt("me")})
 	require.Len(t, bad, 7)
 	require.Equal(t, []balance.Instance{{ID: "a~b", Addr: "x"}}, s.Instances())
 	require.Equal(t, "a~b@x;ready", s.Instances()[0].String())
 
 	broken := errors.New("broken")
 	s = balance.NewSet(balance.Params{Factory: func(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, broken }})
-	_, bad = s.Update([]string{at("a")})
+	_, bad = s.Update([]string{readyAt("a")})
 	require.ErrorIs(t, bad[0], broken)
 	require.Empty(t, s.Instances())
 }
@@ -308,16 +308,16 @@ func TestFollow(t *testing.T) {
 			i.ch <- e
 			synctest.Wait()
 		}
-		say(sd.Event{Instances: []string{at("a"), at("b"), "rubbish"}})
+		say(sd.Event{Instances: []string{readyAt("a"), readyAt("b"), "rubbish"}})
 		require.Len(t, s.Instances(), 2)
 		require.Len(t, told, 1)
 		say(sd.Event{Err: errors.New("lost")})
 		require.Len(t, s.Instances(), 2, "what was known last")
 		require.Len(t, told, 2)
-		say(sd.Event{Instances: []string{at("b")}})
-		require.Equal(t, []string{at("a")}, closed)
+		say(sd.Event{Instances: []string{readyAt("b")}})
+		require.Equal(t, []string{readyAt("a")}, closed)
 		stop()
-		require.Equal(t, []string{at("a"), at("b")}, closed)
+		require.Equal(t, []string{readyAt("a"), readyAt("b")}, closed)
 		require.Empty(t, s.Instances())
 	})
 }

@@ -13,7 +13,7 @@ import (
 func TestStates(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet(t, at("a"), drainingAt("b"))
+		s := newSet(t, readyAt("a"), drainingAt("b"))
 		fail(t, s, "a", 4)
 		busy := s.PickAt("b")
 		require.Nil(t, s.PickAt("c"))

@@ -19,49 +19,49 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const shop = "shop/1"
 
-// world is a service that is asked in a bubble, where a second costs nothing.
-type world struct {
-	mu    sync.Mutex
-	err   error
-	asked int
-	mine  bool
-	found []string
+// fakeService is a service that is asked in a bubble, where a second costs nothing.
+type fakeService struct {
+	mu     sync.Mutex
+	err    error
+	probes int
+	mine   bool
+	found  []string
 }
 
-func (w *world) set(err error) {
+func (w *fakeService) set(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = err
 }
 
-// answer gives err to the next n probes. It counts them, because they come at random intervals of 9 to 11 s.
-func (w *world) answer(t *testing.T, n int, err error) {
+// respond gives err to the next n probes. It counts them, because they come at random intervals of 9 to 11 s.
+func (w *fakeService) respond(t *testing.T, n int, err error) {
 	t.Helper()
 	w.set(err)
-	want := w.asks() + n
-	require.Eventually(t, func() bool { return w.asks() == want }, time.Duration(n)*12*time.Second, 100*time.Millisecond)
+	want := w.probeCount() + n
+	require.Eventually(t, func() bool { return w.probeCount() == want }, time.Duration(n)*12*time.Second, 100*time.Millisecond)
 	synctest.Wait()
 }
 
-func (w *world) mineIs(mine bool) {
+func (w *fakeService) setMine(mine bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mine = mine
 }
 
-func (w *world) told() []string {
+func (w *fakeService) reports() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.found)
 }
 
-func (w *world) asks() int {
+func (w *fakeService) probeCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.asked
+	return w.probes
 }
 
-func (w *world) checker(t *testing.T) *check.Checker[string, int] {
+func (w *fakeService) checker(t *testing.T) *check.Checker[string, int] {
 	c := check.New(check.Params[string, int]{
 		Mine: func(string) bool { w.mu.Lock(); defer w.mu.Unlock(); return w.mine },
 		Found: func(_ string, _ int, h check.Health) {
@@ -72,7 +72,7 @@ func (w *world) checker(t *testing.T) *check.Checker[string, int] {
 		Probe: func(context.Context, check.Target) error {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.asked++
+			w.probes++
 			return w.err
 		},
 	})
@@ -87,58 +87,58 @@ func every10(rise, fall int) check.Target {
 
 func TestRiseAndFall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{mine: true}
+		w := &fakeService{mine: true}
 		c := w.checker(t)
 		c.Watch(shop, 1, every10(2, 3), check.Health{Status: check.Unknown})
 		<-time.After(3 * time.Second)
-		require.Equal(t, []string{"passing"}, w.told(), "one good answer is enough for one nobody had asked")
+		require.Equal(t, []string{"passing"}, w.reports(), "one good answer is enough for one nobody had asked")
 
-		w.answer(t, 2, errors.New(": down"))
-		require.Equal(t, []string{"passing"}, w.told(), "two bad ones are not enough")
-		w.answer(t, 1, errors.New(": down"))
-		require.Equal(t, []string{"passing", "failing: down"}, w.told())
-		w.answer(t, 2, errors.New(": worse"))
-		require.Equal(t, []string{"passing", "failing: down", "failing: worse"}, w.told(), "another reason is told once")
+		w.respond(t, 2, errors.New(": down"))
+		require.Equal(t, []string{"passing"}, w.reports(), "two bad ones are not enough")
+		w.respond(t, 1, errors.New(": down"))
+		require.Equal(t, []string{"passing", "failing: down"}, w.reports())
+		w.respond(t, 2, errors.New(": worse"))
+		require.Equal(t, []string{"passing", "failing: down", "failing: worse"}, w.reports(), "another reason is told once")
 
-		w.answer(t, 1, nil)
-		require.Len(t, w.told(), 3, "one good answer is not enough")
-		w.answer(t, 1, nil)
-		require.Equal(t, "passing", w.told()[3])
+		w.respond(t, 1, nil)
+		require.Len(t, w.reports(), 3, "one good answer is not enough")
+		w.respond(t, 1, nil)
+		require.Equal(t, "passing", w.reports()[3])
 	})
 }
 
-// TestPartsMove holds that a node asks nobody whose check is not its part, and goes on where another one stopped.
-func TestPartsMove(t *testing.T) {
+// TestResponsibilityMovesBetweenNodes holds that a node asks nobody whose check is not its part, and goes on where another one stopped.
+func TestResponsibilityMovesBetweenNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{err: errors.New(": down")}
+		w := &fakeService{err: errors.New(": down")}
 		c := w.checker(t)
 		c.Watch(shop, 1, every10(1, 1), check.Health{Status: check.Passing})
 		<-time.After(time.Minute)
-		require.Zero(t, w.asks())
+		require.Zero(t, w.probeCount())
 		c.Watch(shop, 1, every10(1, 1), check.Health{Status: check.Failing, Reason: ": down"})
-		w.mineIs(true)
+		w.setMine(true)
 		<-time.After(12 * time.Second)
-		require.Empty(t, w.told(), "another one has found that before")
+		require.Empty(t, w.reports(), "another one has found that before")
 		w.set(nil)
 		<-time.After(12 * time.Second)
-		require.Equal(t, []string{"passing"}, w.told())
+		require.Equal(t, []string{"passing"}, w.reports())
 	})
 }
 
 // TestForgotten holds that nobody asks what is gone, and that a new registration counts at once.
 func TestForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{mine: true}
+		w := &fakeService{mine: true}
 		c := w.checker(t)
 		c.Watch(shop, 1, every10(1, 1), check.Health{Status: check.Unknown})
 		<-time.After(3 * time.Second)
-		require.Equal(t, 1, w.asks())
+		require.Equal(t, 1, w.probeCount())
 		c.Watch(shop, 2, every10(1, 2), check.Health{Status: check.Unknown})
 		<-time.After(3 * time.Second)
-		require.Equal(t, 2, w.asks())
+		require.Equal(t, 2, w.probeCount())
 		c.Forget(shop)
 		c.Forget(shop)
 		<-time.After(time.Minute)
-		require.Equal(t, 2, w.asks())
+		require.Equal(t, 2, w.probeCount())
 	})
 }

@@ -41,16 +41,16 @@ func TestProbesOfGRPC(t *testing.T) {
 	secure := serve(true, grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: web.TLS.Certificates, MinVersion: tls.VersionTLS12})))
 
 	p := newProber(nil, roots)
-	require.Empty(t, asking(t, p, Target{Address: plain, GRPC: true}))
-	require.Empty(t, asking(t, p, Target{Address: secure, GRPC: true, TLS: true}))
-	require.Equal(t, "its gRPC health is NOT_SERVING", asking(t, p, Target{Address: plain, GRPC: true, GRPCService: "shop.Carts"}))
-	require.Contains(t, asking(t, p, Target{Address: plain, GRPC: true, GRPCService: "other"}), `does not know the service "other"`)
-	require.Contains(t, asking(t, p, Target{Address: serve(false), GRPC: true}), "does not implement grpc.health.v1.Health")
-	require.Contains(t, asking(t, p, Target{Address: secure, GRPC: true}), "no HTTP/2 response")
-	require.Contains(t, asking(t, p, Target{Address: plain, HTTP: "/health"}), "needs a grpc check")
-	require.NotEmpty(t, asking(t, p, Target{Address: web.Listener.Addr().String(), GRPC: true, TLS: true}))
+	require.Empty(t, probeResult(t, p, Target{Address: plain, GRPC: true}))
+	require.Empty(t, probeResult(t, p, Target{Address: secure, GRPC: true, TLS: true}))
+	require.Equal(t, "its gRPC health is NOT_SERVING", probeResult(t, p, Target{Address: plain, GRPC: true, GRPCService: "shop.Carts"}))
+	require.Contains(t, probeResult(t, p, Target{Address: plain, GRPC: true, GRPCService: "other"}), `does not know the service "other"`)
+	require.Contains(t, probeResult(t, p, Target{Address: serve(false), GRPC: true}), "does not implement grpc.health.v1.Health")
+	require.Contains(t, probeResult(t, p, Target{Address: secure, GRPC: true}), "no HTTP/2 response")
+	require.Contains(t, probeResult(t, p, Target{Address: plain, HTTP: "/health"}), "needs a grpc check")
+	require.NotEmpty(t, probeResult(t, p, Target{Address: web.Listener.Addr().String(), GRPC: true, TLS: true}))
 	guarded := newProber(func(string, string, syscall.RawConn) error { return errors.New("not there") }, nil)
-	require.Equal(t, "not there", asking(t, guarded, Target{Address: plain, GRPC: true}))
+	require.Equal(t, "not there", probeResult(t, guarded, Target{Address: plain, GRPC: true}))
 }
 
 func TestCheckIsSentAsWritten(t *testing.T) {
@@ -59,7 +59,7 @@ func TestCheckIsSentAsWritten(t *testing.T) {
 		{Address: "[::1]:443", TLS: true, HTTP: "/a{1}%2Fb"}: "[::1] /a{1}%2Fb",
 		{Address: "mq:443", HTTP: "/a%20b?c=%2F"}:            "mq:443 /a%20b?c=%2F",
 	} {
-		req, err := target.request(t.Context(), http.MethodGet, target.HTTP, nil)
+		req, err := target.newRequest(t.Context(), http.MethodGet, target.HTTP, nil)
 		require.NoError(t, err)
 		require.Equal(t, want, req.Host+" "+req.URL.RequestURI())
 		require.Equal(t, target.Address, req.URL.Host)

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// timeout bounds one check.
-	timeout = 5 * time.Second
-	// read is how much of an answer is looked at, in bytes, before the connection is closed.
-	read = 4 << 10
+	// probeTimeout bounds one check.
+	probeTimeout = 5 * time.Second
+	// maxResponseBytes is how much of an answer is looked at, in bytes, before the connection is closed.
+	maxResponseBytes = 4 << 10
 )
 
 // Control is that of a net.Dialer. Its error is the reason that is told.
@@ -46,7 +46,7 @@ func newProber(control Control, roots *x509.CertPool) *prober {
 	if control != nil {
 		p.dialer.Control = func(network, address string, c syscall.RawConn) error {
 			if err := control(network, address, c); err != nil {
-				return &forbidden{err}
+				return &forbiddenError{err}
 			}
 			return nil
 		}
@@ -66,7 +66,7 @@ func newProber(control Control, roots *x509.CertPool) *prober {
 
 // probe asks once. Its error says in a few words what is wrong.
 func (p *prober) probe(ctx context.Context, t Target) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if t.GRPC {
 		return p.probeGRPC(ctx, t)
@@ -74,62 +74,62 @@ func (p *prober) probe(ctx context.Context, t Target) error {
 	if t.HTTP == "" {
 		conn, err := p.dialer.DialContext(ctx, "tcp", t.Address)
 		if err != nil {
-			return reason(err)
+			return failureReason(err)
 		}
 		return conn.Close()
 	}
-	req, err := t.request(ctx, http.MethodGet, t.HTTP, nil)
+	req, err := t.newRequest(ctx, http.MethodGet, t.HTTP, nil)
 	if err != nil {
 		return err
 	}
 	resp, err := p.http.Do(req)
 	if err != nil {
-		return unanswered(err, "it accepts connections, but sends no HTTP/1.1 response (a gRPC service needs a grpc check)")
+		return noResponseReason(err, "it accepts connections, but sends no HTTP/1.1 response (a gRPC service needs a grpc check)")
 	}
 	defer func() { _ = resp.Body.Close() }() // it was only looked at
-	_, _ = io.CopyN(io.Discard, resp.Body, read)
+	_, _ = io.CopyN(io.Discard, resp.Body, maxResponseBytes)
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return fmt.Errorf("it answers %d to GET %s", resp.StatusCode, t.HTTP)
 	}
 	return nil
 }
 
-// request is for a path as it is written, with its query if it has one. Host names no default port.
-func (t Target) request(ctx context.Context, method, path string, body io.Reader) (*http.Request, error) {
-	at, usual := url.URL{Scheme: "http", Host: t.Address}, ":80"
+// newRequest is for a path as it is written, with its query if it has one. Host names no default port.
+func (t Target) newRequest(ctx context.Context, method, path string, body io.Reader) (*http.Request, error) {
+	target, defaultPort := url.URL{Scheme: "http", Host: t.Address}, ":80"
 	if t.TLS {
-		at.Scheme, usual = "https", ":443"
+		target.Scheme, defaultPort = "https", ":443"
 	}
-	req, err := http.NewRequestWithContext(ctx, method, at.String(), body)
+	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)
 	if err != nil {
 		return nil, errors.New("its address is not valid")
 	}
 	req.URL.Opaque, req.URL.RawQuery, _ = strings.Cut(path, "?")
-	req.Host = strings.TrimSuffix(req.Host, usual)
+	req.Host = strings.TrimSuffix(req.Host, defaultPort)
 	req.Header.Set("User-Agent", "holon-check")
 	return req, nil
 }
 
-// forbidden is what Control says.
-type forbidden struct{ error }
+// forbiddenError is what Control says.
+type forbiddenError struct{ error }
 
-// reason is why an instance was not reached, in words that stay the same while the cause does.
-func reason(err error) error {
-	var late interface{ Timeout() bool }
+// failureReason is why an instance was not reached, in words that stay the same while the cause does.
+func failureReason(err error) error {
+	var timeoutErr interface{ Timeout() bool }
 	_, noName := errors.AsType[*net.DNSError](err)
-	never, isForbidden := errors.AsType[*forbidden](err)
-	insecure := Insecure(err)
+	forbidden, isForbidden := errors.AsType[*forbiddenError](err)
+	insecure := TLSFailureReason(err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return errors.New("connection refused")
 	case isForbidden:
-		return never.error
+		return forbidden.error
 	case insecure != "":
 		return errors.New(insecure)
 	case noName:
 		return errors.New("its name is not known")
-	case errors.As(err, &late) && late.Timeout():
-		return fmt.Errorf("no answer within %s", timeout)
+	case errors.As(err, &timeoutErr) && timeoutErr.Timeout():
+		return fmt.Errorf("no answer within %s", probeTimeout)
 	default:
 		return errBroken
 	}
@@ -138,18 +138,18 @@ func reason(err error) error {
 // errBroken is the reason where no other is known.
 var errBroken = errors.New("no connection, or it broke")
 
-// unanswered is the reason for a request that got no response. Wrong is that for an instance that took the connection and then failed: the
+// noResponseReason is the reason for a request that got no response. Wrong is that for an instance that took the connection and then failed: the
 // error varies with timing when it speaks another protocol.
-func unanswered(err error, wrong string) error {
+func noResponseReason(err error, wrongProtocol string) error {
 	op, ok := errors.AsType[*net.OpError](err)
-	if why := reason(err); !errors.Is(why, errBroken) || ok && op.Op == "dial" {
+	if why := failureReason(err); !errors.Is(why, errBroken) || ok && op.Op == "dial" {
 		return why
 	}
-	return errors.New(wrong)
+	return errors.New(wrongProtocol)
 }
 
-// messagePrefix is the size of what comes before a gRPC message: a byte for compression, and four for the length.
-const messagePrefix = 5
+// messagePrefixSize is the size of what comes before a gRPC message: a byte for compression, and four for the length.
+const messagePrefixSize = 5
 
 // probeGRPC calls grpc.health.v1.Health/Check.
 func (p *prober) probeGRPC(ctx context.Context, t Target) error {
@@ -158,7 +158,7 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 		return errors.New("the name of the gRPC service is not valid text")
 	}
 	body := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...) //nolint:gosec // a name is short
-	req, err := t.request(ctx, http.MethodPost, health.Health_Check_FullMethodName, bytes.NewReader(body))
+	req, err := t.newRequest(ctx, http.MethodPost, health.Health_Check_FullMethodName, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -166,15 +166,15 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 	req.Header.Set("Te", "trailers")
 	resp, err := p.http2.RoundTrip(req)
 	if err != nil {
-		return unanswered(err, "it accepts connections, but sends no HTTP/2 response (check the port, and whether it needs https)")
+		return noResponseReason(err, "it accepts connections, but sends no HTTP/2 response (check the port, and whether it needs https)")
 	}
 	defer func() { _ = resp.Body.Close() }() // it has been read
-	if body, err = io.ReadAll(io.LimitReader(resp.Body, read)); err != nil {
-		return reason(err)
+	if body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)); err != nil {
+		return failureReason(err)
 	}
-	said := cmp.Or(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
-	code, err := strconv.ParseUint(said, 10, 8)
-	var answer health.HealthCheckResponse
+	grpcStatus := cmp.Or(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
+	code, err := strconv.ParseUint(grpcStatus, 10, 8)
+	var response health.HealthCheckResponse
 	switch {
 	case err != nil:
 		return fmt.Errorf("it answers a gRPC health check with HTTP status %d and no grpc-status", resp.StatusCode)
@@ -184,16 +184,16 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 		return fmt.Errorf("its gRPC health service does not know the service %q", t.GRPCService)
 	case codes.Code(code) != codes.OK:
 		return fmt.Errorf("it answers a gRPC health check with %s", codes.Code(code))
-	case len(body) < messagePrefix || body[0] != 0 || proto.Unmarshal(body[messagePrefix:], &answer) != nil:
+	case len(body) < messagePrefixSize || body[0] != 0 || proto.Unmarshal(body[messagePrefixSize:], &response) != nil:
 		return errors.New("its answer to a gRPC health check cannot be read")
-	case answer.GetStatus() != health.HealthCheckResponse_SERVING:
-		return fmt.Errorf("its gRPC health is %s", answer.GetStatus())
+	case response.GetStatus() != health.HealthCheckResponse_SERVING:
+		return fmt.Errorf("its gRPC health is %s", response.GetStatus())
 	}
 	return nil
 }
 
-// Insecure says why there was no agreement on how to speak securely, before anything was sent; "" where that is not what went wrong.
-func Insecure(err error) string {
+// TLSFailureReason says why there was no agreement on how to speak securely, before anything was sent; "" where that is not what went wrong.
+func TLSFailureReason(err error) string {
 	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	_, alert := errors.AsType[tls.AlertError](err)
 	_, bad := errors.AsType[*tls.CertificateVerificationError](err)

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// asking is what a prober finds at an address, "" when all is well.
-func asking(t *testing.T, p *prober, target Target) string {
+// probeResult is what a prober finds at an address, "" when all is well.
+func probeResult(t *testing.T, p *prober, target Target) string {
 	t.Helper()
 	if err := p.probe(t.Context(), target); err != nil {
 		return err.Error()
@@ -41,15 +41,15 @@ func TestProbes(t *testing.T) {
 	require.NoError(t, closed.Close())
 
 	p := newProber(nil, nil)
-	require.Empty(t, asking(t, p, Target{Address: at, HTTP: "/good?deep=1"}))
+	require.Empty(t, probeResult(t, p, Target{Address: at, HTTP: "/good?deep=1"}))
 	require.Equal(t, "deep=1", lastQuery)
-	require.Empty(t, asking(t, p, Target{Address: at, HTTP: "/long"}))
-	require.Equal(t, "it answers 503 to GET /bad", asking(t, p, Target{Address: at, HTTP: "/bad"}))
-	require.Equal(t, "it answers 302 to GET /away", asking(t, p, Target{Address: at, HTTP: "/away"}), "a target says where to ask, nobody else")
-	require.Empty(t, asking(t, p, Target{Address: at}))
+	require.Empty(t, probeResult(t, p, Target{Address: at, HTTP: "/long"}))
+	require.Equal(t, "it answers 503 to GET /bad", probeResult(t, p, Target{Address: at, HTTP: "/bad"}))
+	require.Equal(t, "it answers 302 to GET /away", probeResult(t, p, Target{Address: at, HTTP: "/away"}), "a target says where to ask, nobody else")
+	require.Empty(t, probeResult(t, p, Target{Address: at}))
 	for _, path := range []string{"", "/good"} {
-		require.Equal(t, "connection refused", asking(t, p, Target{Address: closed.Addr().String(), HTTP: path}))
-		require.Equal(t, "its name is not known", asking(t, p, Target{Address: "no..such..name:80", HTTP: path}))
+		require.Equal(t, "connection refused", probeResult(t, p, Target{Address: closed.Addr().String(), HTTP: path}))
+		require.Equal(t, "its name is not known", probeResult(t, p, Target{Address: "no..such..name:80", HTTP: path}))
 	}
 }
 
@@ -68,17 +68,17 @@ func TestProbesOfHTTPS(t *testing.T) {
 	own := x509.NewCertPool()
 	own.AddCert(secure.Certificate())
 
-	require.Empty(t, asking(t, newProber(nil, own), Target{Address: at, TLS: true, HTTP: "/"}))
-	require.Equal(t, "its certificate is from an unknown authority (ca_file)", asking(t, newProber(nil, x509.NewCertPool()), Target{Address: at, TLS: true, HTTP: "/"}))
+	require.Empty(t, probeResult(t, newProber(nil, own), Target{Address: at, TLS: true, HTTP: "/"}))
+	require.Equal(t, "its certificate is from an unknown authority (ca_file)", probeResult(t, newProber(nil, x509.NewCertPool()), Target{Address: at, TLS: true, HTTP: "/"}))
 	_, port, err := net.SplitHostPort(at)
 	require.NoError(t, err)
-	require.Equal(t, "its certificate is for another name", asking(t, newProber(nil, own), Target{Address: "localhost:" + port, TLS: true, HTTP: "/"}))
-	require.Equal(t, "it does not speak TLS", asking(t, newProber(nil, own), Target{Address: plain, TLS: true, HTTP: "/"}))
-	require.Equal(t, "it answers 400 to GET /", asking(t, newProber(nil, own), Target{Address: at, HTTP: "/"}))
+	require.Equal(t, "its certificate is for another name", probeResult(t, newProber(nil, own), Target{Address: "localhost:" + port, TLS: true, HTTP: "/"}))
+	require.Equal(t, "it does not speak TLS", probeResult(t, newProber(nil, own), Target{Address: plain, TLS: true, HTTP: "/"}))
+	require.Equal(t, "it answers 400 to GET /", probeResult(t, newProber(nil, own), Target{Address: at, HTTP: "/"}))
 }
 
-// TestForbiddenAddressesAreNotAsked holds that nobody learns from a check whether such an address answers, by whichever name.
-func TestForbiddenAddressesAreNotAsked(t *testing.T) {
+// TestForbiddenAddressesAreNotProbed holds that nobody learns from a check whether such an address answers, by whichever name.
+func TestForbiddenAddressesAreNotProbed(t *testing.T) {
 	var asked atomic.Int32
 	admin := httptest.NewUnstartedServer(nil)
 	admin.Config.ConnState = func(net.Conn, http.ConnState) { asked.Add(1) }
@@ -93,7 +93,7 @@ func TestForbiddenAddressesAreNotAsked(t *testing.T) {
 		return nil
 	}, nil)
 	for _, path := range []string{"", "/status"} {
-		require.Equal(t, "it is ours", asking(t, p, Target{Address: "localhost:" + port, HTTP: path}))
+		require.Equal(t, "it is ours", probeResult(t, p, Target{Address: "localhost:" + port, HTTP: path}))
 	}
 	require.Zero(t, asked.Load())
 }

@@ -37,20 +37,20 @@ func newSimulated(t *testing.T, percent int, fails failing) (_ *balance.Guard, s
 	t.Helper()
 	transport := new(http.Transport)
 	transport.RegisterProtocol("http", fails)
-	s := newService("shop", newPool(nil, func(time.Duration) *http.Transport { return transport }), slog.New(slog.DiscardHandler))
-	s.carrier.keep(0)
+	s := newService("shop", newConnPool(nil, func(time.Duration) *http.Transport { return transport }), slog.New(slog.DiscardHandler))
+	s.keepAlive.setRouteTimeout(0)
 	guard := balance.NewGuards(slog.New(slog.DiscardHandler)).Routes([]string{"shop"})["shop"]
-	s.guardBy(guard)
+	s.setGuard(guard)
 	c := &routes.Compiled{Route: routes.Route{
 		Upstreams: []routes.Upstream{{URL: "http://127.0.0.1:1", Version: "1.0.0"}, {URL: "http://127.0.0.1:2", Version: "1.0.0"}, {URL: "http://127.0.0.1:3", Version: "2.0.0"}},
 		Weights:   []routes.Weight{{Version: "1.0.0", Weight: 100 - percent}, {Version: "2.0.0", Weight: percent}},
 	}}
 	s.update(c, c.StaticTargets())
-	ctx := context.WithValue(t.Context(), errandKey{}, &errand{clock: new(clock)})
+	ctx := context.WithValue(t.Context(), requestStateKey{}, &requestState{idleTimer: new(idleTimer)})
 	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
 	return guard, func() {
 		s.budget.Earn()
-		resp, err := (&trip{service: s, repeatable: true, client: ctx}).RoundTrip(req)
+		resp, err := (&upstreamRequest{service: s, repeatable: true, clientCtx: ctx}).RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}

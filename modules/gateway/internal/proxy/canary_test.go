@@ -71,7 +71,7 @@ func (f canaryFront) pulls(name string, send func()) bool {
 	return f.version(name, "2.0.0").Why != ""
 }
 
-func answersWith(code int) http.HandlerFunc {
+func respondsWith(code int) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
 }
 
@@ -84,7 +84,7 @@ func TestCanaryFailuresOfARoute(t *testing.T) {
 		serve http.HandlerFunc
 		want  bool
 	}{
-		"500": {answersWith(500), true}, "panic": {aborts, true}, "404": {answersWith(404), false}, "refused": {nil, false},
+		"500": {respondsWith(500), true}, "panic": {aborts, true}, "404": {respondsWith(404), false}, "refused": {nil, false},
 		"timeout": {func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestCanaryFailuresOfARoute(t *testing.T) {
 				if c.serve == nil {
 					bad.Close()
 				}
-				f.ask("GET", "/x", "")
+				f.request("GET", "/x", "")
 			}))
 		})
 	}
@@ -113,10 +113,10 @@ func TestCanaryPullSurvivesReloadAndRestart(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	bad, restarted := newUpstream(t, answersWith(500)), newUpstream(t, echo)
+	bad, restarted := newUpstream(t, respondsWith(500)), newUpstream(t, echo)
 	f := newCanaryFront(t, nil, canaryRoute())
 	f.follow(leased("api", "a", "1.0.0", good), leased("api", "b", "2.0.0", bad))
-	require.True(t, f.pulls("api", func() { f.ask("POST", "/x", "") }))
+	require.True(t, f.pulls("api", func() { f.request("POST", "/x", "") }))
 
 	f.follow(registry.Change{Service: "api", ID: "b"})
 	require.NotEmpty(t, f.version("api", "2.0.0").Why, "it is listed without an instance")
@@ -124,29 +124,29 @@ func TestCanaryPullSurvivesReloadAndRestart(t *testing.T) {
 	f.load(with(canaryRoute(good.URL, restarted.URL), func(r *routes.Route) { r.Weights[1].Weight = 100 }))
 	ill.Store(true)
 	for range 10 {
-		require.Equal(t, 500, f.ask("GET", "/x", "").code)
+		require.Equal(t, 500, f.request("GET", "/x", "").code)
 	}
 	require.Zero(t, restarted.count(), "not even a retry goes to it")
-	require.True(t, f.door.Services()[0].Instances[1].Pulled)
+	require.True(t, f.router.Services()[0].Instances[1].Pulled)
 
 	good.Close()
-	require.Equal(t, 200, f.ask("POST", "/x", "").code, "it serves while no other can be reached")
+	require.Equal(t, 200, f.request("POST", "/x", "").code, "it serves while no other can be reached")
 
 	f.load(with(canaryRoute(good.URL, restarted.URL), func(r *routes.Route) { r.Guard = false }))
 	require.Zero(t, f.version("api", "2.0.0"))
-	require.False(t, f.door.Services()[0].Instances[1].Pulled)
+	require.False(t, f.router.Services()[0].Instances[1].Pulled)
 }
 
 func TestCanaryOfAHandlerModule(t *testing.T) {
 	t.Parallel()
-	for _, serve := range []http.HandlerFunc{answersWith(500), aborts} {
-		good, bad := startShopNode(t, "good", answersWith(200)), startShopNode(t, "bad", serve)
+	for _, serve := range []http.HandlerFunc{respondsWith(500), aborts} {
+		good, bad := startShopNode(t, "good", respondsWith(200)), startShopNode(t, "bad", serve)
 		bad.at.Version = "2.0.0"
 		f := newCanaryFront(t, []routes.Route{shopRoute()})
-		f.door.SetModuleInstances("shop", []routes.Target{good.at, bad.at})
-		require.True(t, f.pulls("shop", func() { f.ask("POST", "/shop/x", "") }))
+		f.router.SetModuleInstances("shop", []routes.Target{good.at, bad.at})
+		require.True(t, f.pulls("shop", func() { f.request("POST", "/shop/x", "") }))
 		for range 10 {
-			require.Equal(t, 200, f.ask("POST", "/shop/x", "").code)
+			require.Equal(t, 200, f.request("POST", "/shop/x", "").code)
 		}
 	}
 }

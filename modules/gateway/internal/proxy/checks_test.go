@@ -27,8 +27,8 @@ func TestCheckedUpstreams(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
-	well := newUpstream(t, echo)
-	checked := with(to("s", "/s", sick, well), func(r *routes.Route) {
+	healthy := newUpstream(t, echo)
+	checked := with(to("s", "/s", sick, healthy), func(r *routes.Route) {
 		for i := range r.Upstreams {
 			r.Upstreams[i].Check = routes.Check{HTTP: "/health", Every: 2 * time.Second, Rise: 1, Fall: 1}
 		}
@@ -41,11 +41,11 @@ func TestCheckedUpstreams(t *testing.T) {
 	served.Store(0)
 	f.load(with(checked, func(r *routes.Route) { r.Timeout = time.Minute }))
 	for range 10 {
-		require.Equal(t, 200, f.ask("GET", "/s", "").code)
+		require.Equal(t, 200, f.request("GET", "/s", "").code)
 	}
 	require.Zero(t, served.Load())
-	well.Close()
-	require.Equal(t, 200, f.ask("GET", "/s", "").code, "one that fails its check is better than nobody")
+	healthy.Close()
+	require.Equal(t, 200, f.request("GET", "/s", "").code, "one that fails its check is better than nobody")
 	broken.Store(false)
 	last(false)
 	broken.Store(true)

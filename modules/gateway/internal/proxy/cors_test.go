@@ -15,20 +15,20 @@ import (
 const page = "https://shop.example"
 
 // preflight is what a browser asks before a page sends something.
-func (f *front) preflight(path, method string, more ...string) answer {
+func (f *front) preflight(path, method string, more ...string) response {
 	f.t.Helper()
-	return f.ask("OPTIONS", path, "", append([]string{"Origin", page, "Access-Control-Request-Method", method}, more...)...)
+	return f.request("OPTIONS", path, "", append([]string{"Origin", page, "Access-Control-Request-Method", method}, more...)...)
 }
 
-// TestPagesReadErrorsOfRoutes: also those that the gateway makes, before and behind the service.
-func TestPagesReadErrorsOfRoutes(t *testing.T) {
+// TestErrorsHaveCORSHeaders: also those that the gateway makes, before and behind the service.
+func TestErrorsHaveCORSHeaders(t *testing.T) {
 	t.Parallel()
 	gone := newUpstream(t, echo)
 	gone.Close()
 	let := func(r *routes.Route) { r.CORS.Origins = []string{page} }
 	f := newFront(t, with(to("gone", "/gone", gone), let), with(with(to("closed", "/closed", gone), let), func(r *routes.Route) { r.Auth = routes.AuthAny }))
 	for path, want := range map[string]int{"/gone": 503, "/closed": 401, "/closed?" + strings.Repeat("x", 1<<14): 414} {
-		if a := f.ask("GET", path, "", "Origin", page); a.code != want || a.header.Get("Access-Control-Allow-Origin") != page {
+		if a := f.request("GET", path, "", "Origin", page); a.code != want || a.header.Get("Access-Control-Allow-Origin") != page {
 			t.Errorf("%.20s: %d %v", path, a.code, a.header)
 		}
 	}
@@ -37,8 +37,8 @@ func TestPagesReadErrorsOfRoutes(t *testing.T) {
 	}
 }
 
-// TestPreflightIsForWhatIsSent: two routes may share a path, and each says what pages may do there.
-func TestPreflightIsForWhatIsSent(t *testing.T) {
+// TestPreflightMatchesRequestedMethod: two routes may share a path, and each says what pages may do there.
+func TestPreflightMatchesRequestedMethod(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	one := func(name, method string, origins ...string) routes.Route {
@@ -59,15 +59,15 @@ func TestPreflightIsForWhatIsSent(t *testing.T) {
 	}
 }
 
-// counting notes who is admitted.
-type counting struct {
-	open
+// countingAdmission notes who is admitted.
+type countingAdmission struct {
+	admitAll
 	who  []contract.Principal
 	full bool
 }
 
-func (c *counting) AdmitOut(_ http.Header, _ *http.Request, _ *routes.Compiled, who contract.Principal) error {
-	c.who = append(c.who, who)
+func (c *countingAdmission) AdmitOut(_ http.Header, _ *http.Request, _ *routes.Compiled, principal contract.Principal) error {
+	c.who = append(c.who, principal)
 	if c.full {
 		return status.New(status.Exhausted, "rate_limited", "too often")
 	}
@@ -83,7 +83,7 @@ func TestPreflightGoesToTheService(t *testing.T) {
 		w.Header().Set("X-Secret", "1")
 		_, _ = w.Write([]byte("secret"))
 	})
-	guard := &counting{}
+	guard := &countingAdmission{}
 	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = guard }, with(to("shop", "/shop", u), func(r *routes.Route) {
 		r.Auth, r.Roles, r.ForwardToken, r.Upgrade, r.Streams = routes.AuthAny, []string{"admin"}, true, true, true
 	}))
@@ -100,11 +100,11 @@ func TestPreflightGoesToTheService(t *testing.T) {
 	if got.Method != http.MethodOptions || got.Header.Get("Access-Control-Request-Method") != "PUT" || !slices.EqualFunc(guard.who, []contract.Principal{{}}, samePrincipal) {
 		t.Errorf("%s %v, for %v", got.Method, got.Header, guard.who)
 	}
-	for what, a := range map[string]answer{
-		"OPTIONS that asks nothing":     f.ask("OPTIONS", "/shop", "", "Origin", page),
-		"a question without a page":     f.ask("OPTIONS", "/shop", "", "Access-Control-Request-Method", "PUT"),
-		"a question that brings a body": f.ask("OPTIONS", "/shop", "x", "Origin", page, "Access-Control-Request-Method", "PUT"),
-		"another method":                f.ask("GET", "/shop", "", "Origin", page, "Access-Control-Request-Method", "PUT"),
+	for what, a := range map[string]response{
+		"OPTIONS that asks nothing":     f.request("OPTIONS", "/shop", "", "Origin", page),
+		"a question without a page":     f.request("OPTIONS", "/shop", "", "Access-Control-Request-Method", "PUT"),
+		"a question that brings a body": f.request("OPTIONS", "/shop", "x", "Origin", page, "Access-Control-Request-Method", "PUT"),
+		"another method":                f.request("GET", "/shop", "", "Origin", page, "Access-Control-Request-Method", "PUT"),
 		"an upgrade":                    f.preflight("/shop", "GET", "Connection", "Upgrade", "Upgrade", "websocket"),
 	} {
 		if a.code != 401 {

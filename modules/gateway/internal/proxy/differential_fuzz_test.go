@@ -34,31 +34,31 @@ func FuzzRawRequests(f *testing.F) {
 		if bytes.Contains(bytes.ToLower(raw), []byte("100-c")) {
 			return // the upstream says no 100, so each would wait a second
 		}
-		want := strictly(raw)
-		g.ask(t, raw, int(piece))
-		got := g.up.empty()
+		want := parseStrictly(raw)
+		g.send(t, raw, int(piece))
+		got := g.up.takeRequests()
 		if len(got) > 0 { // what is left on the upstream's connection comes before this
-			g.ask(t, []byte("GET /flat/last HTTP/1.1\r\nHost: gw\r\nConnection: close\r\n\r\n"), 0)
-			got = append(got, g.up.empty()...)
+			g.send(t, []byte("GET /flat/last HTTP/1.1\r\nHost: gw\r\nConnection: close\r\n\r\n"), 0)
+			got = append(got, g.up.takeRequests()...)
 			last := got[len(got)-1]
 			require.Equal(t, "/flat/last", last.target)
 			got = got[:len(got)-1]
 		}
 		for _, r := range got {
-			at := slices.IndexFunc(want, func(w strict) bool { return w.method == r.method && w.body == r.body })
+			at := slices.IndexFunc(want, func(w strictRequest) bool { return w.method == r.method && w.body == r.body })
 			require.GreaterOrEqual(t, at, 0, "the upstream got what the client has not sent: %q", r.head)
 			want = want[at+1:]
-			g.hold(t, r)
+			g.checkRequest(t, r)
 		}
 	})
 }
 
-// strict is a request as a strict reader sees it.
-type strict struct{ method, body string }
+// strictRequest is a request as a strict reader sees it.
+type strictRequest struct{ method, body string }
 
-// strictly returns the whole requests in the bytes, up to what is none. It takes heads as net/http does, and looks by itself
+// parseStrictly returns the whole requests in the bytes, up to what is none. It takes heads as net/http does, and looks by itself
 // for where the bodies end.
-func strictly(raw []byte) (all []strict) {
+func parseStrictly(raw []byte) (all []strictRequest) {
 	rest := raw
 	for method := ""; ; {
 		if method == http.MethodPost { // net/http passes over some behind the body of a POST
@@ -76,7 +76,7 @@ func strictly(raw []byte) (all []strict) {
 		if n < 0 {
 			return all
 		}
-		all = append(all, strict{r.Method, body})
+		all = append(all, strictRequest{r.Method, body})
 		rest, method = behind[n:], r.Method
 	}
 }
@@ -147,13 +147,13 @@ func chunksAt(raw []byte) (body string, n int) {
 
 // rawFront is a gateway whose clients are made of bytes.
 type rawFront struct {
-	ln *scripts
+	ln *scriptListener
 	up *rawService
 }
 
 func newRawFront(f *testing.F) *rawFront {
 	f.Helper()
-	g := &rawFront{ln: &scripts{next: make(chan *script), closed: make(chan struct{})}, up: newRawService(f)}
+	g := &rawFront{ln: &scriptListener{next: make(chan *scriptedConn), closed: make(chan struct{})}, up: newRawService(f)}
 	at := func(r *routes.Route) { r.Upstreams = []routes.Upstream{{URL: "http://" + g.up.Addr().String()}} }
 	gate := newFront(f, with(to("flat", "/flat/{rest...}"), at),
 		with(to("flow", "/flow/{rest...}"), func(r *routes.Route) { at(r); r.Streams = true }),
@@ -170,10 +170,10 @@ func newRawFront(f *testing.F) *rawFront {
 	return g
 }
 
-// ask sends bytes on a connection of their own and returns when the gateway has had enough of it.
-func (g *rawFront) ask(t *testing.T, raw []byte, piece int) {
+// send sends bytes on a connection of their own and returns when the gateway has had enough of it.
+func (g *rawFront) send(t *testing.T, raw []byte, piece int) {
 	t.Helper()
-	s := &script{rest: raw, piece: piece, over: make(chan struct{}), wake: make(chan struct{})}
+	s := &scriptedConn{unread: raw, piece: piece, over: make(chan struct{}), wake: make(chan struct{})}
 	g.ln.next <- s
 	select {
 	case <-s.over:
@@ -182,48 +182,48 @@ func (g *rawFront) ask(t *testing.T, raw []byte, piece int) {
 	}
 }
 
-// hold checks what is so of every request that the upstream gets.
-func (g *rawFront) hold(t *testing.T, r rawRequest) {
+// checkRequest checks what is so of every request that the upstream gets.
+func (g *rawFront) checkRequest(t *testing.T, r rawRequest) {
 	t.Helper()
-	require.Equal(t, []string{g.up.Addr().String()}, r.named("host"), "%q", r.head)
-	require.LessOrEqual(t, len(r.named("content-length"))+len(r.named("transfer-encoding")), 1, "%q", r.head)
-	require.Equal(t, []string{"127.0.0.1"}, r.named("x-forwarded-for"), "%q", r.head)
-	require.Len(t, r.named("x-request-id"), 1)
+	require.Equal(t, []string{g.up.Addr().String()}, r.headerValues("host"), "%q", r.head)
+	require.LessOrEqual(t, len(r.headerValues("content-length"))+len(r.headerValues("transfer-encoding")), 1, "%q", r.head)
+	require.Equal(t, []string{"127.0.0.1"}, r.headerValues("x-forwarded-for"), "%q", r.head)
+	require.Len(t, r.headerValues("x-request-id"), 1)
 	for _, name := range []string{"connection", "upgrade", "trailer", "keep-alive", "forwarded", "x-real-ip", "x-original-url"} {
-		require.Empty(t, r.named(name), "%q", r.head)
+		require.Empty(t, r.headerValues(name), "%q", r.head)
 	}
-	var who []string
-	for _, line := range r.lines() {
+	var principal []string
+	for _, line := range r.headerLines() {
 		name, value, _ := strings.Cut(strings.ToLower(line), ":")
 		if usual := strings.ReplaceAll(name, "_", "-"); usual != name {
 			require.NotRegexp(t, "^(x-holon-.*|x-forwarded.*|content-length|transfer-encoding|x-real-ip)$", usual)
 		}
 		if strings.HasPrefix(name, "x-holon-") {
-			who = append(who, name[len("x-holon-"):]+":"+value)
+			principal = append(principal, name[len("x-holon-"):]+":"+value)
 		}
 	}
-	slices.Sort(who)
-	said := strings.Join(who, ";")
+	slices.Sort(principal)
+	said := strings.Join(principal, ";")
 	path, _, _ := strings.Cut(r.target, "?")
 	first, err := url.PathUnescape(strings.Split(path, "/")[1]) // a route may be spelled in several ways
 	require.NoError(t, err)
 	if first == "mine" {
 		require.Contains(t, []string{"roles: admin;scopes: read write;subject: u1", "subject: u2", "key: k1;scopes: service:shop;subject: u1"}, said)
-		require.Empty(t, r.named("authorization"))
+		require.Empty(t, r.headerValues("authorization"))
 		return
 	}
 	require.Contains(t, []string{"flat", "flow"}, first)
 	require.Empty(t, said)
 }
 
-// scripts is a listener whose connections are given to it.
-type scripts struct {
-	next   chan *script
+// scriptListener is a listener whose connections are given to it.
+type scriptListener struct {
+	next   chan *scriptedConn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (s *scripts) Accept() (net.Conn, error) {
+func (s *scriptListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.next:
 		return c, nil
@@ -232,28 +232,28 @@ func (s *scripts) Accept() (net.Conn, error) {
 	}
 }
 
-func (s *scripts) Close() error {
+func (s *scriptListener) Close() error {
 	s.once.Do(func() { close(s.closed) })
 	return nil
 }
 
-func (s *scripts) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 80} }
+func (s *scriptListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 80} }
 
-// script is a connection of a client that sends bytes, reads all answers and then leaves.
-type script struct {
+// scriptedConn is a connection of a client that sends bytes, reads all answers and then leaves.
+type scriptedConn struct {
 	piece int
 	over  chan struct{} // closed when the server has had enough
 
-	mu   sync.Mutex
-	rest []byte
-	late bool          // a deadline has passed
-	wake chan struct{} // closed when one passes or the connection ends
-	done bool
+	mu     sync.Mutex
+	unread []byte
+	late   bool          // a deadline has passed
+	wake   chan struct{} // closed when one passes or the connection ends
+	done   bool
 }
 
 // Read hands the bytes out, and then the end. Who reads a single byte is net/http, which watches for the end during an
 // answer: to it the client is still there.
-func (s *script) Read(p []byte) (int, error) {
+func (s *scriptedConn) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
@@ -262,12 +262,12 @@ func (s *script) Read(p []byte) (int, error) {
 			return 0, net.ErrClosed
 		case s.late:
 			return 0, os.ErrDeadlineExceeded
-		case len(s.rest) > 0:
+		case len(s.unread) > 0:
 			if s.piece > 0 {
 				p = p[:min(len(p), s.piece)]
 			}
-			n := copy(p, s.rest)
-			s.rest = s.rest[n:]
+			n := copy(p, s.unread)
+			s.unread = s.unread[n:]
 			return n, nil
 		case len(p) != 1:
 			return 0, io.EOF
@@ -279,7 +279,7 @@ func (s *script) Read(p []byte) (int, error) {
 	}
 }
 
-func (s *script) SetReadDeadline(at time.Time) error {
+func (s *scriptedConn) SetReadDeadline(at time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	late := !at.IsZero() && at.Before(time.Now())
@@ -291,7 +291,7 @@ func (s *script) SetReadDeadline(at time.Time) error {
 	return nil
 }
 
-func (s *script) Close() error {
+func (s *scriptedConn) Close() error {
 	_ = s.CloseWrite()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -303,7 +303,7 @@ func (s *script) Close() error {
 }
 
 // CloseWrite is the end of all answers. The server may wait a while before it closes the rest.
-func (s *script) CloseWrite() error {
+func (s *scriptedConn) CloseWrite() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -314,22 +314,26 @@ func (s *script) CloseWrite() error {
 	return nil
 }
 
-func (s *script) Write(p []byte) (int, error)      { return len(p), nil }
-func (s *script) SetWriteDeadline(time.Time) error { return nil }
-func (s *script) SetDeadline(at time.Time) error   { return s.SetReadDeadline(at) }
-func (s *script) LocalAddr() net.Addr              { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 80} }
-func (s *script) RemoteAddr() net.Addr             { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
+func (s *scriptedConn) Write(p []byte) (int, error)      { return len(p), nil }
+func (s *scriptedConn) SetWriteDeadline(time.Time) error { return nil }
+func (s *scriptedConn) SetDeadline(at time.Time) error   { return s.SetReadDeadline(at) }
+func (s *scriptedConn) LocalAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 80}
+}
+func (s *scriptedConn) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
+}
 
 // rawRequest is a whole request as the upstream read it.
 type rawRequest struct{ method, target, head, body string }
 
-func (r rawRequest) lines() []string {
+func (r rawRequest) headerLines() []string {
 	return strings.Split(strings.TrimSuffix(r.head, "\r\n\r\n"), "\r\n")[1:]
 }
 
-// named returns the values of the lines of a name, which is in small letters.
-func (r rawRequest) named(name string) (values []string) {
-	for _, line := range r.lines() {
+// headerValues returns the values of the lines of a name, which is in small letters.
+func (r rawRequest) headerValues(name string) (values []string) {
+	for _, line := range r.headerLines() {
 		if n, value, _ := strings.Cut(line, ":"); strings.ToLower(n) == name {
 			values = append(values, strings.TrimSpace(value))
 		}
@@ -405,8 +409,8 @@ func (u *rawService) serve(c net.Conn) {
 	}
 }
 
-// empty returns what came since it was asked last.
-func (u *rawService) empty() []rawRequest {
+// takeRequests returns what came since it was asked last.
+func (u *rawService) takeRequests() []rawRequest {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	got := u.got

@@ -22,18 +22,18 @@ const (
 // the request cannot be written, and the rest of the request 50 ms after the response has ended.
 type duplexConn struct {
 	net.Conn
-	// unread is closed when the transport will read no more.
-	unread      chan struct{}
+	// readDone is closed when the transport will read no more.
+	readDone    chan struct{}
 	stopReading func()
 
 	mu sync.Mutex
 	// held says that a request body is being written, closing that the transport has called Close meanwhile.
-	held, closing bool
+	held, closeRequested bool
 }
 
 func newDuplexConn(c net.Conn) *duplexConn {
-	d := &duplexConn{Conn: c, unread: make(chan struct{})}
-	d.stopReading = sync.OnceFunc(func() { close(d.unread) })
+	d := &duplexConn{Conn: c, readDone: make(chan struct{})}
+	d.stopReading = sync.OnceFunc(func() { close(d.readDone) })
 	return d
 }
 
@@ -51,7 +51,7 @@ func (c *duplexConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if err != nil {
 		select {
-		case <-c.unread:
+		case <-c.readDone:
 		case <-time.After(responseGrace):
 		}
 	}
@@ -62,7 +62,7 @@ func (c *duplexConn) Write(p []byte) (int, error) {
 func (c *duplexConn) Close() error {
 	c.stopReading()
 	c.mu.Lock()
-	c.closing = true
+	c.closeRequested = true
 	held := c.held
 	c.mu.Unlock()
 	if held {
@@ -75,7 +75,7 @@ func (c *duplexConn) Close() error {
 func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.held = !c.closing
+	c.held = !c.closeRequested
 	stop := context.AfterFunc(ctx, func() { c.release(0) })
 	return func(grace time.Duration) {
 		if stop() {
@@ -88,15 +88,15 @@ func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration
 func (c *duplexConn) release(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held && c.closing {
+	if c.held && c.closeRequested {
 		time.AfterFunc(grace, func() { _ = c.Conn.Close() }) // nobody is left to tell
 	}
 	c.held = false
 }
 
-// upload sends a request whose body may take longer than the response. A success on a connection that the service keeps open means
+// roundTripDuplex sends a request whose body may take longer than the response. A success on a connection that the service keeps open means
 // that the service reads on (RFC 9110, section 10.1.1): such a response ends for the client only when all of the body has been sent.
-func upload(transport http.RoundTripper, out *http.Request, body *sending) (*http.Response, error) {
+func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *requestBody) (*http.Response, error) {
 	ctx := out.Context()
 	// Both are of the last connection: the transport tries a second one only when it has ended its writes to the first.
 	var written chan struct{}
@@ -120,26 +120,26 @@ func upload(transport http.RoundTripper, out *http.Request, body *sending) (*htt
 	wait := sync.OnceValue(func() error {
 		select {
 		case <-written:
-			return body.failure() // an error of the connection is none here: the service has answered, and wants no more
+			return body.clientErr() // an error of the connection is none here: the service has answered, and wants no more
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	})
 	if resp.Body != http.NoBody {
-		resp.Body = &endsLast{resp.Body, wait}
+		resp.Body = &delayedEOFBody{resp.Body, wait}
 	} else if err := wait(); err != nil {
 		return nil, err
 	}
 	return resp, nil
 }
 
-// endsLast is a response body that keeps its end back until wait returns, and fails if that does.
-type endsLast struct {
+// delayedEOFBody is a response body that keeps its end back until wait returns, and fails if that does.
+type delayedEOFBody struct {
 	io.ReadCloser
 	wait func() error
 }
 
-func (b *endsLast) Read(p []byte) (int, error) {
+func (b *delayedEOFBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err == io.EOF {
 		if failed := b.wait(); failed != nil {

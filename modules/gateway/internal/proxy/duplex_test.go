@@ -126,8 +126,8 @@ func digest(r io.Reader) string {
 // firstPart is more than the gateway waits for before it passes a request on.
 const firstPart = 100_000
 
-// begins is an application that begins its response, and then reads the request body.
-func begins(w http.ResponseWriter, r *http.Request) {
+// respondThenRead is an application that begins its response, and then reads the request body.
+func respondThenRead(w http.ResponseWriter, r *http.Request) {
 	if err := http.NewResponseController(w).EnableFullDuplex(); err != nil {
 		fmt.Fprint(w, err)
 	}
@@ -141,7 +141,7 @@ func TestEarlyResponseLosesNothing(t *testing.T) {
 	for _, streams := range []bool{false, true} {
 		t.Run(fmt.Sprint("streams=", streams), func(t *testing.T) {
 			t.Parallel()
-			placements(t, begins, func(r *routes.Route) { r.Streams = streams }, func(t *testing.T, f *front) {
+			placements(t, respondThenRead, func(r *routes.Route) { r.Streams = streams }, func(t *testing.T, f *front) {
 				for _, size := range []int{200_000, 900_000} {
 					body := noise(size)
 					for _, length := range []int{size, -1} {
@@ -163,7 +163,7 @@ func TestEarlyResponseLosesNothing(t *testing.T) {
 // TestEarlyResponseAtFullSpeed does the same for a client that does not wait, or only for 100 Continue, and bodies of every path.
 func TestEarlyResponseAtFullSpeed(t *testing.T) {
 	t.Parallel()
-	placements(t, begins, func(*routes.Route) {}, func(t *testing.T, f *front) {
+	placements(t, respondThenRead, func(*routes.Route) {}, func(t *testing.T, f *front) {
 		for _, size := range []int{1000, 30_000, 900_000} {
 			body := noise(size)
 			for _, length := range []int{size, -1} {
@@ -242,7 +242,7 @@ func TestUnreadBodyIsNoRequest(t *testing.T) {
 func TestLongResponseToUnreadBody(t *testing.T) {
 	t.Parallel()
 	long := noise(4 << 20)
-	for _, start := range both {
+	for _, start := range bothModes {
 		u := start(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(long) })).upload(t, "/shop/x", 900_000)
 		sent := make(chan error)
 		go func() { sent <- u.finish(make([]byte, 900_000)) }()
@@ -271,7 +271,7 @@ func TestReadBodyKeepsConnection(t *testing.T) {
 // TestRefusalOfUploadArrives has a service refuse an upload and reset the connection while the gateway writes to it.
 func TestRefusalOfUploadArrives(t *testing.T) {
 	t.Parallel()
-	f := newFront(t, with(to("s", "/s", newServed(t, func(_ net.Listener, c net.Conn) {
+	f := newFront(t, with(to("s", "/s", newRawUpstream(t, func(_ net.Listener, c net.Conn) {
 		if _, err := io.CopyN(io.Discard, c, 1000); err == nil {
 			_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno")
 		}
@@ -297,7 +297,7 @@ func TestUploadOutlastsResponse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			read := make(chan string, 3)
-			f := newFront(t, with(to("s", "/s", newServed(t, func(_ net.Listener, c net.Conn) {
+			f := newFront(t, with(to("s", "/s", newRawUpstream(t, func(_ net.Listener, c net.Conn) {
 				if r, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
 					_, _ = io.WriteString(c, "HTTP/1.1 "+response)
 					read <- digest(r.Body)
@@ -336,7 +336,7 @@ func TestServiceThatIsNotSilent(t *testing.T) {
 		if r.URL.Path == "/shop/reads" {
 			_ = http.NewResponseController(w).EnableFullDuplex()
 			_, _ = io.CopyN(io.Discard, r.Body, firstPart)
-			begins(w, r)
+			respondThenRead(w, r)
 			return
 		}
 		for range 15 {

@@ -20,15 +20,15 @@ import (
 	"holon/transport/web"
 )
 
-// errLeaving says that the gateway is about to stop: what has no end in sight ends then, and clients come back to another.
-var errLeaving = errors.New("the gateway is stopping")
+// errGatewayStopping says that the gateway is about to stop: what has no end in sight ends then, and clients come back to another.
+var errGatewayStopping = errors.New("the gateway is stopping")
 
-// errDismissed says that the caller might ask when the request began, and may not any more.
-type errDismissed struct{ error }
+// accessRevokedError says that the caller might ask when the request began, and may not any more.
+type accessRevokedError struct{ error }
 
-// dismissed returns why a request was ended whose caller may not ask any more, nil for others.
-func dismissed(ctx context.Context) error {
-	if d, ok := errors.AsType[*errDismissed](context.Cause(ctx)); ok {
+// accessRevoked returns why a request was ended whose caller may not ask any more, nil for others.
+func accessRevoked(ctx context.Context) error {
+	if d, ok := errors.AsType[*accessRevokedError](context.Cause(ctx)); ok {
 		return d.error
 	}
 	return nil
@@ -39,28 +39,28 @@ type clientError struct{ error }
 
 func (e *clientError) Unwrap() error { return e.error }
 
-// errNobody says that no instance could be asked; last is why the last one was not.
-type errNobody struct{ last error }
+// noInstanceError says that no instance could be asked; last is why the last one was not.
+type noInstanceError struct{ lastErr error }
 
-func (e *errNobody) Error() string {
-	if e.last == nil {
+func (e *noInstanceError) Error() string {
+	if e.lastErr == nil {
 		return "there is no instance"
 	}
-	return e.last.Error()
+	return e.lastErr.Error()
 }
 
-func (e *errNobody) Unwrap() error { return e.last }
+func (e *noInstanceError) Unwrap() error { return e.lastErr }
 
-// errHere says that nobody else can be asked, and that this process can.
-var errHere = errors.New("only this process is left")
+// errServeLocally says that nobody else can be asked, and that this process can.
+var errServeLocally = errors.New("only this process is left")
 
-// errRefused says that a node did not ask its handler.
-type errRefused struct{ why string }
+// refusedError says that a node did not ask its handler.
+type refusedError struct{ reason string }
 
-func (e errRefused) Error() string { return e.why }
+func (e refusedError) Error() string { return e.reason }
 
-// errFailed says that an instance answered that it has failed.
-var errFailed = errors.New("it answered that it has failed")
+// errUpstreamFailed says that an instance answered that it has failed.
+var errUpstreamFailed = errors.New("it answered that it has failed")
 
 // errorWriter turns the failures of a route's requests into error responses. They never contain an upstream's address or bytes.
 type errorWriter struct {
@@ -71,52 +71,52 @@ type errorWriter struct {
 
 // write responds with the problem that stands for err. It passes on nothing that the upstream has sent.
 func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) {
-	nobody, isNobody := errors.AsType[*errNobody](err)
+	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	_, isClient := errors.AsType[*clientError](err)
 	switch cause := context.Cause(r.Context()); {
-	case dismissed(r.Context()) != nil:
-		web.WriteProblem(w, r, dismissed(r.Context()))
+	case accessRevoked(r.Context()) != nil:
+		web.WriteProblem(w, r, accessRevoked(r.Context()))
 	case tooLarge:
-		web.WriteProblem(w, r, ew.tooLarge())
+		web.WriteProblem(w, r, ew.tooLargeError())
 	case web.LateBody(r):
 		web.WriteLateBody(w, r)
-	case errors.Is(cause, errLate), errors.Is(cause, context.DeadlineExceeded):
+	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
-			ew.route.Name, ew.route.Timeout, ew.setting()))
+			ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
 	case cause != nil: // err alone may be the cancellation of another request, which had the connection before
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
 	case isClient:
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
-	case isNobody && (nobody.last == nil || unreached(nobody.last)):
-		web.WriteProblem(w, r, ew.unavailable(nobody.last))
-	case errors.Is(err, errUnasked):
+	case isNoInstance && (noInstance.lastErr == nil || isUnreached(noInstance.lastErr)):
+		web.WriteProblem(w, r, ew.unavailableError(noInstance.lastErr))
+	case errors.Is(err, errUnrequestedUpgrade):
 		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+ew.route.Name+" changed to another protocol without a request for it")
 	default:
 		ew.log.DebugContext(r.Context(), "upstream failed", "route", ew.route.Name, "err", err)
-		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+ew.route.Name+" "+ew.causeOf(err)+": the request may have taken effect")
+		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+ew.route.Name+" "+ew.describeBadResponse(err)+": the request may have taken effect")
 	}
 }
 
-// unavailable says why a request reached no instance. Last is what the last attempt failed with, nil where there was nothing to try.
-func (ew *errorWriter) unavailable(last error) error {
-	why := ew.service.none()
+// unavailableError says why a request reached no instance. Last is what the last attempt failed with, nil where there was nothing to try.
+func (ew *errorWriter) unavailableError(lastErr error) error {
+	detail := ew.service.noInstanceReason()
 	switch {
-	case last != nil:
-		why = "none of its instances can be reached: " + reason(last)
-	case ew.route.ToHandler && why == noInstance:
+	case lastErr != nil:
+		detail = "none of its instances can be reached: " + unreachedReason(lastErr)
+	case ew.route.ToHandler && detail == reasonNoInstance:
 		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", ew.route.Service).
 			With(status.DetailRetryAfter, "1").
 			With(status.DetailHint, fmt.Sprintf("start one with: holon run -m %[1]s   (holon why-not-ready %[1]s prints the whole command)", ew.route.Service))
-	case ew.route.Service != "" && why == noInstance:
-		why += " (none is registered under the route's service; see holon registry ls)"
+	case ew.route.Service != "" && detail == reasonNoInstance:
+		detail += " (none is registered under the route's service; see holon registry ls)"
 	}
-	return status.New(status.Unavailable, "service_unavailable", "service %s is not available: %s", ew.route.Name, why).
+	return status.New(status.Unavailable, "service_unavailable", "service %s is not available: %s", ew.route.Name, detail).
 		With(status.DetailRetryAfter, "1")
 }
 
-// tooLarge says that a body is over the limit, and what sets it.
-func (ew *errorWriter) tooLarge() error {
+// tooLargeError says that a body is over the limit, and what sets it.
+func (ew *errorWriter) tooLargeError() error {
 	setting := "max_body of route " + ew.route.Name
 	if ew.route.Implicit {
 		setting = "gateway.max_upload, or MaxBody of module " + ew.route.Service
@@ -124,36 +124,36 @@ func (ew *errorWriter) tooLarge() error {
 	return status.New(status.TooLarge, "", "the request body is over %s", ew.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
-// brokeOff gives the client what there is of an answer that will not be whole: else it would look like a connection that had been
+// reportTruncated gives the client what there is of an answer that will not be whole: else it would look like a connection that had been
 // closed before the request, which clients send again.
-func (ew *errorWriter) brokeOff(w *watched, r *http.Request) {
-	if errors.Is(context.Cause(r.Context()), errLate) {
-		web.Cut(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.setting()))
+func (ew *errorWriter) reportTruncated(w *statusWriter, r *http.Request) {
+	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
+		web.Cut(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
 	}
 	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // to others the end of the connection may be that of the answer
 		_ = http.NewResponseController(w).Flush() // nobody may be there
 	}
 }
 
-// setting is what gives the service its time.
-func (ew *errorWriter) setting() string {
+// timeoutSetting is what gives the service its time.
+func (ew *errorWriter) timeoutSetting() string {
 	if ew.route.Implicit {
 		return "gateway.request_timeout, or the module's own Timeout"
 	}
 	return "timeout of route " + ew.route.Name
 }
 
-// causeOf says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
+// describeBadResponse says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
 // address in it, or its bytes. net/http has no types for most of these errors, so their texts decide.
-func (ew *errorWriter) causeOf(err error) string {
+func (ew *errorWriter) describeBadResponse(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }
 	_, badHeader := errors.AsType[textproto.ProtocolError](err)
 	switch {
 	case errors.Is(err, http1.ErrHeaderTooLarge), has("response headers exceeded"), has("header list larger"):
-		limit := configs.Bytes(maxAnswerHeader)
+		limit := configs.Bytes(maxResponseHeaderBytes)
 		if ew.route.ToHandler {
-			limit = maxNodeHeader
+			limit = maxNodeHeaderBytes
 		}
 		return fmt.Sprintf("sent response headers of over %s", limit)
 	case has("too many transfer encodings"):
@@ -168,7 +168,7 @@ func (ew *errorWriter) causeOf(err error) string {
 		return "sent bytes before it got the request, so it speaks no HTTP or only HTTP/2 (for gRPC, set grpc: true for the route)"
 	case has(`malformed HTTP response "\x15\x03`):
 		return "expects TLS (write its address with https)"
-	case has("malformed HTTP"), errors.Is(err, errNoStatus):
+	case has("malformed HTTP"), errors.Is(err, errInvalidStatus):
 		return "sent a response that is not HTTP"
 	case badHeader, has("bad trailer key"):
 		return "sent a malformed response header"
@@ -180,27 +180,27 @@ func (ew *errorWriter) causeOf(err error) string {
 	return "closed the connection before it answered"
 }
 
-// unreached reports whether an error came before anything was sent.
-func unreached(err error) bool {
-	if _, refused := errors.AsType[errRefused](err); refused {
+// isUnreached reports whether an error came before anything was sent.
+func isUnreached(err error) bool {
+	if _, refused := errors.AsType[refusedError](err); refused {
 		return true
 	}
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || check.Insecure(err) != ""
+	return ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
 }
 
-// reason is why an instance was not reached, in words that name no address.
-func reason(err error) string {
+// unreachedReason is why an instance was not reached, in words that name no address.
+func unreachedReason(err error) string {
 	var timeout interface{ Timeout() bool }
 	_, noName := errors.AsType[*net.DNSError](err)
-	refused, isRefused := errors.AsType[errRefused](err)
+	refused, isRefused := errors.AsType[refusedError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
-	case check.Insecure(err) != "":
-		return check.Insecure(err)
+	case check.TLSFailureReason(err) != "":
+		return check.TLSFailureReason(err)
 	case isRefused:
-		return refused.why
+		return refused.reason
 	case errors.Is(err, registry.ErrElsewhere):
 		return registry.ErrElsewhere.Error()
 	case errors.Is(err, errOwnPort):

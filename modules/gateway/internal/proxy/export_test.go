@@ -1,13 +1,15 @@
 package proxy
 
 // Probed reports whether the first probe of every upstream address has succeeded or failed.
-func (rt *Router) Probed() bool { return rt.fixed.lines.probed() && rt.outward.lines.probed() }
+func (rt *Router) Probed() bool {
+	return rt.staticPool.monitor.probed() && rt.leasedPool.monitor.probed()
+}
 
-func (l *lines) probed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, n := range l.known {
-		if n.away.Load() && !n.told.Load() {
+func (m *addrMonitor) probed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, addr := range m.addrs {
+		if addr.unreachable.Load() && !addr.loggedUnreachable.Load() {
 			return false
 		}
 	}

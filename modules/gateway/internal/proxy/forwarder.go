@@ -37,9 +37,9 @@ type forwarder struct {
 	proxy *httputil.ReverseProxy
 }
 
-func (f *forwarder) reverseProxy(log *slog.Logger) *httputil.ReverseProxy {
+func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	p := &httputil.ReverseProxy{
-		Rewrite: f.rewriter.rewrite, Transport: roundTripper{}, BufferPool: buffers, ErrorHandler: f.fail, ModifyResponse: f.modify,
+		Rewrite: f.rewriter.rewrite, Transport: contextTransport{}, BufferPool: buffers, ErrorHandler: f.handleError, ModifyResponse: f.checkResponse,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	if f.route.Streams || f.route.ToHandler {
@@ -48,45 +48,45 @@ func (f *forwarder) reverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	return p
 }
 
-// roundTripper finds the trip of a request.
-type roundTripper struct{}
+// contextTransport finds the trip of a request.
+type contextTransport struct{}
 
-func (roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
-	return errandOf(r.Context()).trip.RoundTrip(r)
+func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return requestStateFrom(r.Context()).upstream.RoundTrip(r)
 }
 
-// send lets the request go and brings its answer back.
-func (f *forwarder) send(w *watched, r *http.Request, e *errand, body *sending) {
-	e.id = w.Header().Get(web.RequestIDHeader)
-	e.trip = &trip{service: f.service, repeatable: isRepeatable(f.route, r), body: body, client: r.Context(), streams: isStream(f.route, r), from: r.RemoteAddr}
+// serve lets the request go and brings its answer back.
+func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
+	st.requestID = w.Header().Get(web.RequestIDHeader)
+	st.upstream = &upstreamRequest{service: f.service, repeatable: isRepeatable(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
 	if f.route.ToHandler {
-		e.trip.patience = min(balance.MaxWait, f.route.Timeout/2)
-		e.measured = adapter.Measure(r, f.route.Service)
+		st.upstream.maxWait = min(balance.MaxWait, f.route.Timeout/2)
+		st.endCallRecord = adapter.Measure(r, f.route.Service)
 	}
 	f.service.budget.Earn()
-	ctx, cancel := f.bound(r, e)
+	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
-	r = r.WithContext(context.WithValue(ctx, errandKey{}, e))
-	e.in, e.writer, w.clock = r, w, e.clock
-	whole := false
+	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
+	st.in, st.writer, w.idleTimer = r, w, st.idleTimer
+	completed := false
 	defer func() {
-		e.called(w.status, nil)
-		if !whole {
-			f.errors.brokeOff(w, r)
+		st.recordCall(w.status, nil)
+		if !completed {
+			f.errors.reportTruncated(w, r)
 		}
 	}()
 	switch {
-	case f.plain(r, body) && tellable(e.who):
-		e.trip.plain = true
-		f.forward(w, r, e)
-	case !f.service.here() || !f.serveHere(w, r, e):
-		w.own = w.Header().Clone()
+	case f.canUseFastPath(r, body) && fitsInHeaders(st.principal):
+		st.upstream.fastPath = true
+		f.forwardFast(w, r, st)
+	case !f.service.prefersLocal() || !f.serveLocally(w, r, st):
+		w.gatewayHeader = w.Header().Clone()
 		f.proxy.ServeHTTP(w, r)
 	}
-	whole = true
-	if tried := e.trip.tried; failed(w.status) && len(tried) > 0 && !f.route.ToHandler {
-		instance := "the instance at " + e.trip.at.Host
-		if _, version := e.trip.identify(tried[len(tried)-1]); version != "" {
+	completed = true
+	if tried := st.upstream.tried; isServerFailure(w.status) && len(tried) > 0 && !f.route.ToHandler {
+		instance := "the instance at " + st.upstream.target.Host
+		if _, version := st.upstream.instanceName(tried[len(tried)-1]); version != "" {
 			instance += " (version " + version + ")"
 		}
 		web.Explain(w, instance+" answered with this status: see the service's log")
@@ -111,66 +111,66 @@ func isRepeatable(c *routes.Compiled, r *http.Request) bool {
 	}
 }
 
-// bound has the answer begin in time, counted from when the request has been sent, and not be silent for longer than that. One that
+// withCancellation has the answer begin in time, counted from when the request has been sent, and not be silent for longer than that. One that
 // streams only has to begin. Whatever lasts ends when its caller may not ask any more.
-func (f *forwarder) bound(r *http.Request, e *errand) (context.Context, context.CancelFunc) {
-	bounded, cancel := context.WithCancelCause(r.Context())
-	e.clock = newClock(f.route.Timeout, cancel)
-	left := func() bool { return true }
-	if e.trip.streams {
-		left = web.OnLeaving(r.Context(), func() { cancel(errLeaving) })
+func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
+	stopOnDrain := func() bool { return true }
+	if st.upstream.isStream {
+		stopOnDrain = web.OnLeaving(r.Context(), func() { cancel(errGatewayStopping) })
 	}
-	confirmed := f.authorizer.confirm(r, cancel)
-	if body := e.trip.body; body != nil {
-		body.clock = e.clock
+	stopReauthorizing := f.authorizer.reauthorize(r, cancel)
+	if body := st.upstream.body; body != nil {
+		body.idleTimer = st.idleTimer
 	}
-	return bounded, func() {
-		left()
-		confirmed()
-		e.clock.stop()
+	return ctx, func() {
+		stopOnDrain()
+		stopReauthorizing()
+		st.idleTimer.stop()
 		cancel(nil)
 	}
 }
 
-// plain reports whether a request can go by a wire, as most can: all of it is there, and what comes back is one answer.
-func (f *forwarder) plain(r *http.Request, body *sending) bool {
-	return http1.Supported && f.service.members.Load().plain && !f.route.Streams && r.Header["Upgrade"] == nil &&
-		(body == nil || body.keeps && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
+// canUseFastPath reports whether a request can go by a wire, as most can: all of it is there, and what comes back is one answer.
+func (f *forwarder) canUseFastPath(r *http.Request, body *requestBody) bool {
+	return http1.Supported && f.service.snapshot.Load().allPlaintext && !f.route.Streams && r.Header["Upgrade"] == nil &&
+		(body == nil || body.buffered && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
 
-// tellable reports whether headers can say who asks. Other issuers put into tokens what they like; net/http's transport sends no request
+// fitsInHeaders reports whether headers can say who asks. Other issuers put into tokens what they like; net/http's transport sends no request
 // where they cannot, and a wire would say something else.
-func tellable(who contract.Principal) bool {
-	return httpguts.ValidHeaderFieldValue(who.Subject) && httpguts.ValidHeaderFieldValue(who.Key) &&
-		!slices.ContainsFunc(who.Roles, untellable) && !slices.ContainsFunc(who.Scopes, untellable)
+func fitsInHeaders(principal contract.Principal) bool {
+	return httpguts.ValidHeaderFieldValue(principal.Subject) && httpguts.ValidHeaderFieldValue(principal.Key) &&
+		!slices.ContainsFunc(principal.Roles, isInvalidHeaderValue) && !slices.ContainsFunc(principal.Scopes, isInvalidHeaderValue)
 }
 
-func untellable(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
+func isInvalidHeaderValue(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
 
-// forward does for a plain request what httputil.ReverseProxy does for the others, without a goroutine of its own.
-func (f *forwarder) forward(w *watched, r *http.Request, e *errand) {
-	out := f.rewriter.outgoing(r, r.Header) // nobody needs them as they came any more
-	resp, err := e.trip.RoundTrip(out)
+// forwardFast does for a plain request what httputil.ReverseProxy does for the others, without a goroutine of its own.
+func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestState) {
+	out := f.rewriter.outgoingRequest(r, r.Header) // nobody needs them as they came any more
+	resp, err := st.upstream.RoundTrip(out)
 	if err == nil {
-		if err = f.modify(resp); err != nil {
+		if err = f.checkResponse(resp); err != nil {
 			_ = resp.Body.Close() // nobody wants it
 		}
 	}
 	if err != nil {
-		f.fail(w, out, err)
+		f.handleError(w, out, err)
 		return
 	}
 	defer func() { _ = resp.Body.Close() }() // all that matters of it has been read
-	head := w.Header()
+	header := w.Header()
 	adapter.DropHop(resp.Header)
 	delete(resp.Header, "Trailer") // net/http has read it
-	add(head, resp.Header)
+	addHeaders(header, resp.Header)
 	announced := len(resp.Trailer)
 	if announced > 0 {
-		head["Trailer"] = append(head["Trailer"], strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", "))
+		header["Trailer"] = append(header["Trailer"], strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", "))
 	}
 	w.WriteHeader(resp.StatusCode)
-	if err := pass(w, resp); err != nil {
+	if err := copyResponseBody(w, resp); err != nil {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}
 	if len(resp.Trailer) == 0 {
@@ -181,31 +181,31 @@ func (f *forwarder) forward(w *watched, r *http.Request, e *errand) {
 		if len(resp.Trailer) != announced {
 			name = http.TrailerPrefix + name
 		}
-		head[name] = append(head[name], values...)
+		header[name] = append(header[name], values...)
 	}
 }
 
-// add adds headers that nobody else uses.
-func add(to, from http.Header) {
+// addHeaders adds headers that nobody else uses.
+func addHeaders(to, from http.Header) {
 	for name, values := range from {
-		if said := to[name]; len(said) > 0 {
-			values = append(said[:len(said):len(said)], values...)
+		if existing := to[name]; len(existing) > 0 {
+			values = append(existing[:len(existing):len(existing)], values...)
 		}
 		to[name] = values
 	}
 }
 
-// pass copies the body of an answer. What has no length may be made while it is sent, so the client gets each piece when it comes.
-func pass(w *watched, resp *http.Response) error {
+// copyResponseBody copies the body of an answer. What has no length may be made while it is sent, so the client gets each piece when it comes.
+func copyResponseBody(w *statusWriter, resp *http.Response) error {
 	if resp.Body == http.NoBody {
 		return nil
 	}
-	pieces := resp.ContentLength < 0 || strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
+	flushEachRead := resp.ContentLength < 0 || strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
 	control := http.NewResponseController(w)
 	buffer := buffers.Get()
 	defer buffers.Put(buffer)
 	for {
-		if pieces {
+		if flushEachRead {
 			if err := control.Flush(); err != nil {
 				return err
 			}
@@ -225,140 +225,144 @@ func pass(w *watched, resp *http.Response) error {
 	}
 }
 
-// errUnasked says that an upstream changed to a protocol that nobody had asked for.
-var errUnasked = errors.New("it changed to another protocol unasked")
+// errUnrequestedUpgrade says that an upstream changed to a protocol that nobody had asked for.
+var errUnrequestedUpgrade = errors.New("it changed to another protocol unasked")
 
-// errNoStatus says that an upstream answered with a status that none can have.
-var errNoStatus = errors.New("its answer has no status")
+// errInvalidStatus says that an upstream answered with a status that none can have.
+var errInvalidStatus = errors.New("its answer has no status")
 
-// modify looks at an answer before it is passed on.
-func (f *forwarder) modify(resp *http.Response) error {
+// checkResponse looks at an answer before it is passed on.
+func (f *forwarder) checkResponse(resp *http.Response) error {
 	if resp.StatusCode < 100 {
-		return errNoStatus // net/http would panic
+		return errInvalidStatus // net/http would panic
 	}
-	asked := resp.Request.Header.Get("Upgrade")
-	if resp.StatusCode == http.StatusSwitchingProtocols && (asked == "" || !strings.EqualFold(resp.Header.Get("Upgrade"), asked)) {
-		return errUnasked
+	requested := resp.Request.Header.Get("Upgrade")
+	if resp.StatusCode == http.StatusSwitchingProtocols && (requested == "" || !strings.EqualFold(resp.Header.Get("Upgrade"), requested)) {
+		return errUnrequestedUpgrade
 	}
-	f.answered(errandOf(resp.Request.Context()), resp.StatusCode, resp.Header)
+	f.beginResponse(requestStateFrom(resp.Request.Context()), resp.StatusCode, resp.Header)
 	return nil
 }
 
-// answered notes that an answer has begun, and takes out of its headers what is the gateway's to say.
-func (f *forwarder) answered(e *errand, code int, header http.Header) {
-	e.began()
-	e.leave(code)
-	e.called(code, header)
-	redirectRewriter{route: f.route, service: f.service, table: f.table, in: e.in, upstream: e.trip.at, forwardedPrefix: e.prefix}.relocate(header)
-	if _, said := header["X-Accel-Buffering"]; !said && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
+// beginResponse notes that an answer has begun, and takes out of its headers what is the gateway's to say.
+func (f *forwarder) beginResponse(st *requestState, code int, header http.Header) {
+	st.stopStreamTimeout()
+	st.releaseSlot(code)
+	st.recordCall(code, header)
+	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
+	if _, present := header["X-Accel-Buffering"]; !present && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // nginx would keep the events until there are many
 	}
-	f.rewriter.dropOwn(header)
+	f.rewriter.dropGatewayHeaders(header)
 }
 
-// mostRefusedHere is how often a handler of this process may refuse a request although it serves. One that has restarted in
+// maxLocalRefusals is how often a handler of this process may refuse a request although it serves. One that has restarted in
 // that moment takes it the next time; one that has no room refuses each time.
-const mostRefusedHere = 5
+const maxLocalRefusals = 5
 
-// fail answers in the place of the upstream. What that said is not passed on.
-func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
-	if errors.Is(err, errHere) {
-		e := errandOf(r.Context())
-		if f.serveHere(w.(*watched), e.in, e) {
+// handleError answers in the place of the upstream. What that said is not passed on.
+func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err error) {
+	if errors.Is(err, errServeLocally) {
+		st := requestStateFrom(r.Context())
+		if f.serveLocally(w.(*statusWriter), st.in, st) {
 			return
 		}
-		if f.service.live() {
-			e.trip.refusedHere++
+		if f.service.servesLocally() {
+			st.upstream.localRefusals++
 		}
-		if e.trip.refusedHere < mostRefusedHere { // a handler that has just stopped is waited for again
-			f.proxy.ServeHTTP(w, e.in)
+		if st.upstream.localRefusals < maxLocalRefusals { // a handler that has just stopped is waited for again
+			f.proxy.ServeHTTP(w, st.in)
 			return
 		}
-		err = &errNobody{}
+		err = &noInstanceError{}
 	}
 	f.errors.write(w, r, err)
 }
 
-// errand is what a request has on its way, under its context.
-type errand struct {
-	who   contract.Principal
-	id    string
-	trip  *trip
-	clock *clock
+// requestState is what a request has on its way, under its context.
+type requestState struct {
+	principal contract.Principal
+	requestID string
+	upstream  *upstreamRequest
+	idleTimer *idleTimer
 	// in is the request as it came.
 	in     *http.Request
-	writer *watched
-	// prefix is what the service is told in X-Forwarded-Prefix.
-	prefix string
-	// leave says how the answer began: the request takes no place any more.
-	leave func(httpStatus int)
-	// measured ends the request's call of a module's handler. It is nil for other services.
-	measured func(remote bool, httpStatus int, response http.Header)
+	writer *statusWriter
+	// forwardedPrefix is what the service is told in X-Forwarded-Prefix.
+	forwardedPrefix string
+	// releaseSlot says how the answer began: the request takes no place any more.
+	releaseSlot func(httpStatus int)
+	// endCallRecord ends the request's call of a module's handler. It is nil for other services.
+	endCallRecord func(remote bool, httpStatus int, response http.Header)
 }
 
-type errandKey struct{}
+type requestStateKey struct{}
 
-// errandOf is set by ServeHTTP for all that happens to the request.
-func errandOf(ctx context.Context) *errand { return ctx.Value(errandKey{}).(*errand) }
+// requestStateFrom is set by ServeHTTP for all that happens to the request.
+func requestStateFrom(ctx context.Context) *requestState {
+	return ctx.Value(requestStateKey{}).(*requestState)
+}
 
-// called notes the call of a module's handler in the request's journal. The header is nil if the handler gave no response.
-func (e *errand) called(httpStatus int, response http.Header) {
-	if e.measured != nil {
-		e.measured(e.trip.at != nil || !e.trip.service.here(), httpStatus, response)
+// recordCall notes the call of a module's handler in the request's journal. The header is nil if the handler gave no response.
+func (st *requestState) recordCall(httpStatus int, response http.Header) {
+	if st.endCallRecord != nil {
+		st.endCallRecord(st.upstream.target != nil || !st.upstream.service.prefersLocal(), httpStatus, response)
 	}
 }
 
-// began stops the timeout of a stream, whose response only has to begin in time.
-func (e *errand) began() {
-	if e.trip.streams {
-		e.clock.stop()
+// stopStreamTimeout stops the timeout of a stream, whose response only has to begin in time.
+func (st *requestState) stopStreamTimeout() {
+	if st.upstream.isStream {
+		st.idleTimer.stop()
 	}
 }
 
 // IdleTimeout implements http1.Options.
-func (e *errand) IdleTimeout() time.Duration { return e.trip.service.carrier.rest() }
+func (st *requestState) IdleTimeout() time.Duration {
+	return st.upstream.service.keepAlive.idleTimeout()
+}
 
 // Repeatable implements http1.Options.
-func (e *errand) Repeatable() bool { return e.trip.repeatable }
+func (st *requestState) Repeatable() bool { return st.upstream.repeatable }
 
 // Interim passes on a provisional answer. What the gateway says stays for the one that follows.
-func (e *errand) Interim(early *http.Response) {
-	w := e.writer
+func (st *requestState) Interim(interim *http.Response) {
+	w := st.writer
 	h := w.Header()
-	own := maps.Clone(h)
-	adapter.DropHop(early.Header)
-	add(h, early.Header)
-	w.WriteHeader(early.StatusCode)
+	gatewayHeader := maps.Clone(h)
+	adapter.DropHop(interim.Header)
+	addHeaders(h, interim.Header)
+	w.WriteHeader(interim.StatusCode)
 	clear(h)
-	maps.Copy(h, own)
+	maps.Copy(h, gatewayHeader)
 }
 
-// watched knows the status of an answer.
-type watched struct {
+// statusWriter knows the status of an answer.
+type statusWriter struct {
 	http.ResponseWriter
 	status int
-	// own is what the gateway says: the proxy forgets it behind each provisional answer.
-	own http.Header
-	// clock is the service's: an interim response restarts it.
-	clock *clock
+	// gatewayHeader is what the gateway says: the proxy forgets it behind each provisional answer.
+	gatewayHeader http.Header
+	// idleTimer is the service's: an interim response restarts it.
+	idleTimer *idleTimer
 }
 
-func (w *watched) WriteHeader(code int) {
+func (w *statusWriter) WriteHeader(code int) {
 	if code < http.StatusOK {
-		w.clock.restart()
+		w.idleTimer.restart()
 	}
 	if code == http.StatusContinue {
 		return // the gateway has told the client
 	}
 	if h := w.Header(); code >= 200 || code == http.StatusSwitchingProtocols {
-		for name, values := range w.own {
+		for name, values := range w.gatewayHeader {
 			if _, kept := h[name]; !kept {
 				h[name] = values
 			}
 		}
 	} else {
 		for name := range h {
-			if strings.HasPrefix(name, ours) {
+			if strings.HasPrefix(name, holonHeaderPrefix) {
 				delete(h, name)
 			}
 		}
@@ -366,13 +370,13 @@ func (w *watched) WriteHeader(code int) {
 	if w.status < 200 {
 		w.status = code
 	}
-	if _, said := w.Header()["Content-Type"]; !said {
+	if _, present := w.Header()["Content-Type"]; !present {
 		w.Header()["Content-Type"] = nil // the server would guess one, where the upstream has said none
 	}
 	w.ResponseWriter.WriteHeader(code)
 }
 
-func (w *watched) Write(p []byte) (int, error) {
+func (w *statusWriter) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.status = http.StatusOK
 	}
@@ -380,7 +384,7 @@ func (w *watched) Write(p []byte) (int, error) {
 }
 
 // Hijack hands the connection over to another protocol.
-func (w *watched) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
 		w.status = http.StatusSwitchingProtocols
@@ -389,10 +393,10 @@ func (w *watched) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 }
 
 // Unwrap lets http.ResponseController find the connection.
-func (w *watched) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // buffers has the buffers through which response bodies are copied.
-var buffers = &bufferPool{sync.Pool{New: func() any { return new(make([]byte, copyBuffer)) }}}
+var buffers = &bufferPool{sync.Pool{New: func() any { return new(make([]byte, copyBufferSize)) }}}
 
 // bufferPool implements httputil.BufferPool.
 type bufferPool struct{ pool sync.Pool }

@@ -35,42 +35,42 @@ type grpcForwarder struct {
 }
 
 // serve serves a call that has passed authentication and the rate limits.
-func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, who contract.Principal) {
-	c := &call{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
-	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), errandKey{}, &c.errand))
+func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
+	c := &grpcCall{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
+	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
 	defer cancel(nil)
-	if given := r.Header[grpcTimeout]; given != nil {
+	if given := r.Header[grpcTimeoutHeader]; given != nil {
 		timeout, ok := parseTimeout(given[0])
 		if !ok {
 			web.WriteProblem(w, r, status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0]))
 			return
 		}
 		var stop context.CancelFunc
-		c.deadline, c.slack = web.Arrived(w).Add(timeout), min(timeout/10, mostSlack)
+		c.deadline, c.slack = web.Arrived(w).Add(timeout), min(timeout/10, maxDeadlineSlack)
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
-	done, err := g.admission.EnterOut(ctx, r, g.route, who)
+	done, err := g.admission.EnterOut(ctx, r, g.route, principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	c.ctx, c.body = ctx, newReplay(r.Body)
+	c.ctx, c.body = ctx, newReplayBody(r.Body)
 	defer c.body.close(w)
-	c.life.start(r.Context(), c.body, g.route.Timeout, cancel, done)
-	defer c.life.end()
+	c.watcher.start(r.Context(), c.body, g.route.Timeout, cancel, done)
+	defer c.watcher.end()
 	if !c.unary {
-		c.life.leave(0)
+		c.watcher.releaseSlot(0)
 	}
-	defer g.authorizer.confirm(r, c.life.stop)()
-	c.trip = trip{service: g.service, repeatable: isRepeatable(g.route, r), client: r.Context(), call: c}
-	c.errand = errand{who: who, id: w.Header().Get(web.RequestIDHeader), trip: &c.trip}
+	defer g.authorizer.reauthorize(r, c.watcher.stop)()
+	c.upstream = upstreamRequest{service: g.service, repeatable: isRepeatable(g.route, r), clientCtx: r.Context(), grpcCall: c}
+	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream}
 	g.service.budget.Earn()
 	c.forward(w, r.WithContext(ctx))
 }
 
-// mostMethods bounds how many unary methods a route remembers.
-const mostMethods = 1024
+// maxUnaryMethods bounds how many unary methods a route remembers.
+const maxUnaryMethods = 1024
 
 // unaryMethods are the gRPC methods of a route whose last successful call had one message in each direction. A request does not show its kind,
 // and only such calls may count towards the service's concurrency limit: a few dozen quiet streams would use it up.
@@ -94,17 +94,17 @@ func (u *unaryMethods) set(path string, unary bool) {
 		delete(u.paths, path)
 	case u.paths == nil:
 		u.paths = map[string]struct{}{strings.Clone(path): {}}
-	case len(u.paths) < mostMethods:
+	case len(u.paths) < maxUnaryMethods:
 		u.paths[strings.Clone(path)] = struct{}{}
 	}
 }
 
-// call is one gRPC call on its way through a route.
-type call struct {
+// grpcCall is one gRPC call on its way through a route.
+type grpcCall struct {
 	forwarder *grpcForwarder
-	errand    errand
-	trip      trip
-	life      lifetime
+	state     requestState
+	upstream  upstreamRequest
+	watcher   callWatcher
 	ctx       context.Context
 	// deadline is the client's, zero for none.
 	deadline time.Time
@@ -112,86 +112,86 @@ type call struct {
 	slack time.Duration
 	// unary says that the method is known to be so.
 	unary bool
-	body  *replay
-	// sent says that the headers of the current attempt were written.
-	sent atomic.Bool
-	// entry is the instance that has responded.
-	entry balance.Attempt
+	body  *replayBody
+	// headersSent says that the headers of the current attempt were written.
+	headersSent atomic.Bool
+	// attempt is the instance that has responded.
+	attempt balance.Attempt
 }
 
 // forward sends the call, passes its response on, and reports the outcome.
-func (c *call) forward(w http.ResponseWriter, r *http.Request) {
-	out := c.forwarder.rewriter.outgoing(r, r.Header)
+func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
+	out := c.forwarder.rewriter.outgoingRequest(r, r.Header)
 	out.Header["Te"] = []string{"trailers"}
 	out.RequestURI = ""
-	resp, err := c.trip.RoundTrip(out)
+	resp, err := c.upstream.RoundTrip(out)
 	code := codes.Unknown
 	if err == nil {
 		outcome := balance.Unknown // if a middleware's writer panics
-		defer func() { c.entry.Done(outcome) }()
+		defer func() { c.attempt.Done(outcome) }()
 		reset := sync.OnceFunc(func() { _ = resp.Body.Close() }) // a stream that has ended stays so
 		defer reset()
 		defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request
-		code, err = c.respond(w, resp)
+		code, err = c.copyResponse(w, resp)
 		outcome = c.outcome(code, err)
 	}
 	if err != nil {
-		c.life.leave(c.load(c.refuse(w, r, err), err))
+		c.watcher.releaseSlot(c.statusForLimiter(c.writeError(w, r, err), err))
 		return
 	}
-	c.life.leave(c.load(web.NoteGRPC(w, uint32(code)), nil))
+	c.watcher.releaseSlot(c.statusForLimiter(web.NoteGRPC(w, uint32(code)), nil))
 	requests, _ := c.body.state()
-	if unary := requests == 1 && c.life.messages() == 1; code == codes.OK && unary != c.unary {
+	if unary := requests == 1 && c.watcher.responseCount() == 1; code == codes.OK && unary != c.unary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)
 	}
 }
 
-// mostRefusals is how often a call is sent to one instance that says that it did nothing of it.
-const mostRefusals = 3
+// maxGRPCRefusals is how often a call is sent to one instance that says that it did nothing of it.
+const maxGRPCRefusals = 3
 
-// carry sends the call to the instance that it names. A connection that the service gives up is no reason to choose another instance.
-func (c *call) carry(out *http.Request) (resp *http.Response, sent bool, err error) {
-	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.sent.Store(true) }}))
-	at := c.trip.at
-	slow := time.AfterFunc(balance.HangThreshold, func() { c.trip.service.checkFrozen(at) })
+// send sends the call to the instance that it names. A connection that the service gives up is no reason to choose another instance.
+func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
+	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
+	target := c.upstream.target
+	slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkFrozen(target) })
 	defer func() {
 		if slow.Stop() && err != nil && c.ctx.Err() != nil {
-			c.trip.service.checkFrozen(at)
+			c.upstream.service.checkFrozen(target)
 		}
 	}()
-	for range mostRefusals {
-		if out.Body = c.body.attempt(); out.Body == nil {
+	for range maxGRPCRefusals {
+		if out.Body = c.body.newAttempt(); out.Body == nil {
 			break
 		}
-		conn, err := c.trip.service.carrier.pool.http2.reserve(c.ctx, out.URL)
+		conn, err := c.upstream.service.keepAlive.pool.http2.reserve(c.ctx, out.URL)
 		if err != nil {
 			return nil, false, err
 		}
 		if !c.deadline.IsZero() {
-			out.Header[grpcTimeout] = []string{formatTimeout(time.Until(c.deadline))}
+			out.Header[grpcTimeoutHeader] = []string{formatTimeout(time.Until(c.deadline))}
 		}
-		c.sent.Store(false)
+		c.headersSent.Store(false)
 		resp, err = conn.RoundTrip(out)
-		if unsendable := c.unsendable(err); unsendable != nil {
-			c.trip.repeatable = false
+		if unsendable := c.metadataError(err); unsendable != nil {
+			c.upstream.repeatable = false
 			return nil, true, unsendable
 		}
-		if err == nil || c.ctx.Err() != nil || c.sent.Load() && !unprocessed(err) {
-			c.trip.repeatable = c.trip.repeatable && !c.body.lost()
+		if err == nil || c.ctx.Err() != nil || c.headersSent.Load() && !isUnprocessed(err) {
+			c.upstream.repeatable = c.upstream.repeatable && !c.body.isConsumed()
 			return resp, true, err
 		}
 	}
-	if c.body.lost() {
-		c.trip.repeatable = false
-		return nil, true, errTurnedAway
+	if c.body.isConsumed() {
+		c.upstream.repeatable = false
+		return nil, true, errRefusedNoReplay
 	}
-	return nil, false, errRefused{"it takes no new calls"}
+	return nil, false, refusedError{"it takes no new calls"}
 }
 
-// unsendable returns a refusal if net/http has not sent a call because of its metadata, else nil. It has no types for these errors.
-func (c *call) unsendable(err error) *gatewayError {
+// metadataError returns a refusal if net/http has not sent a call because of its metadata, else nil. It has no types for these errors.
+func (c *grpcCall) metadataError(err error) *gatewayError {
 	switch {
-	case err == nil, c.sent.Load():
+	case err == nil, c.headersSent.Load():
 		return nil
 	case strings.Contains(err.Error(), "header list larger"):
 		return &gatewayError{http.StatusRequestHeaderFieldsTooLarge, "metadata_too_large", "the metadata is larger than service " + c.forwarder.route.Name + " accepts"}
@@ -201,23 +201,23 @@ func (c *call) unsendable(err error) *gatewayError {
 	return nil
 }
 
-// errTurnedAway says that an instance did nothing of a call of which the gateway no longer has the beginning.
-var errTurnedAway = errors.New("it takes no new calls")
+// errRefusedNoReplay says that an instance did nothing of a call of which the gateway no longer has the beginning.
+var errRefusedNoReplay = errors.New("it takes no new calls")
 
-// answered takes the response of an instance, or has another one asked in its place.
-func (c *call) answered(e balance.Attempt, resp *http.Response) (again bool) {
-	if code, _ := statusIn(resp.Header); code == codes.Unavailable || failed(resp.StatusCode) {
+// handleResponse takes the response of an instance, or has another one asked in its place.
+func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
+	if code, _ := parseGRPCStatus(resp.Header); code == codes.Unavailable || isServerFailure(resp.StatusCode) {
 		_ = resp.Body.Close() // the headers say it all, and the body must not change any more
 		resp.Body = http.NoBody
-		if !c.body.lost() && c.trip.mayRepeat(c.ctx) {
-			e.Done(balance.Failed)
+		if !c.body.isConsumed() && c.upstream.takeRetry(c.ctx) {
+			attempt.Done(balance.Failed)
 			return true
 		}
 	}
-	c.entry = e
-	e.Answered()
+	c.attempt = attempt
+	attempt.MarkResponding()
 	c.body.commit()
-	c.life.responded(e)
+	c.watcher.setAttempt(attempt)
 	return false
 }
 
@@ -229,28 +229,28 @@ type gatewayError struct {
 
 func (e *gatewayError) Error() string { return e.detail }
 
-// notGRPC is for a response that gRPC clients cannot read.
-func (c *call) notGRPC(httpStatus int, format string, args ...any) error {
+// notGRPCError is for a response that gRPC clients cannot read.
+func (c *grpcCall) notGRPCError(httpStatus int, format string, args ...any) error {
 	return &gatewayError{httpStatus, "bad_gateway", "service " + c.forwarder.route.Name + " " + fmt.Sprintf(format, args...)}
 }
 
-// respond passes a response on, and returns its status. After an error the client has got none.
-func (c *call) respond(w http.ResponseWriter, resp *http.Response) (codes.Code, error) {
-	code, trailersOnly := statusIn(resp.Header)
+// copyResponse passes a response on, and returns its status. After an error the client has got none.
+func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (codes.Code, error) {
+	code, trailersOnly := parseGRPCStatus(resp.Header)
 	switch mediaType := resp.Header.Get("Content-Type"); {
 	case trailersOnly:
 	case resp.StatusCode >= http.StatusBadRequest:
-		return code, c.notGRPC(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
+		return code, c.notGRPCError(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
 	case resp.StatusCode != http.StatusOK || !strings.HasPrefix(mediaType, "application/grpc"):
-		return code, c.notGRPC(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
+		return code, c.notGRPCError(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
 	}
-	head := w.Header()
-	delete(head, "X-Content-Type-Options")
+	header := w.Header()
+	delete(header, "X-Content-Type-Options")
 	adapter.DropHop(resp.Header)
-	c.forwarder.rewriter.dropOwn(resp.Header)
-	head["Date"] = nil // clients would take it, and a length, for metadata
-	add(head, resp.Header)
-	head["Content-Length"] = nil
+	c.forwarder.rewriter.dropGatewayHeaders(resp.Header)
+	header["Date"] = nil // clients would take it, and a length, for metadata
+	addHeaders(header, resp.Header)
+	header["Content-Length"] = nil
 	w.WriteHeader(http.StatusOK)
 	if trailersOnly {
 		return code, nil // without a flush, the headers end the stream
@@ -258,19 +258,19 @@ func (c *call) respond(w http.ResponseWriter, resp *http.Response) (codes.Code, 
 	if err := c.copyMessages(w, resp.Body); err != nil {
 		return code, err
 	}
-	code, found := statusIn(resp.Trailer)
+	code, found := parseGRPCStatus(resp.Trailer)
 	if !found {
-		return code, c.notGRPC(http.StatusInternalServerError, "ended its response without a grpc-status")
+		return code, c.notGRPCError(http.StatusInternalServerError, "ended its response without a grpc-status")
 	}
-	c.forwarder.rewriter.dropOwn(resp.Trailer)
+	c.forwarder.rewriter.dropGatewayHeaders(resp.Trailer)
 	for name, values := range resp.Trailer {
-		head[http.TrailerPrefix+name] = values
+		header[http.TrailerPrefix+name] = values
 	}
 	return code, nil
 }
 
 // copyMessages sends the headers, and then each piece as it comes.
-func (c *call) copyMessages(w http.ResponseWriter, body io.Reader) error {
+func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	control := http.NewResponseController(w)
 	buffer := buffers.pool.Get().(*[]byte)
 	defer buffers.pool.Put(buffer)
@@ -279,7 +279,7 @@ func (c *call) copyMessages(w http.ResponseWriter, body io.Reader) error {
 			return &clientError{err}
 		}
 		read, err := body.Read(*buffer)
-		n, stopped := c.life.pass((*buffer)[:read])
+		n, stopped := c.watcher.forwardable((*buffer)[:read])
 		if _, err := w.Write((*buffer)[:n]); err != nil {
 			return &clientError{err}
 		}
@@ -294,36 +294,38 @@ func (c *call) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	}
 }
 
-// mostSlack bounds a call's slack.
-const mostSlack = 50 * time.Millisecond
+// maxDeadlineSlack bounds a call's slack.
+const maxDeadlineSlack = 50 * time.Millisecond
 
-// expired reports whether the call has ended at its deadline, whoever noticed first.
-func (c *call) expired() bool { return !c.deadline.IsZero() && time.Until(c.deadline) <= c.slack }
+// deadlineExpired reports whether the call has ended at its deadline, whoever noticed first.
+func (c *grpcCall) deadlineExpired() bool {
+	return !c.deadline.IsZero() && time.Until(c.deadline) <= c.slack
+}
 
-// fairWait is how long a service must have owed a message for a missed deadline to count against its version. Clients choose their deadlines,
+// minBlamedWait is how long a service must have owed a message for a missed deadline to count against its version. Clients choose their deadlines,
 // and a stream often lasts until its deadline by design.
-const fairWait = 100 * time.Millisecond
+const minBlamedWait = 100 * time.Millisecond
 
 // outcome is what a call tells of its instance. It ended with the service's code, or else with err.
-func (c *call) outcome(code codes.Code, err error) balance.Outcome {
+func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 	_, client := errors.AsType[*clientError](err)
-	ready, isReady := errors.AsType[*gatewayError](err)
+	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	switch {
-	case err != nil && c.ctx.Err() == nil && unreached(err):
+	case err != nil && c.ctx.Err() == nil && isUnreached(err):
 		return balance.Unreached
-	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.expired():
-		switch waited := c.life.waited(c.deadline); {
+	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.deadlineExpired():
+		switch waited := c.watcher.firstResponseWait(c.deadline); {
 		case waited >= c.forwarder.route.Timeout:
 			return balance.Failed
-		case waited >= fairWait, time.Until(c.deadline) >= fairWait: // the second is a timeout of the service's own
+		case waited >= minBlamedWait, time.Until(c.deadline) >= minBlamedWait: // the second is a timeout of the service's own
 			return balance.Late
 		}
 		return balance.Unknown
-	case isReady && !failed(ready.httpStatus):
+	case isGatewayErr && !isServerFailure(gatewayErr.httpStatus):
 		return balance.Unknown
-	case client, err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, resetBy(err) == http2.ErrCodeCancel, errors.Is(err, errTurnedAway):
+	case client, err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, resetCode(err) == http2.ErrCodeCancel, errors.Is(err, errRefusedNoReplay):
 		return balance.Unknown
-	case isReady, resetBy(err) != http2.ErrCodeNo:
+	case isGatewayErr, resetCode(err) != http2.ErrCodeNo:
 		return balance.Failed
 	case err != nil:
 		return balance.Broken
@@ -336,16 +338,16 @@ func (c *call) outcome(code codes.Code, err error) balance.Outcome {
 	}
 }
 
-// load is the status for the service's concurrency limit, which 503 and 504 lower. What the service is not to blame for must not.
-func (c *call) load(httpStatus int, err error) int {
-	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.life.waited(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errLeaving) {
+// statusForLimiter is the status for the service's concurrency limit, which 503 and 504 lower. What the service is not to blame for must not.
+func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
+	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.watcher.firstResponseWait(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errGatewayStopping) {
 		return 0
 	}
 	return httpStatus
 }
 
-// resetBy returns the code with which a stream was reset, NO_ERROR for other errors.
-func resetBy(err error) http2.ErrCode {
+// resetCode returns the code with which a stream was reset, NO_ERROR for other errors.
+func resetCode(err error) http2.ErrCode {
 	if err == nil { // this saves the allocation of reset
 		return http2.ErrCodeNo
 	}
@@ -354,8 +356,8 @@ func resetBy(err error) http2.ErrCode {
 	return reset.Code
 }
 
-// refuse ends the call with a status of the gateway's, and returns the HTTP status that stands for it.
-func (c *call) refuse(w http.ResponseWriter, r *http.Request, err error) int {
+// writeError ends the call with a status of the gateway's, and returns the HTTP status that stands for it.
+func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error) int {
 	name := c.forwarder.route.Name
 	refusal := func(httpStatus int, code, detail string) int {
 		web.WriteRefusal(w, r, httpStatus, code, detail)
@@ -366,27 +368,27 @@ func (c *call) refuse(w http.ResponseWriter, r *http.Request, err error) int {
 		return status.CodeOf(err).HTTP()
 	}
 	_, client := errors.AsType[*clientError](err)
-	ready, isReady := errors.AsType[*gatewayError](err)
-	nobody, isNobody := errors.AsType[*errNobody](err)
+	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
+	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	switch {
-	case dismissed(c.ctx) != nil:
-		return problem(dismissed(c.ctx))
-	case errors.Is(context.Cause(c.ctx), errLeaving):
+	case accessRevoked(c.ctx) != nil:
+		return problem(accessRevoked(c.ctx))
+	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
 		return refusal(http.StatusServiceUnavailable, "stopping", "the gateway is stopping: make the call again")
-	case isReady:
-		return refusal(ready.httpStatus, ready.code, ready.detail)
-	case isNobody && c.ctx.Err() == nil:
-		return problem(c.forwarder.errors.unavailable(nobody.last))
-	case c.expired():
+	case isGatewayErr:
+		return refusal(gatewayErr.httpStatus, gatewayErr.code, gatewayErr.detail)
+	case isNoInstance && c.ctx.Err() == nil:
+		return problem(c.forwarder.errors.unavailableError(noInstance.lastErr))
+	case c.deadlineExpired():
 		return refusal(http.StatusGatewayTimeout, "deadline_exceeded", "service "+name+" did not finish within the deadline of the call (grpc-timeout): the call may have taken effect")
 	case client, c.ctx.Err() != nil:
 		return problem(status.New(status.Canceled, "", "the client went away"))
-	case errors.Is(err, errTurnedAway):
+	case errors.Is(err, errRefusedNoReplay):
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))
 	case strings.Contains(err.Error(), "header list larger"):
-		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.causeOf(err))
+		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.describeBadResponse(err))
 	}
-	switch code := resetBy(err); code {
+	switch code := resetCode(err); code {
 	case http2.ErrCodeNo:
 		c.forwarder.errors.log.DebugContext(c.ctx, "upstream failed", "route", name, "err", err)
 		return refusal(http.StatusBadGateway, "bad_gateway", "the connection to service "+name+" broke during the call: the call may have taken effect")

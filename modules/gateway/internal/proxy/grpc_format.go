@@ -13,23 +13,23 @@ import (
 
 // The headers of gRPC, as net/http spells them.
 const (
-	grpcStatus  = "Grpc-Status"
-	grpcTimeout = "Grpc-Timeout"
+	grpcStatusHeader  = "Grpc-Status"
+	grpcTimeoutHeader = "Grpc-Timeout"
 )
 
 // timeoutUnits are those of grpc-timeout, the smallest first. A value has up to 8 digits.
 var timeoutUnits = [...]time.Duration{time.Nanosecond, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour}
 
 const (
-	timeoutLetters = "numSMH"
-	timeoutDigits  = 8
-	timeoutMost    = 99_999_999
+	timeoutLetters   = "numSMH"
+	maxTimeoutDigits = 8
+	maxTimeoutValue  = 99_999_999
 )
 
 // parseTimeout reads a grpc-timeout, such as 100m.
 func parseTimeout(text string) (time.Duration, bool) {
 	digits := len(text) - 1
-	if digits < 1 || digits > timeoutDigits {
+	if digits < 1 || digits > maxTimeoutDigits {
 		return 0, false
 	}
 	n, err := strconv.ParseUint(text[:digits], 10, 32)
@@ -44,15 +44,15 @@ func parseTimeout(text string) (time.Duration, bool) {
 func formatTimeout(d time.Duration) string {
 	d = max(d, time.Nanosecond)
 	unit := 0
-	for d/timeoutUnits[unit] > timeoutMost {
+	for d/timeoutUnits[unit] > maxTimeoutValue {
 		unit++
 	}
 	return strconv.FormatInt(int64(d/timeoutUnits[unit]), 10) + timeoutLetters[unit:unit+1]
 }
 
-// statusIn returns the grpc-status of headers or trailers. A value that is not a code is Unknown, as it is to clients.
-func statusIn(h http.Header) (code codes.Code, found bool) {
-	values := h[grpcStatus]
+// parseGRPCStatus returns the grpc-status of headers or trailers. A value that is not a code is Unknown, as it is to clients.
+func parseGRPCStatus(h http.Header) (code codes.Code, found bool) {
+	values := h[grpcStatusHeader]
 	if len(values) == 0 {
 		return codes.Unknown, false
 	}
@@ -67,30 +67,30 @@ func statusIn(h http.Header) (code codes.Code, found bool) {
 type messageCounter struct {
 	complete int
 	prefix   [5]byte
-	// inPrefix is how much of the prefix has passed, left how much of the message behind it has not.
-	inPrefix int
-	left     int64
+	// prefixRead is how much of the prefix has passed, left how much of the message behind it has not.
+	prefixRead  int
+	payloadLeft int64
 }
 
-// between reports whether no message has passed in part.
-func (m *messageCounter) between() bool { return m.inPrefix == 0 }
+// atBoundary reports whether no message has passed in part.
+func (m *messageCounter) atBoundary() bool { return m.prefixRead == 0 }
 
 // advance counts the next bytes and returns their number. With finish, it takes only those that complete the current message.
 func (m *messageCounter) advance(p []byte, finish bool) (n int) {
-	for n < len(p) && (!finish || !m.between()) {
-		if m.inPrefix < len(m.prefix) {
-			copied := copy(m.prefix[m.inPrefix:], p[n:])
+	for n < len(p) && (!finish || !m.atBoundary()) {
+		if m.prefixRead < len(m.prefix) {
+			copied := copy(m.prefix[m.prefixRead:], p[n:])
 			n += copied
-			if m.inPrefix += copied; m.inPrefix < len(m.prefix) {
+			if m.prefixRead += copied; m.prefixRead < len(m.prefix) {
 				break
 			}
-			m.left = int64(binary.BigEndian.Uint32(m.prefix[1:]))
+			m.payloadLeft = int64(binary.BigEndian.Uint32(m.prefix[1:]))
 		}
-		step := min(m.left, int64(len(p)-n))
+		step := min(m.payloadLeft, int64(len(p)-n))
 		n += int(step)
-		if m.left -= step; m.left == 0 {
+		if m.payloadLeft -= step; m.payloadLeft == 0 {
 			m.complete++
-			m.inPrefix = 0
+			m.prefixRead = 0
 		}
 	}
 	return n

@@ -41,10 +41,10 @@ func FuzzMessageCounter(f *testing.F) {
 		for len(body) > 0 {
 			piece := body[:min(len(body), int(size)+1)]
 			n := m.advance(piece, true)
-			require.True(t, n == len(piece) || m.between())
+			require.True(t, n == len(piece) || m.atBoundary())
 			body = body[n+m.advance(piece[n:], false):]
 		}
 		require.Equal(t, want, m.complete)
-		require.Equal(t, len(rest) == 0, m.between())
+		require.Equal(t, len(rest) == 0, m.atBoundary())
 	})
 }

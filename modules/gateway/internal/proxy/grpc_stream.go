@@ -11,14 +11,14 @@ import (
 	"holon/transport/web"
 )
 
-// reviewEvery is the time between two reviews of a call that goes on. Most calls end before the first.
-const reviewEvery = time.Second
+// reviewInterval is the time between two reviews of a call that goes on. Most calls end before the first.
+const reviewInterval = time.Second
 
-// lifetime watches a gRPC call, which may be a stream that lasts for days. It frees what only short calls may hold, and ends the call
+// callWatcher watches a gRPC call, which may be a stream that lasts for days. It frees what only short calls may hold, and ends the call
 // between two messages: after a part of one, clients report an internal error in the place of the status.
-type lifetime struct {
-	client context.Context
-	body   *replay
+type callWatcher struct {
+	clientCtx context.Context
+	body      *replayBody
 	// timeout is the route's.
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
@@ -26,183 +26,183 @@ type lifetime struct {
 	mu    sync.Mutex
 	timer *time.Timer
 	ended bool
-	// done frees the call's place in the concurrency limit; it is nil afterwards.
-	done func(httpStatus int)
-	// entry is the instance that has responded, until it has been told that it works.
-	entry     balance.Attempt
+	// release frees the call's place in the concurrency limit; it is nil afterwards.
+	release func(httpStatus int)
+	// attempt is the instance that has responded, until it has been told that it works.
+	attempt   balance.Attempt
 	responses messageCounter
-	// streamed says that the call looked like a stream at the last review.
-	streamed bool
-	// leaving is when the gateway began to stop, zero while it has not. Unwatch is nil before the first review.
-	leaving time.Time
-	unwatch func() bool
-	// stopping is why the call ends after the current message.
-	stopping error
+	// wasStream says that the call looked like a stream at the last review.
+	wasStream bool
+	// drainStarted is when the gateway began to stop, zero while it has not. Unwatch is nil before the first review.
+	drainStarted time.Time
+	stopOnDrain  func() bool
+	// stopCause is why the call ends after the current message.
+	stopCause error
 }
 
-func (l *lifetime) start(client context.Context, body *replay, timeout time.Duration, cancel context.CancelCauseFunc, done func(int)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.client, l.body, l.timeout, l.cancel, l.done = client, body, timeout, cancel, done
-	l.timer = time.AfterFunc(reviewEvery, l.review)
+func (w *callWatcher) start(client context.Context, body *replayBody, timeout time.Duration, cancel context.CancelCauseFunc, done func(int)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.clientCtx, w.body, w.timeout, w.cancel, w.release = client, body, timeout, cancel, done
+	w.timer = time.AfterFunc(reviewInterval, w.review)
 }
 
-func (l *lifetime) review() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ended {
+func (w *callWatcher) review() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ended {
 		return
 	}
-	if l.stopping != nil {
-		l.cancel(l.stopping) // the message has had its time
+	if w.stopCause != nil {
+		w.cancel(w.stopCause) // the message has had its time
 		return
 	}
-	if l.unwatch == nil {
-		l.unwatch = web.OnLeaving(l.client, func() {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.leaving = time.Now()
+	if w.stopOnDrain == nil {
+		w.stopOnDrain = web.OnLeaving(w.clientCtx, func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.drainStarted = time.Now()
 		})
 	}
-	_, ended := l.body.state()
-	streams := ended.IsZero() || l.responses.complete > 0
-	if streams || time.Since(ended) > l.timeout+reviewEvery {
-		l.free(0)
+	_, ended := w.body.state()
+	streams := ended.IsZero() || w.responses.complete > 0
+	if streams || time.Since(ended) > w.timeout+reviewInterval {
+		w.releaseSlotLocked(0)
 	}
-	if l.streamed && streams && l.entry.Entry != nil {
-		l.entry.Works() // its end may be hours away
-		l.entry = balance.Attempt{}
+	if w.wasStream && streams && w.attempt.Entry != nil {
+		w.attempt.MarkHealthy() // its end may be hours away
+		w.attempt = balance.Attempt{}
 	}
 	// A unary call gets the time that a request would. It looks like a stream for a moment, before its trailers.
-	if !l.leaving.IsZero() && (l.streamed && streams || time.Since(l.leaving) >= l.timeout) {
-		l.stopLocked(errLeaving)
+	if !w.drainStarted.IsZero() && (w.wasStream && streams || time.Since(w.drainStarted) >= w.timeout) {
+		w.stopLocked(errGatewayStopping)
 	}
-	l.streamed = streams
-	l.timer.Reset(reviewEvery)
+	w.wasStream = streams
+	w.timer.Reset(reviewInterval)
 }
 
-// responded notes that the response has begun.
-func (l *lifetime) responded(e balance.Attempt) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.entry = e
+// setAttempt notes that the response has begun.
+func (w *callWatcher) setAttempt(e balance.Attempt) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.attempt = e
 }
 
-// pass returns how many of the next bytes of the response go to the client, and why the call ends behind them, if it does.
-func (l *lifetime) pass(p []byte) (n int, stopped error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n = l.responses.advance(p, l.stopping != nil)
-	if l.stopping != nil && l.responses.between() {
-		l.cancel(l.stopping)
-		return n, l.stopping
+// forwardable returns how many of the next bytes of the response go to the client, and why the call ends behind them, if it does.
+func (w *callWatcher) forwardable(p []byte) (n int, stopped error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n = w.responses.advance(p, w.stopCause != nil)
+	if w.stopCause != nil && w.responses.atBoundary() {
+		w.cancel(w.stopCause)
+		return n, w.stopCause
 	}
 	return n, nil
 }
 
-// messages returns how many the service has sent.
-func (l *lifetime) messages() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.responses.complete
+// responseCount returns how many the service has sent.
+func (w *callWatcher) responseCount() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.responses.complete
 }
 
-// waited returns for how long before the deadline the service has owed its first message: 0 while the client may still send, and after
+// firstResponseWait returns for how long before the deadline the service has owed its first message: 0 while the client may still send, and after
 // that message.
-func (l *lifetime) waited(deadline time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_, ended := l.body.state()
-	if ended.IsZero() || l.responses.complete > 0 {
+func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, ended := w.body.state()
+	if ended.IsZero() || w.responses.complete > 0 {
 		return 0
 	}
 	return min(time.Since(ended), deadline.Sub(ended))
 }
 
 // stop ends the call after the current message, or at the next review.
-func (l *lifetime) stop(why error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.stopLocked(why)
+func (w *callWatcher) stop(cause error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stopLocked(cause)
 }
 
-func (l *lifetime) stopLocked(why error) {
-	if l.stopping = why; l.responses.between() {
-		l.cancel(why)
+func (w *callWatcher) stopLocked(cause error) {
+	if w.stopCause = cause; w.responses.atBoundary() {
+		w.cancel(cause)
 	}
 }
 
-// leave frees the call's place in the concurrency limit. Status 0 says nothing about the service.
-func (l *lifetime) leave(httpStatus int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.free(httpStatus)
+// releaseSlot frees the call's place in the concurrency limit. Status 0 says nothing about the service.
+func (w *callWatcher) releaseSlot(httpStatus int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.releaseSlotLocked(httpStatus)
 }
 
-func (l *lifetime) free(httpStatus int) {
-	if l.done != nil {
-		l.done(httpStatus)
-		l.done = nil
+func (w *callWatcher) releaseSlotLocked(httpStatus int) {
+	if w.release != nil {
+		w.release(httpStatus)
+		w.release = nil
 	}
 }
 
-func (l *lifetime) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ended = true
-	l.timer.Stop()
-	l.free(0)
-	if l.unwatch != nil {
-		l.unwatch()
+func (w *callWatcher) end() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ended = true
+	w.timer.Stop()
+	w.releaseSlotLocked(0)
+	if w.stopOnDrain != nil {
+		w.stopOnDrain()
 	}
 }
 
-// firstBuffer is the size, in bytes, with which the buffer of a replay starts. Most calls send less.
-const firstBuffer = 512
+// initialReplayBuffer is the size, in bytes, with which the buffer of a replay starts. Most calls send less.
+const initialReplayBuffer = 512
 
-// replay is the request body of a gRPC call. It passes each piece on as it arrives, and keeps up to keptBody bytes for another attempt.
+// replayBody is the request body of a gRPC call. It passes each piece on as it arrives, and keeps up to maxBufferedBody bytes for another attempt.
 // A goroutine of its own reads from the client: net/http ends an attempt only when its Read has returned, and a client may be idle for hours.
-type replay struct {
-	from    io.ReadCloser
+type replayBody struct {
+	source  io.ReadCloser
 	filling sync.WaitGroup
 
 	mu      sync.Mutex
 	changed sync.Cond
-	// buffer[sent:] is what the current attempt has not read. Only fill moves the bytes.
+	// buffer[requestBody:] is what the current attempt has not read. Only fill moves the bytes.
 	buffer []byte
 	sent   int
-	// whole says that the buffer still starts with the first byte, and that another attempt may be made.
-	whole bool
+	// replayable says that the buffer still starts with the first byte, and that another attempt may be made.
+	replayable bool
 	// err is io.EOF at the end of the body, and ended is when that came.
 	err      error
-	ended    time.Time
+	endedAt  time.Time
 	messages messageCounter
 	current  *replayReader
 }
 
-func newReplay(from io.ReadCloser) *replay {
-	b := &replay{from: from, whole: true}
+func newReplayBody(from io.ReadCloser) *replayBody {
+	b := &replayBody{source: from, replayable: true}
 	b.changed.L = &b.mu
 	b.filling.Go(b.fill)
 	return b
 }
 
-func (b *replay) fill() {
+func (b *replayBody) fill() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.err == nil {
-		if !b.makeRoom() {
+		if !b.ensureSpace() {
 			b.changed.Wait()
 			continue
 		}
-		room := b.buffer[len(b.buffer):cap(b.buffer)]
+		free := b.buffer[len(b.buffer):cap(b.buffer)]
 		b.mu.Unlock()
-		n, err := b.from.Read(room)
+		n, err := b.source.Read(free)
 		b.mu.Lock()
 		b.buffer = b.buffer[:len(b.buffer)+n]
-		b.messages.advance(room[:n], false)
+		b.messages.advance(free[:n], false)
 		if err == io.EOF {
-			b.ended = time.Now()
+			b.endedAt = time.Now()
 		} else if err != nil {
 			err = &clientError{err}
 		}
@@ -213,28 +213,28 @@ func (b *replay) fill() {
 	}
 }
 
-// makeRoom reports false while the buffer is full of what the service has not taken.
-func (b *replay) makeRoom() bool {
+// ensureSpace reports false while the buffer is full of what the service has not taken.
+func (b *replayBody) ensureSpace() bool {
 	switch size := cap(b.buffer); {
 	case len(b.buffer) < size:
-	case b.sent == size && size > 0 && (!b.whole || size >= keptBody):
-		b.buffer, b.sent, b.whole = b.buffer[:0], 0, false
-		if b.messages.left > int64(size) && size < keptBody {
-			b.buffer = make([]byte, 0, keptBody)
+	case b.sent == size && size > 0 && (!b.replayable || size >= maxBufferedBody):
+		b.buffer, b.sent, b.replayable = b.buffer[:0], 0, false
+		if b.messages.payloadLeft > int64(size) && size < maxBufferedBody {
+			b.buffer = make([]byte, 0, maxBufferedBody)
 		}
-	case size < keptBody:
-		b.buffer = append(make([]byte, 0, min(max(4*size, firstBuffer, size+int(min(b.messages.left, keptBody))+1), keptBody)), b.buffer...)
+	case size < maxBufferedBody:
+		b.buffer = append(make([]byte, 0, min(max(4*size, initialReplayBuffer, size+int(min(b.messages.payloadLeft, maxBufferedBody))+1), maxBufferedBody)), b.buffer...)
 	default:
 		return false
 	}
 	return true
 }
 
-// attempt returns the body from its first byte, and ends the attempt before. It returns nil if that is no longer possible.
-func (b *replay) attempt() io.ReadCloser {
+// newAttempt returns the body from its first byte, and ends the attempt before. It returns nil if that is no longer possible.
+func (b *replayBody) newAttempt() io.ReadCloser {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.whole {
+	if !b.replayable {
 		return nil
 	}
 	b.current, b.sent = &replayReader{b}, 0
@@ -243,28 +243,28 @@ func (b *replay) attempt() io.ReadCloser {
 }
 
 // commit says that there will be no other attempt.
-func (b *replay) commit() {
+func (b *replayBody) commit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.whole = false
+	b.replayable = false
 }
 
-// lost reports whether the body cannot be sent once more.
-func (b *replay) lost() bool {
+// isConsumed reports whether the body cannot be sent once more.
+func (b *replayBody) isConsumed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.whole
+	return !b.replayable
 }
 
 // state returns how many messages the client has sent, and when it ended the request: zero if it has not.
-func (b *replay) state() (messages int, ended time.Time) {
+func (b *replayBody) state() (messages int, ended time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.messages.complete, b.ended
+	return b.messages.complete, b.endedAt
 }
 
 // close returns when the client's body is not read any more.
-func (b *replay) close(w http.ResponseWriter) {
+func (b *replayBody) close(w http.ResponseWriter) {
 	b.mu.Lock()
 	open := b.err == nil
 	if open {
@@ -274,14 +274,14 @@ func (b *replay) close(w http.ResponseWriter) {
 	b.mu.Unlock()
 	if open {
 		// Each ends the Read that waits. A middleware may have hidden one of them.
-		_ = b.from.Close()
+		_ = b.source.Close()
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now())
 	}
 	b.filling.Wait()
 }
 
 // replayReader is the body of one attempt.
-type replayReader struct{ *replay }
+type replayReader struct{ *replayBody }
 
 // Read returns io.EOF together with the last bytes if it can, which saves a frame.
 func (r *replayReader) Read(p []byte) (int, error) {

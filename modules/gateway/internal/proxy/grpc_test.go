@@ -155,11 +155,11 @@ func requireStatus(t *testing.T, err error, code codes.Code, message string) {
 	require.Contains(t, rpcstatus.Convert(err).Message(), message)
 }
 
-// settled returns the first instance of a route once no call is in flight: a client has its status a moment before.
-func (f *front) settled(route string) (in gateway.Instance) {
+// idleInstance returns the first instance of a route once no call is in flight: a client has its status a moment before.
+func (f *front) idleInstance(route string) (in gateway.Instance) {
 	f.t.Helper()
 	require.Eventually(f.t, func() bool {
-		for _, s := range f.door.Services() {
+		for _, s := range f.router.Services() {
 			if s.Route == route {
 				in = s.Instances[0]
 			}
@@ -236,17 +236,17 @@ func TestGRPCByTLS(t *testing.T) {
 	requireStatus(t, err, codes.Unavailable, "unknown authority")
 }
 
-// gate refuses the calls of two routes, and tells with which status the others leave.
-type gate struct{ left chan int }
+// refusingAdmission refuses the calls of two routes, and tells with which status the others leave.
+type refusingAdmission struct{ left chan int }
 
-func (gate) AdmitOut(_ http.Header, _ *http.Request, c *routes.Compiled, _ contract.Principal) error {
+func (refusingAdmission) AdmitOut(_ http.Header, _ *http.Request, c *routes.Compiled, _ contract.Principal) error {
 	if c.Name == "limited" {
 		return status.New(status.Exhausted, "rate_limited", "too many")
 	}
 	return nil
 }
 
-func (g gate) EnterOut(_ context.Context, _ *http.Request, c *routes.Compiled, _ contract.Principal) (func(int), error) {
+func (g refusingAdmission) EnterOut(_ context.Context, _ *http.Request, c *routes.Compiled, _ contract.Principal) (func(int), error) {
 	if c.Name == "crowded" {
 		return nil, status.New(status.Unavailable, "crowded", "overloaded")
 	}
@@ -279,7 +279,7 @@ func TestGRPCRefusals(t *testing.T) {
 		}
 	})
 	f := newFrontWith(t, func(p *proxy.Params) {
-		p.Admission = gate{make(chan int, 100)}
+		p.Admission = refusingAdmission{make(chan int, 100)}
 		p.Control = func(_, address string, _ syscall.RawConn) error {
 			if address == own.addr {
 				return errors.New("own")
@@ -318,15 +318,15 @@ func TestGRPCRefusals(t *testing.T) {
 		_, err := c.call(metadata.AppendToOutgoingContext(t.Context(), row.md...), row.method, "")
 		requireStatus(t, err, row.code, row.message)
 	}
-	require.Zero(t, f.settled("s").Failures, "what a client does wrong is not held against the instance")
+	require.Zero(t, f.idleInstance("s").Failures, "what a client does wrong is not held against the instance")
 	var trailer metadata.MD
 	_, _ = c.call(t.Context(), "/limited/M", "", grpc.Trailer(&trailer))
 	require.Equal(t, []string{"1000"}, trailer["grpc-retry-pushback-ms"])
 	require.Equal(t, []string{"rate_limited"}, trailer["holon-code"])
 
-	require.Equal(t, "grpc_only", f.ask("GET", "/s/M", "").problem())
-	require.Contains(t, f.ask("POST", "/s/M", "x", "Content-Type", "application/grpc").body, "came by HTTP/1.1")
-	require.Equal(t, "x", f.ask("POST", "/plain/M", "x", "Content-Type", "application/grpc-web").body)
+	require.Equal(t, "grpc_only", f.request("GET", "/s/M", "").problem())
+	require.Contains(t, f.request("POST", "/s/M", "x", "Content-Type", "application/grpc").body, "came by HTTP/1.1")
+	require.Equal(t, "x", f.request("POST", "/plain/M", "x", "Content-Type", "application/grpc-web").body)
 
 	// A client that does not keep its own deadline.
 	transport := &http.Transport{Protocols: new(http.Protocols)}
@@ -344,7 +344,7 @@ func TestGRPCRefusals(t *testing.T) {
 
 func TestGRPCFailuresAreSeen(t *testing.T) {
 	t.Parallel()
-	s, g := newGRPCService(t), gate{make(chan int, 100)}
+	s, g := newGRPCService(t), refusingAdmission{make(chan int, 100)}
 	f := newFrontWith(t, func(p *proxy.Params) { p.Admission = g }, grpcRoute("s", s.addr),
 		with(grpcRoute("quick", s.addr), func(r *routes.Route) { r.Timeout = 10 * time.Millisecond }))
 	c := f.grpc()
@@ -352,11 +352,11 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 		for i, code := range []codes.Code{codes.Unknown, codes.Internal, codes.Unavailable, codes.DataLoss, codes.DeadlineExceeded} {
 			_, err := c.call(t.Context(), method, strconv.Itoa(int(code)))
 			requireStatus(t, err, code, "naïve")
-			require.Equal(t, i+1, f.settled("s").Failures, code)
+			require.Equal(t, i+1, f.idleInstance("s").Failures, code)
 			require.Zero(t, <-g.left, "a method that may stream holds no place")
 		}
 		_, _ = c.call(t.Context(), method, strconv.Itoa(int(codes.NotFound)))
-		require.Zero(t, f.settled("s").Failures)
+		require.Zero(t, f.idleInstance("s").Failures)
 		<-g.left
 	}
 	require.Eventually(t, func() bool { return f.api.Counts()[0].Errors == 10 && len(f.recorder.List(web.Filter{})) == 10 }, 10*time.Second, time.Millisecond)
@@ -368,7 +368,7 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 		_, err := c.call(ctx, "/"+route+"/Hang", "")
 		cancel()
 		requireStatus(t, err, codes.DeadlineExceeded, "")
-		require.Equal(t, failures, f.settled(route).Failures, "a deadline counts only if it is longer than the timeout of route %s", route)
+		require.Equal(t, failures, f.idleInstance(route).Failures, "a deadline counts only if it is longer than the timeout of route %s", route)
 		<-g.left
 	}
 
@@ -376,7 +376,7 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 		_, err := c.call(t.Context(), "/s/Echo", "")
 		require.NoError(t, err)
 		require.Equal(t, want, <-g.left, "the first call shows that the method is unary")
-		f.settled("s")
+		f.idleInstance("s")
 	}
 }
 
@@ -403,7 +403,7 @@ func TestGRPCDeadlineCountsOnlyIfTheServiceOwesAMessage(t *testing.T) {
 	defer cancel()
 	_, err = c.call(distant, "/s/Fail", strconv.Itoa(int(codes.DeadlineExceeded)))
 	requireStatus(t, err, codes.DeadlineExceeded, "naïve")
-	f.settled("api")
+	f.idleInstance("api")
 	require.Eventually(t, func() bool { return f.version("api", "1.0.0").Failures >= 2 }, 10*time.Second, time.Millisecond)
 	require.EqualValues(t, 2, f.version("api", "1.0.0").Failures, "the call that was owed a message, and the service's own timeout")
 }
@@ -441,7 +441,7 @@ func TestGRPCFrozenInstanceIsChosenLast(t *testing.T) {
 	c := f.grpc()
 	_, err := c.call(t.Context(), "/s/Echo", "")
 	require.NoError(t, err)
-	away := func() bool { return f.door.Services()[0].Instances[0].Away }
+	away := func() bool { return f.router.Services()[0].Instances[0].Away }
 	require.Eventually(t, func() bool { return !away() }, 10*time.Second, time.Millisecond)
 
 	ln.Lock()
@@ -543,7 +543,7 @@ func TestGRPCRetryOnAnotherInstance(t *testing.T) {
 	t.Parallel()
 	down := newH2CServer(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Grpc-Status", "14") })
 	f := newFront(t, with(grpcRoute("s", down, newGRPCService(t).addr), func(r *routes.Route) { r.Retry.Methods = []string{http.MethodPost} }))
-	for c := f.grpc(); f.door.Services()[0].Retried == 0; {
+	for c := f.grpc(); f.router.Services()[0].Retried == 0; {
 		got, err := c.call(t.Context(), "/s/Echo", "x")
 		require.NoError(t, err)
 		require.Equal(t, "x", got)

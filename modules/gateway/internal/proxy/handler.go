@@ -19,10 +19,10 @@ import (
 type Admission interface {
 	// AdmitOut is asked once it is known who asks, and before the body is read. It returns an error of the closed set for a
 	// request that may not go on, and may set headers of the answer.
-	AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, who contract.Principal) error
+	AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error
 	// EnterOut is asked when all of the request is there, as far as it is waited for. It returns what is to be called with
 	// the answer's status.
-	EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, who contract.Principal) (done func(httpStatus int), err error)
+	EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (done func(httpStatus int), err error)
 }
 
 // handler admits the requests of one route, and passes them to the route's forwarder.
@@ -30,22 +30,22 @@ type handler struct {
 	route      *routes.Compiled
 	admission  Admission
 	authorizer *authorizer
-	hygiene    *hygiene
+	sanitizer  *sanitizer
 	rewriter   *rewriter
 	errors     *errorWriter
-	// bodies counts the bytes of the request bodies that all routes hold in memory.
-	bodies *atomic.Int64
-	http   *forwarder
-	grpc   *grpcForwarder
+	// bufferedBytes counts the bytes of the request bodies that all routes hold in memory.
+	bufferedBytes *atomic.Int64
+	http          *forwarder
+	grpc          *grpcForwarder
 }
 
 // ServeHTTP serves a request that matches the route.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h.rewriter.circles(r) {
+	if h.rewriter.isLoop(r) {
 		web.WriteRefusal(w, r, http.StatusLoopDetected, "loop", "route "+h.route.Name+" has passed this request on before: its service sends it back here")
 		return
 	}
-	if err := h.hygiene.clean(r); err != nil {
+	if err := h.sanitizer.sanitize(r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
@@ -55,68 +55,68 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if preflight {
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
-		w = terse{w}
+		w = preflightWriter{w}
 	}
-	who, err := h.admit(w, r, preflight)
+	principal, err := h.admit(w, r, preflight)
 	switch {
 	case err != nil:
 		web.WriteProblem(w, r, err)
 	case h.route.GRPC && !preflight:
-		h.grpc.serve(w, r, who)
+		h.grpc.serve(w, r, principal)
 	default:
-		h.receive(w, r, who)
+		h.receiveAndForward(w, r, principal)
 	}
 }
 
 // admit is the sequence of admission: it authenticates and authorizes the caller, and then applies the rate limits. The concurrency
 // limit follows later, in receive or grpcForwarder.serve.
-func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (who contract.Principal, err error) {
+func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (principal contract.Principal, err error) {
 	if preflight {
-		return who, h.admission.AdmitOut(w.Header(), r, h.route, who)
+		return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
 	}
 	if h.route.Auth != routes.AuthNone && web.TokenOfPage(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
-	if who, err = h.authorizer.authorize(r.Context(), r.Header["Authorization"]); err == nil {
-		err = h.hygiene.detour(r, who)
+	if principal, err = h.authorizer.authorize(r.Context(), r.Header["Authorization"]); err == nil {
+		err = h.sanitizer.checkRouteBypass(r, principal)
 	}
-	if who.Subject != "" {
-		web.Note(w, who.Subject)
+	if principal.Subject != "" {
+		web.Note(w, principal.Subject)
 	}
 	if err != nil { // a rejected request counts against the limit of its address, which slows down the guessing of tokens
-		return who, cmp.Or(h.admission.AdmitOut(w.Header(), r, h.route, contract.Principal{}), err)
+		return principal, cmp.Or(h.admission.AdmitOut(w.Header(), r, h.route, contract.Principal{}), err)
 	}
-	return who, h.admission.AdmitOut(w.Header(), r, h.route, who)
+	return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
 }
 
-// receive waits for a body that is short, and asks for room then: a client that sends slowly takes nobody's place.
-func (h *handler) receive(w http.ResponseWriter, r *http.Request, who contract.Principal) {
+// receiveAndForward waits for a body that is short, and asks for room then: a client that sends slowly takes nobody's place.
+func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
 	c := h.route
 	if limit := int64(c.MaxBody); limit > 0 && r.ContentLength != 0 {
 		if r.ContentLength > limit {
-			web.WriteProblem(w, r, h.errors.tooLarge())
+			web.WriteProblem(w, r, h.errors.tooLargeError())
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
 	}
-	body, err := take(r, h.bodies, c.Streams)
+	body, err := newRequestBody(r, h.bufferedBytes, c.Streams)
 	if err != nil {
 		h.errors.write(w, r, err)
 		return
 	}
-	defer body.free()
-	done, err := h.admission.EnterOut(r.Context(), r, c, who)
+	defer body.release()
+	done, err := h.admission.EnterOut(r.Context(), r, c, principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
 	w.Header().Del("X-Content-Type-Options") // of what the upstream says it says so itself
 	body.allowEarlyResponse(w, r)
-	seen := &watched{ResponseWriter: w}
+	writer := &statusWriter{ResponseWriter: w}
 	var once sync.Once
-	leave := func(status int) { once.Do(func() { done(status) }) }
-	defer func() { leave(seen.status) }()
-	h.http.send(seen, r, &errand{who: who, leave: leave}, body)
+	releaseSlot := func(status int) { once.Do(func() { done(status) }) }
+	defer func() { releaseSlot(writer.status) }()
+	h.http.serve(writer, r, &requestState{principal: principal, releaseSlot: releaseSlot}, body)
 }
 
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
@@ -133,7 +133,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	who, err := web.Identify(ctx, a.auth, authorization)
+	principal, err := web.Identify(ctx, a.auth, authorization)
 	if err != nil && len(authorization) == 0 && c.Implicit {
 		e := status.From(err)
 		err = e.With(status.DetailHint, e.Details[status.DetailHint]+". To let everyone in, declare module "+c.Service+" with Access: web.Public")
@@ -141,23 +141,23 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	if err != nil {
 		return contract.Principal{}, err
 	}
-	if lacks := lacking(c, who); lacks != nil {
-		return who, lacks.With(status.DetailTokenFault, web.FaultScope)
+	if denied := checkPermissions(c, principal); denied != nil {
+		return principal, denied.With(status.DetailTokenFault, web.FaultScope)
 	}
-	return who, nil
+	return principal, nil
 }
 
-// lacking says what somebody lacks who may not use a route, nil for nothing.
-func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
+// checkPermissions says what somebody lacks who may not use a route, nil for nothing.
+func checkPermissions(c *routes.Compiled, principal contract.Principal) *status.Error {
 	switch {
-	case !who.Covers("service", c.Name) && (!c.ToHandler || !who.Covers("module", c.Service)):
+	case !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)):
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
 			With(status.DetailHint, "it lacks the scope "+c.Scope())
-	case len(c.Roles) > 0 && !slices.ContainsFunc(c.Roles, func(role string) bool { return slices.Contains(who.Roles, role) }):
+	case len(c.Roles) > 0 && !slices.ContainsFunc(c.Roles, func(role string) bool { return slices.Contains(principal.Roles, role) }):
 		return status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(c.Roles, ", "))
 	}
 	for _, scope := range c.Scopes {
-		if !slices.Contains(who.Scopes, scope) {
+		if !slices.Contains(principal.Scopes, scope) {
 			return status.New(status.PermissionDenied, "", "this needs the scope %s", scope).
 				With(status.DetailScope, strings.Join(c.Scopes, " "))
 		}
@@ -165,8 +165,8 @@ func lacking(c *routes.Compiled, who contract.Principal) *status.Error {
 	return nil
 }
 
-// confirm has a request ended when its caller may not ask any more, until stop is called.
-func (a *authorizer) confirm(r *http.Request, end func(why error)) (stop func()) {
+// reauthorize has a request ended when its caller may not ask any more, until stop is called.
+func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop func()) {
 	if a.route.Auth == routes.AuthNone || web.Preflight(r) {
 		return func() {}
 	}
@@ -174,47 +174,47 @@ func (a *authorizer) confirm(r *http.Request, end func(why error)) (stop func())
 	return web.Confirm(r.Context(), func(ctx context.Context) error {
 		_, err := a.authorize(ctx, authorization)
 		return err
-	}, func(err error) { end(&errDismissed{err}) })
+	}, func(err error) { cancel(&accessRevokedError{err}) })
 }
 
-// terse passes on of an answer whether a page may send something. A service that takes no notice of methods would tell everybody more.
-type terse struct{ http.ResponseWriter }
+// preflightWriter passes on of an answer whether a page may send something. A service that takes no notice of methods would tell everybody more.
+type preflightWriter struct{ http.ResponseWriter }
 
 // WriteHeader keeps what is for browsers, and what the gateway says of its limits.
-func (t terse) WriteHeader(code int) {
-	for name := range t.Header() {
+func (w preflightWriter) WriteHeader(code int) {
+	for name := range w.Header() {
 		switch name {
 		case "Vary", "Retry-After", "Ratelimit", "Ratelimit-Policy", web.RequestIDHeader:
 		default:
 			if !strings.HasPrefix(name, "Access-Control-") {
-				t.Header().Del(name)
+				w.Header().Del(name)
 			}
 		}
 	}
-	t.ResponseWriter.WriteHeader(code)
+	w.ResponseWriter.WriteHeader(code)
 }
 
 // Write takes the body, which no browser reads.
-func (t terse) Write(p []byte) (int, error) { return len(p), nil }
+func (w preflightWriter) Write(p []byte) (int, error) { return len(p), nil }
 
 // Unwrap lets http.ResponseController find the connection.
-func (t terse) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+func (w preflightWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// inward is a route whose service is a module: its public routes serve it, under another name. They find out by themselves
+// moduleHandler is a route whose service is a module: its public routes serve it, under another name. They find out by themselves
 // who asks.
-type inward struct {
-	route   *routes.Compiled
-	hygiene *hygiene
-	serve   func(w http.ResponseWriter, r *http.Request, module string)
+type moduleHandler struct {
+	route     *routes.Compiled
+	sanitizer *sanitizer
+	serve     func(w http.ResponseWriter, r *http.Request, module string)
 }
 
-func (i *inward) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if err := i.hygiene.clean(r); err != nil {
+func (h *moduleHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := h.sanitizer.sanitize(r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	to := r.Clone(routes.WithVia(r.Context(), i.route.Name))
-	routes.SetPath(to.URL, i.route.UpstreamPath(r.URL))
-	to.URL.Opaque = "" // it is not sent anywhere
-	i.serve(w, to, i.route.Service)
+	out := r.Clone(routes.WithVia(r.Context(), h.route.Name))
+	routes.SetPath(out.URL, h.route.UpstreamPath(r.URL))
+	out.URL.Opaque = "" // it is not sent anywhere
+	h.serve(w, out, h.route.Service)
 }

@@ -74,19 +74,19 @@ func (k tokens) Authenticate(_ context.Context, token string) (contract.Principa
 	return contract.Principal{}, status.New(status.Unauthenticated, "invalid_token", "no such token")
 }
 
-type open struct{}
+type admitAll struct{}
 
-func (open) AdmitOut(http.Header, *http.Request, *routes.Compiled, contract.Principal) error {
+func (admitAll) AdmitOut(http.Header, *http.Request, *routes.Compiled, contract.Principal) error {
 	return nil
 }
-func (open) EnterOut(context.Context, *http.Request, *routes.Compiled, contract.Principal) (func(int), error) {
+func (admitAll) EnterOut(context.Context, *http.Request, *routes.Compiled, contract.Principal) (func(int), error) {
 	return func(int) {}, nil
 }
 
 // front is a gateway in front of services.
 type front struct {
 	t      testing.TB
-	door   *proxy.Router
+	router *proxy.Router
 	api    *web.API
 	addr   string
 	server *web.Server
@@ -96,7 +96,7 @@ type front struct {
 	handlers []routes.Route
 }
 
-var known = tokens{
+var knownTokens = tokens{
 	"ada":   {Subject: "u1", Roles: []string{"admin"}, Scopes: []string{"read", "write"}},
 	"bob":   {Subject: "u2"},
 	"clerk": {Subject: "u1", Key: "k2", Scopes: []string{"module:shop"}}, "stranger": {Subject: "u1", Key: "k3", Scopes: []string{"module:user"}},
@@ -123,7 +123,7 @@ func newFrontWith(t testing.TB, change func(*proxy.Params), all ...routes.Route)
 func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route, all ...routes.Route) *front {
 	t.Helper()
 	recorder := web.NewRecorder(0)
-	api, err := web.New(web.Params{Recorder: recorder, Title: "t", Version: "1", Auth: known, Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
+	api, err := web.New(web.Params{Recorder: recorder, Title: "t", Version: "1", Auth: knownTokens, Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 		Surfaces: []web.Surface{{Module: "user", Routes: func(a *web.API) {
 			web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user", Access: web.Public, Alone: true},
 				func(_ context.Context, in *struct {
@@ -136,13 +136,13 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 		}}}})
 	require.NoError(t, err)
 	f := &front{t: t, api: api, recorder: recorder, handlers: handlers}
-	p := proxy.Params{Auth: known, Admission: open{}, TrustedProxies: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
+	p := proxy.Params{Auth: knownTokens, Admission: admitAll{}, TrustedProxies: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
 		ServeModule: api.ServeModule, OnRouteRemoved: api.Forget, Versions: map[string]string{"shop": "1.0.0"}}
 	change(&p)
-	f.door = proxy.New(p)
-	api.GoOutside(f.door)
+	f.router = proxy.New(p)
+	api.GoOutside(f.router)
 	f.load(all...)
-	f.door.Start()
+	f.router.Start()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	limits := web.DefaultLimits()
@@ -153,7 +153,7 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 5*time.Second)
 		defer cancel()
 		_ = server.Shutdown(ctx)
-		f.door.Close()
+		f.router.Close()
 	})
 	f.addr, f.server = ln.Addr().String(), server
 	f.awaitProbes()
@@ -163,19 +163,19 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 func (f *front) load(all ...routes.Route) routes.Diff {
 	f.t.Helper()
 	defer f.awaitProbes()
-	return f.door.Load(f.table(all...))
+	return f.router.Load(f.table(all...))
 }
 
 func (f *front) follow(changes ...registry.Change) {
 	f.t.Helper()
-	f.door.ApplyLeaseChanges(changes)
+	f.router.ApplyLeaseChanges(changes)
 	f.awaitProbes()
 }
 
 // awaitProbes waits until the gateway has probed each new address. Before that, all requests go to those that answered first.
 func (f *front) awaitProbes() {
 	f.t.Helper()
-	require.Eventually(f.t, f.door.Probed, 10*time.Second, time.Millisecond)
+	require.Eventually(f.t, f.router.Probed, 10*time.Second, time.Millisecond)
 }
 
 func (f *front) table(all ...routes.Route) *routes.Table {
@@ -201,14 +201,14 @@ func with(r routes.Route, edit func(*routes.Route)) routes.Route {
 	return r
 }
 
-type answer struct {
+type response struct {
 	code   int
 	header http.Header
 	body   string
 }
 
 // problem is the code of the answer's problem.
-func (a answer) problem() string {
+func (a response) problem() string {
 	var p web.Problem
 	if json.Unmarshal([]byte(a.body), &p) != nil {
 		return a.body
@@ -216,7 +216,7 @@ func (a answer) problem() string {
 	return p.Code
 }
 
-func (f *front) ask(method, path, body string, header ...string) answer {
+func (f *front) request(method, path, body string, header ...string) response {
 	f.t.Helper()
 	var in io.Reader
 	if body != "" {
@@ -237,7 +237,7 @@ func (f *front) ask(method, path, body string, header ...string) answer {
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	require.NoError(f.t, err)
-	return answer{resp.StatusCode, resp.Header, string(text)}
+	return response{resp.StatusCode, resp.Header, string(text)}
 }
 
 // raw sends bytes as they are and returns the first line of what comes back.

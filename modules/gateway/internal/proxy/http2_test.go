@@ -15,8 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestHTTP2ClientsLearnTheSame as those of HTTP/1.1, and so does the application: here, on another node, and as a service.
-func TestHTTP2ClientsLearnTheSame(t *testing.T) {
+// TestHTTP2ClientsGetTheSameResponses as those of HTTP/1.1, and so does the application: here, on another node, and as a service.
+func TestHTTP2ClientsGetTheSameResponses(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestHTTP2ClientsLearnTheSame(t *testing.T) {
 		two := &http.Transport{DisableCompression: true, Protocols: new(http.Protocols)}
 		two.Protocols.SetUnencryptedHTTP2(true)
 		t.Cleanup(two.CloseIdleConnections)
-		all := questions(t)
+		all := shopRequests(t)
 		delete(all, "dump all") // HTTP/2 has no Connection header
 		all["dump cookies"] = func() *http.Request {
 			r := all["GET dump"]()
@@ -49,15 +49,15 @@ func TestHTTP2ClientsLearnTheSame(t *testing.T) {
 					r.Header.Set("User-Agent", "me")
 					return r
 				}
-				one, other := f.learn(question()), f.learnBy(two, question())
+				one, other := f.observe(question()), f.observeWith(two, question())
 				if strings.Contains(other.Body, `"Via"`) {
 					require.Contains(t, other.Body, `"Via":["2 shop`)
 				}
-				for _, a := range []*told{&one, &other} {
-					a.Body = via.ReplaceAllString(varying.ReplaceAllString(a.Body, "…"), "")
+				for _, a := range []*clientView{&one, &other} {
+					a.Body = via.ReplaceAllString(varyingPattern.ReplaceAllString(a.Body, "…"), "")
 					a.Body = strings.Replace(a.Body, `"Expect":["100-continue"],`, "", 1)
 					if a.Broke {
-						*a = told{Broke: true}
+						*a = clientView{Broke: true}
 					}
 					// Each protocol finds lengths, and says 100 Continue, by rules of its own.
 					a.Length, a.Provisional = 0, slices.DeleteFunc(a.Provisional, func(p string) bool { return strings.HasPrefix(p, "100") })

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// multiplexIdle is how long an HTTP/2 connection without calls is kept. A service announces that it closes one, so no call is lost then.
-	multiplexIdle = 90 * time.Second
+	// http2IdleTimeout is how long an HTTP/2 connection without calls is kept. A service announces that it closes one, so no call is lost then.
+	http2IdleTimeout = 90 * time.Second
 	// pingAfter is the silence after which a connection is pinged. gRPC servers hang up on clients that ping more often than every 5 minutes.
 	pingAfter = 5*time.Minute + 10*time.Second
-	// unacknowledged is how long a service's machine may leave bytes or TCP keep-alive probes unacknowledged.
-	unacknowledged = 20 * time.Second
+	// tcpUserTimeout is how long a service's machine may leave bytes or TCP keep-alive probes unacknowledged.
+	tcpUserTimeout = 20 * time.Second
 	// settingsTimeout is how long a service may take to begin HTTP/2 on a new connection.
 	settingsTimeout = 2 * time.Second
 	// streamWindow is how much of a response the gateway holds for a client that reads slowly.
@@ -33,10 +33,10 @@ const (
 // errNoHTTP2 says that a service accepts connections, but cannot take gRPC calls on them.
 var errNoHTTP2 = errors.New("it does not speak HTTP/2 (check the port, and whether it needs https)")
 
-// multiplexer keeps the HTTP/2 connections to services. It opens one at a time to an address, and another when all have as many streams as
+// http2Pool keeps the HTTP/2 connections to services. It opens one at a time to an address, and another when all have as many streams as
 // the service allows. net/http's own pool would dial once for each waiting call, and repeat calls on the same address for a minute.
-type multiplexer struct {
-	plain, secure dialer
+type http2Pool struct {
+	dialPlain, dialTLS dialFunc
 	// ctx ends the dials.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -56,35 +56,35 @@ type pendingDial struct {
 	err  error
 }
 
-func newMultiplexer(dial dialer, roots *x509.CertPool) *multiplexer {
+func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 	plain := func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
 		if err == nil {
-			limitUnacknowledged(c, unacknowledged)
+			limitUnacknowledged(c, tcpUserTimeout)
 		}
 		return c, err
 	}
-	m := &multiplexer{plain: plain, secure: secure(plain, roots, http2.NextProtoTLS), conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
-	m.ctx, m.cancel = context.WithCancel(context.Background())
-	return m
+	p := &http2Pool{dialPlain: plain, dialTLS: withTLS(plain, roots, http2.NextProtoTLS), conns: map[origin][]*http.ClientConn{}, dials: map[origin]*pendingDial{}}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	return p
 }
 
 // reserve returns a connection that has room for one call of RoundTrip.
-func (m *multiplexer) reserve(ctx context.Context, at *url.URL) (*http.ClientConn, error) {
-	to := origin{at.Scheme, at.Host}
+func (p *http2Pool) reserve(ctx context.Context, target *url.URL) (*http.ClientConn, error) {
+	key := origin{target.Scheme, target.Host}
 	for waited := 0; ; waited++ {
-		m.mu.Lock()
-		conns := m.conns[to]
-		m.mu.Unlock()
+		p.mu.Lock()
+		conns := p.conns[key]
+		p.mu.Unlock()
 		for _, c := range conns {
 			if c.Err() == nil && c.Reserve() == nil {
 				return c, nil
 			}
 		}
-		if waited == mostDials {
-			return nil, errRefused{"it takes no calls on new connections"}
+		if waited == maxDialsPerCall {
+			return nil, refusedError{"it takes no calls on new connections"}
 		}
-		d := m.dial(ctx, to, dialled(at), conns)
+		d := p.dial(ctx, key, dialAddress(target), conns)
 		if d == nil {
 			continue
 		}
@@ -99,56 +99,56 @@ func (m *multiplexer) reserve(ctx context.Context, at *url.URL) (*http.ClientCon
 	}
 }
 
-// mostDials is how many new connections a call waits for that others fill, or that the service closes at once.
-const mostDials = 64
+// maxDialsPerCall is how many new connections a call waits for that others fill, or that the service closes at once.
+const maxDialsPerCall = 64
 
 // dial starts a connection or joins the one that is being opened. It returns nil if the connections are no longer those that were full.
 // The dial outlasts the call that starts it: others wait for it too.
-func (m *multiplexer) dial(ctx context.Context, to origin, address string, full []*http.ClientConn) *pendingDial {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !slices.Equal(m.conns[to], full) {
+func (p *http2Pool) dial(ctx context.Context, key origin, address string, full []*http.ClientConn) *pendingDial {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !slices.Equal(p.conns[key], full) {
 		return nil
 	}
-	if d := m.dials[to]; d != nil {
+	if d := p.dials[key]; d != nil {
 		return d
 	}
 	d := &pendingDial{done: make(chan struct{})}
-	if d.err = m.ctx.Err(); d.err != nil {
+	if d.err = p.ctx.Err(); d.err != nil {
 		close(d.done)
 		return d
 	}
-	m.dials[to] = d
-	m.dialing.Go(func() {
+	p.dials[key] = d
+	p.dialing.Go(func() {
 		defer close(d.done)
-		c, err := m.open(context.WithValue(m.ctx, errandKey{}, ctx.Value(errandKey{})), to.scheme, address)
-		m.mu.Lock()
-		delete(m.dials, to)
+		c, err := p.open(context.WithValue(p.ctx, requestStateKey{}, ctx.Value(requestStateKey{})), key.scheme, address)
+		p.mu.Lock()
+		delete(p.dials, key)
 		if d.err = err; err == nil {
-			m.conns[to] = append(slices.Clip(m.conns[to]), c)
+			p.conns[key] = append(slices.Clip(p.conns[key]), c)
 		}
-		m.mu.Unlock()
+		p.mu.Unlock()
 		if err == nil {
-			c.SetStateHook(func(c *http.ClientConn) { m.forgetClosed(to, c) })
+			c.SetStateHook(func(c *http.ClientConn) { p.forgetClosed(key, c) })
 		}
 	})
 	return d
 }
 
 // open returns a connection on which the service has sent its settings. Until then nothing of a call is sent, so that it can go elsewhere.
-func (m *multiplexer) open(ctx context.Context, scheme, address string) (*http.ClientConn, error) {
-	dial := m.plain
+func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.ClientConn, error) {
+	dial := p.dialPlain
 	if scheme == "https" {
-		dial = m.secure
+		dial = p.dialTLS
 	}
 	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	conn := &greetedConn{Conn: newBatchedConn(raw), greeted: make(chan error, 1)}
+	conn := &settingsConn{Conn: newBatchedConn(raw), result: make(chan error, 1)}
 	t := &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
-		Protocols:   new(http.Protocols), IdleConnTimeout: multiplexIdle, DisableCompression: true, MaxResponseHeaderBytes: maxAnswerHeader,
+		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, MaxReceiveBufferPerStream: streamWindow},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true) // TLS, if any, is below
@@ -157,7 +157,7 @@ func (m *multiplexer) open(ctx context.Context, scheme, address string) (*http.C
 	c, err := t.NewClientConn(ctx, "http", address)
 	if err == nil {
 		select {
-		case err = <-conn.greeted:
+		case err = <-conn.result:
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -169,37 +169,37 @@ func (m *multiplexer) open(ctx context.Context, scheme, address string) (*http.C
 	return c, nil
 }
 
-// greet returns when the service has begun HTTP/2 on a new connection. A ping would be cheaper, but gRPC servers hang up on frequent ones.
-func (m *multiplexer) greet(ctx context.Context, at *url.URL) error {
-	c, err := m.open(ctx, at.Scheme, dialled(at))
+// checkHandshake returns when the service has begun HTTP/2 on a new connection. A ping would be cheaper, but gRPC servers hang up on frequent ones.
+func (p *http2Pool) checkHandshake(ctx context.Context, target *url.URL) error {
+	c, err := p.open(ctx, target.Scheme, dialAddress(target))
 	if err == nil {
 		_ = c.Close() // it has no calls
 	}
 	return err
 }
 
-func (m *multiplexer) forgetClosed(to origin, c *http.ClientConn) {
+func (p *http2Pool) forgetClosed(key origin, c *http.ClientConn) {
 	if c.Err() == nil {
 		return
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.conns[to] = slices.DeleteFunc(slices.Clone(m.conns[to]), func(other *http.ClientConn) bool { return other == c })
-	if len(m.conns[to]) == 0 {
-		delete(m.conns, to)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.conns[key] = slices.DeleteFunc(slices.Clone(p.conns[key]), func(other *http.ClientConn) bool { return other == c })
+	if len(p.conns[key]) == 0 {
+		delete(p.conns, key)
 	}
 }
 
 // close ends all connections.
-func (m *multiplexer) close() {
-	m.mu.Lock()
-	m.cancel()
-	m.mu.Unlock()
-	m.dialing.Wait()
-	m.mu.Lock()
-	all := m.conns
-	m.conns = map[origin][]*http.ClientConn{}
-	m.mu.Unlock()
+func (p *http2Pool) close() {
+	p.mu.Lock()
+	p.cancel()
+	p.mu.Unlock()
+	p.dialing.Wait()
+	p.mu.Lock()
+	all := p.conns
+	p.conns = map[origin][]*http.ClientConn{}
+	p.mu.Unlock()
 	for _, conns := range all {
 		for _, c := range conns {
 			_ = c.Close() // nobody is left to tell
@@ -207,51 +207,51 @@ func (m *multiplexer) close() {
 	}
 }
 
-// greetedConn reports when net/http has applied the SETTINGS frame with which every HTTP/2 server begins, or why there is none.
-type greetedConn struct {
+// settingsConn reports when net/http has applied the SETTINGS frame with which every HTTP/2 server begins, or why there is none.
+type settingsConn struct {
 	net.Conn
-	greeted chan error
-	told    bool
+	result   chan error
+	reported bool
 	// head has the length and the type of the first frame; seen counts the bytes that were read.
-	head [4]byte
-	seen int
+	head      [4]byte
+	bytesRead int
 }
 
-// frameHead is the size of a frame without its payload.
-const frameHead = 9
+// frameHeaderSize is the size of a frame without its payload.
+const frameHeaderSize = 9
 
-func (c *greetedConn) Read(p []byte) (int, error) {
-	if !c.told && c.seen >= frameHead+int(binary.BigEndian.Uint32(c.head[:])>>8) {
-		c.tell(nil) // net/http reads on only when it has handled what it has
+func (c *settingsConn) Read(p []byte) (int, error) {
+	if !c.reported && c.bytesRead >= frameHeaderSize+int(binary.BigEndian.Uint32(c.head[:])>>8) {
+		c.report(nil) // net/http reads on only when it has handled what it has
 	}
 	n, err := c.Conn.Read(p)
-	if c.told {
+	if c.reported {
 		return n, err
 	}
-	copy(c.head[min(c.seen, len(c.head)):], p[:n])
-	switch c.seen += n; {
+	copy(c.head[min(c.bytesRead, len(c.head)):], p[:n])
+	switch c.bytesRead += n; {
 	case err != nil && strings.Contains(err.Error(), "remote error: tls"):
-		c.tell(errRefused{"it refuses the TLS connection, as services do that require a client certificate"})
-	case err != nil, c.seen >= len(c.head) && http2.FrameType(c.head[3]) != http2.FrameSettings:
-		c.tell(errNoHTTP2)
+		c.report(refusedError{"it refuses the TLS connection, as services do that require a client certificate"})
+	case err != nil, c.bytesRead >= len(c.head) && http2.FrameType(c.head[3]) != http2.FrameSettings:
+		c.report(errNoHTTP2)
 	}
 	return n, err
 }
 
-func (c *greetedConn) tell(err error) {
-	c.told = true
-	c.greeted <- err
+func (c *settingsConn) report(err error) {
+	c.reported = true
+	c.result <- err
 }
 
-// unprocessed reports whether a service has said that it did nothing of a call: by REFUSED_STREAM, or by a GOAWAY that leaves it out.
+// isUnprocessed reports whether a service has said that it did nothing of a call: by REFUSED_STREAM, or by a GOAWAY that leaves it out.
 // net/http does not export the error for the second.
-func unprocessed(err error) bool {
-	return resetBy(err) == http2.ErrCodeRefusedStream ||
+func isUnprocessed(err error) bool {
+	return resetCode(err) == http2.ErrCodeRefusedStream ||
 		err.Error() == "http2: Transport received Server's graceful shutdown GOAWAY"
 }
 
-// batchSize is how many bytes may wait for the next write before Write blocks.
-const batchSize = 64 << 10
+// maxBatchSize is how many bytes may wait for the next write before Write blocks.
+const maxBatchSize = 64 << 10
 
 // batchedConn joins the writes of concurrent calls. net/http's HTTP/2 client makes a system call for each frame, and so does
 // the service that reads them.
@@ -261,14 +261,14 @@ type batchedConn struct {
 
 	mu      sync.Mutex
 	changed sync.Cond
-	waiting []byte
+	pending []byte
 	err     error
 }
 
 func newBatchedConn(c net.Conn) *batchedConn {
 	b := &batchedConn{Conn: c}
 	b.changed.L = &b.mu
-	b.writing.Go(b.write)
+	b.writing.Go(b.writeLoop)
 	return b
 }
 
@@ -276,23 +276,23 @@ func newBatchedConn(c net.Conn) *batchedConn {
 func (b *batchedConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.waiting) >= batchSize && b.err == nil {
+	for len(b.pending) >= maxBatchSize && b.err == nil {
 		b.changed.Wait()
 	}
 	if b.err != nil {
 		return 0, b.err
 	}
-	b.waiting = append(b.waiting, p...)
+	b.pending = append(b.pending, p...)
 	b.changed.Broadcast()
 	return len(p), nil
 }
 
-func (b *batchedConn) write() {
+func (b *batchedConn) writeLoop() {
 	var batch []byte
-	for b.await() {
+	for b.waitForData() {
 		runtime.Gosched() // calls that are ready to run add their frames
 		b.mu.Lock()
-		batch, b.waiting = b.waiting, batch[:0]
+		batch, b.pending = b.pending, batch[:0]
 		b.changed.Broadcast()
 		b.mu.Unlock()
 		if _, err := b.Conn.Write(batch); err != nil {
@@ -301,11 +301,11 @@ func (b *batchedConn) write() {
 	}
 }
 
-// await reports whether there is something to write, and false at the end.
-func (b *batchedConn) await() bool {
+// waitForData reports whether there is something to write, and false at the end.
+func (b *batchedConn) waitForData() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.waiting) == 0 && b.err == nil {
+	for len(b.pending) == 0 && b.err == nil {
 		b.changed.Wait()
 	}
 	return b.err == nil

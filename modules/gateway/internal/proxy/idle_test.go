@@ -14,8 +14,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// patient is a service that never closes a connection, and says when the gateway has closed one.
-func patient(t *testing.T, keepAlive string) (u *upstream, closed <-chan struct{}) {
+// neverClosingUpstream is a service that never closes a connection, and says when the gateway has closed one.
+func neverClosingUpstream(t *testing.T, keepAlive string) (u *upstream, closed <-chan struct{}) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -44,8 +44,8 @@ func patient(t *testing.T, keepAlive string) (u *upstream, closed <-chan struct{
 	return &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}, ended
 }
 
-// TestIdleConnectionsAreGivenUp holds that the gateway closes first: what meets a connection that the service closes is lost.
-func TestIdleConnectionsAreGivenUp(t *testing.T) {
+// TestIdleConnectionsAreClosedFirst holds that the gateway closes first: what meets a connection that the service closes is lost.
+func TestIdleConnectionsAreClosedFirst(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		says     string
@@ -60,10 +60,10 @@ func TestIdleConnectionsAreGivenUp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			u, closed := patient(t, test.says)
+			u, closed := neverClosingUpstream(t, test.says)
 			f := newFront(t, with(to("s", "/s", u), test.edit))
 			for range test.requests { // the first answer says how long the connections behind it may rest
-				require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+				require.Equal(t, 200, f.request("POST", "/s", "x").code)
 			}
 			select {
 			case <-closed:
@@ -80,7 +80,7 @@ func TestBusyServicesKeepTheirConnections(t *testing.T) {
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Keep-Alive", "timeout=5") })
 	f := newFront(t, to("s", "/s", u))
 	for range 50 {
-		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+		require.Equal(t, 200, f.request("POST", "/s", "x").code)
 	}
 	from := make(map[string]bool)
 	for _, r := range u.got {

@@ -36,38 +36,38 @@ func TestLeasedServices(t *testing.T) {
 	one, two := newUpstream(t, echo), newUpstream(t, echo)
 	f := newFront(t, toService("shop", "/shop", "shop"), with(toService("next", "/next", "shop"), func(r *routes.Route) { r.Version = "^2" }))
 
-	got := f.ask("GET", "/shop", "")
+	got := f.request("GET", "/shop", "")
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "service shop is not available: it has no instance (none is registered under the route's service; see holon registry ls)")
 
 	f.follow(leased("shop", "1", "1.0.0", one), leased("pay", "1", "1.0.0", two),
 		registry.Change{Service: "user", ID: "n~b", Instance: &registry.Instance{ID: "n~b", Kind: registry.KindModule, Address: "127.0.0.1:1"}})
 	for range 4 {
-		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
+		require.Equal(t, 200, f.request("GET", "/shop", "").code)
 	}
 	require.Equal(t, 4, one.count())
 	require.Zero(t, two.count(), "another service's")
-	got = f.ask("GET", "/next", "")
+	got = f.request("GET", "/next", "")
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "none of its instances is of version ^2")
 
 	f.follow(leased("shop", "2", "2.0.0", two))
-	require.Equal(t, 200, f.ask("GET", "/next", "").code)
+	require.Equal(t, 200, f.request("GET", "/next", "").code)
 	require.Equal(t, 1, two.count())
 
 	f.follow(leased("shop", "1", "1.0.0", one, failing))
 	for range 6 {
-		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
+		require.Equal(t, 200, f.request("GET", "/shop", "").code)
 	}
 	require.Equal(t, 4, one.count(), "it fails its checks")
 	f.follow(registry.Change{Service: "shop", ID: "2"})
-	require.Equal(t, 200, f.ask("GET", "/shop", "").code, "one that fails its checks is better than nobody")
+	require.Equal(t, 200, f.request("GET", "/shop", "").code, "one that fails its checks is better than nobody")
 	require.Equal(t, 5, one.count())
 
 	f.load(toService("shop", "/other", "shop"))
-	require.Equal(t, 200, f.ask("GET", "/other", "").code, "a reload forgets nobody")
+	require.Equal(t, 200, f.request("GET", "/other", "").code, "a reload forgets nobody")
 	f.follow(registry.Change{Service: "shop", ID: "1"}, registry.Change{Service: "shop", ID: "1"}, registry.Change{Service: "none", ID: "1"})
-	require.Equal(t, 503, f.ask("GET", "/other", "").code)
+	require.Equal(t, 503, f.request("GET", "/other", "").code)
 }
 
 // TestLeasedWeights holds that shares are by version, whoever comes and goes.
@@ -82,19 +82,19 @@ func TestLeasedWeights(t *testing.T) {
 		i.Address = strings.TrimPrefix(gone.URL, "http://")
 	}), leased("shop", "4", "3.0.0", canary))
 	for range 200 {
-		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
+		require.Equal(t, 200, f.request("GET", "/shop", "").code)
 	}
 	require.InDelta(t, 20, canary.count(), 18)
 	require.InDelta(t, 180, old.count(), 20)
 }
 
-// TestLeasesGoNowhereElse holds that a lease does not make a gateway ask what no service is.
-func TestLeasesGoNowhereElse(t *testing.T) {
+// TestLeasesCannotReachForbiddenAddresses holds that a lease does not make a gateway ask what no service is.
+func TestLeasesCannotReachForbiddenAddresses(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	f := newFront(t, toService("shop", "/shop", "shop"))
 	f.follow(leased("shop", "1", "1.0.0", u, func(i *registry.Instance) { i.Address = "0.0.0.0:" + i.Address[strings.LastIndex(i.Address, ":")+1:] }))
-	got := f.ask("GET", "/shop", "")
+	got := f.request("GET", "/shop", "")
 	require.Equal(t, http.StatusServiceUnavailable, got.code)
 	require.Contains(t, got.body, registry.ErrElsewhere.Error())
 	require.Zero(t, u.count())
@@ -115,17 +115,17 @@ func TestOwnPortsAreNoUpstreams(t *testing.T) {
 	}, toService("leased", "/leased", "shop"), to("fixed", "/fixed", admin), to("shop", "/shop", shop))
 	f.follow(leased("shop", "1", "1.0.0", admin))
 	for _, path := range []string{"/leased", "/fixed"} {
-		got := f.ask("GET", path, "")
+		got := f.request("GET", path, "")
 		require.Equal(t, http.StatusServiceUnavailable, got.code)
 		require.Contains(t, got.body, "its address is a port of this holon node itself")
 	}
 	require.Zero(t, admin.count())
-	require.Equal(t, http.StatusOK, f.ask("GET", "/shop", "").code)
+	require.Equal(t, http.StatusOK, f.request("GET", "/shop", "").code)
 }
 
 func TestUnavailableNamesTheWeights(t *testing.T) {
 	t.Parallel()
 	f := newFront(t, with(toService("shop", "/shop", "shop"), func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "2.0.0", Weight: 1}} }))
 	f.follow(leased("shop", "1", "1.0.0", newUpstream(t, echo)))
-	require.Contains(t, f.ask("GET", "/shop", "").body, "none of its instances is of a version that has a weight")
+	require.Contains(t, f.request("GET", "/shop", "").body, "none of its instances is of a version that has a weight")
 }

@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 )
 
-// serveHere has a handler of this process answer, and reports false where it takes no requests. The handler is given what it
+// serveLocally has a handler of this process answer, and reports false where it takes no requests. The handler is given what it
 // would get on another node. It has a goroutine of its own, so that its client is told when its time is over, whatever it does.
-func (f *forwarder) serveHere(w *watched, r *http.Request, e *errand) bool {
-	out := f.rewriter.outgoing(r, r.Header.Clone())
+func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestState) bool {
+	out := f.rewriter.outgoingRequest(r, r.Header.Clone())
 	out.RequestURI = out.URL.RequestURI()
 	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // as a server reads it
 		out.URL = u
@@ -25,151 +25,151 @@ func (f *forwarder) serveHere(w *watched, r *http.Request, e *errand) bool {
 	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
 		out.Header.Del("User-Agent")
 	}
-	here := &direct{forwarder: f, errand: e, to: w.ResponseWriter, header: make(http.Header)}
-	lent := &lent{broken: make(chan error, 1), stop: func() { here.leave() }}
-	defer lent.closed.Store(true)
-	if body := e.trip.body; body != nil {
-		body.putInto(out)
-		lent.from = out.Body
-		out.Body = lent
+	writer := &localWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
+	localBody := &localRequestBody{readErr: make(chan error, 1), detachWriter: func() { writer.detach() }}
+	defer localBody.closed.Store(true)
+	if body := st.upstream.body; body != nil {
+		body.attachTo(out)
+		localBody.source = out.Body
+		out.Body = localBody
 	}
-	type end struct {
+	type result struct {
 		served   bool
 		panicked any
 		// late is why the request had ended before the handler did, nil if it had not.
 		late error
 	}
-	ended := make(chan end, 1)
+	ended := make(chan result, 1)
 	go func() { // Adapter.Wait waits for it
-		var is end
+		var res result
 		defer func() {
-			is.panicked, is.late = recover(), context.Cause(r.Context())
-			ended <- is
+			res.panicked, res.late = recover(), context.Cause(r.Context())
+			ended <- res
 		}()
-		is.served = true // unless it says otherwise: a panic is an answer too
-		is.served = f.service.adapted.handlers.ServeHere(here, out, f.service.adapted.module)
+		res.served = true // unless it says otherwise: a panic is an answer too
+		res.served = f.service.handlerModule.handlers.ServeHere(writer, out, f.service.handlerModule.name)
 	}()
 	var err error
 	select {
-	case is := <-ended:
-		if !is.served {
+	case res := <-ended:
+		if !res.served {
 			return false
 		}
 		select {
-		case err = <-lent.broken: // what it has made of half a body is no answer
+		case err = <-localBody.readErr: // what it has made of half a body is no answer
 		default:
-			if is.panicked == nil && is.late == nil {
-				here.finish()
+			if res.panicked == nil && res.late == nil {
+				writer.finish()
 				return true
 			}
-			err = cmp.Or(is.late, errFailed)
+			err = cmp.Or(res.late, errUpstreamFailed)
 		}
-	case err = <-lent.broken:
+	case err = <-localBody.readErr:
 	case <-r.Context().Done():
 		err = context.Cause(r.Context())
 	}
-	if dismissed(r.Context()) != nil {
-		here.cut()
+	if accessRevoked(r.Context()) != nil {
+		writer.closeHijacked()
 	}
-	if w.status = here.leave(); w.status != 0 {
+	if w.status = writer.detach(); w.status != 0 {
 		panic(http.ErrAbortHandler) // half an answer must not look whole
 	}
 	f.errors.write(w, r, err)
 	return true
 }
 
-// direct is what a handler of this process writes its answer to: the client's connection, for as long as somebody waits for the answer.
-type direct struct {
+// localWriter is what a handler of this process writes its answer to: the client's connection, for as long as somebody waits for the answer.
+type localWriter struct {
 	forwarder *forwarder
-	errand    *errand
-	to        http.ResponseWriter
+	request   *requestState
+	client    http.ResponseWriter
 	// header is the handler's own until the answer begins.
 	header http.Header
 
 	mu     sync.Mutex
 	status int
-	// said and unsent are the headers and the beginning of an answer that the gateway can still replace; said is nil otherwise.
-	said   http.Header
-	unsent []byte
-	left   bool
-	// taken is the connection where the handler has taken it over.
-	taken net.Conn
+	// pendingHeader and unsent are the headers and the beginning of an answer that the gateway can still replace; said is nil otherwise.
+	pendingHeader http.Header
+	pendingBody   []byte
+	detached      bool
+	// hijacked is the connection where the handler has taken it over.
+	hijacked net.Conn
 }
 
-// unsentLimit is how many bytes of an answer are held back until the handler flushes or returns, as net/http does on another node.
-const unsentLimit = 2 << 10
+// maxPendingBody is how many bytes of an answer are held back until the handler flushes or returns, as net/http does on another node.
+const maxPendingBody = 2 << 10
 
-// over reports whether nobody waits for the answer any more. A handler may see its context end before the gateway has left.
-func (d *direct) over() bool { return d.left || d.errand.in.Context().Err() != nil }
+// isAbandoned reports whether nobody waits for the answer any more. A handler may see its context end before the gateway has left.
+func (w *localWriter) isAbandoned() bool { return w.detached || w.request.in.Context().Err() != nil }
 
-func (d *direct) Header() http.Header { return d.header }
+func (w *localWriter) Header() http.Header { return w.header }
 
 // WriteHeader begins the answer.
-func (d *direct) WriteHeader(code int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.over() || d.status != 0 {
+func (w *localWriter) WriteHeader(code int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned() || w.status != 0 {
 		return
 	}
 	if code < 200 && code != http.StatusSwitchingProtocols {
-		d.provisional(code)
+		w.writeInterim(code)
 		return
 	}
-	d.begin(code)
+	w.startResponse(code)
 }
 
-// provisional passes an answer on that is not the last.
-func (d *direct) provisional(code int) {
-	d.errand.clock.restart()
+// writeInterim passes an answer on that is not the last.
+func (w *localWriter) writeInterim(code int) {
+	w.request.idleTimer.restart()
 	if code == http.StatusContinue {
 		return // the gateway has told the client
 	}
-	h := d.to.Header()
-	own := h.Clone()
+	h := w.client.Header()
+	gatewayHeader := h.Clone()
 	defer func() { // also where there is no such status, of which net/http panics
 		clear(h)
-		maps.Copy(h, own)
+		maps.Copy(h, gatewayHeader)
 	}()
-	d.merge(d.header.Clone())
-	d.to.WriteHeader(code)
+	w.mergeHeader(w.header.Clone())
+	w.client.WriteHeader(code)
 }
 
-// begin is called with mu held.
-func (d *direct) begin(code int) {
-	d.status, d.said = code, d.header.Clone()
-	if d.errand.trip.streams || code < 200 || code > 599 {
-		d.send() // a stream may be silent from now on, and of an odd status net/http has something to say
+// startResponse is called with mu held.
+func (w *localWriter) startResponse(code int) {
+	w.status, w.pendingHeader = code, w.header.Clone()
+	if w.request.upstream.isStream || code < 200 || code > 599 {
+		w.sendPending() // a stream may be silent from now on, and of an odd status net/http has something to say
 	}
 }
 
-// send gives the client what was held back. It is called with mu held.
-func (d *direct) send() {
-	if d.status == 0 {
-		d.begin(http.StatusOK)
+// sendPending gives the client what was held back. It is called with mu held.
+func (w *localWriter) sendPending() {
+	if w.status == 0 {
+		w.startResponse(http.StatusOK)
 	}
-	said := d.said
-	if said == nil {
+	header := w.pendingHeader
+	if header == nil {
 		return
 	}
-	d.said = nil
-	d.forwarder.answered(d.errand, d.status, said)
-	d.merge(said)
-	d.to.WriteHeader(d.status)
-	if len(d.unsent) > 0 {
-		_, _ = d.to.Write(d.unsent) // it goes into a buffer: whoever flushes that gets the error
+	w.pendingHeader = nil
+	w.forwarder.beginResponse(w.request, w.status, header)
+	w.mergeHeader(header)
+	w.client.WriteHeader(w.status)
+	if len(w.pendingBody) > 0 {
+		_, _ = w.client.Write(w.pendingBody) // it goes into a buffer: whoever flushes that gets the error
 	}
 }
 
-// holds reports whether more bytes can be held back. Where net/http may refuse them, the handler has to get its error.
-func (d *direct) holds(more int) bool {
-	return d.said != nil && len(d.unsent)+more <= unsentLimit && d.said["Content-Length"] == nil &&
-		d.status != http.StatusNoContent && d.status != http.StatusNotModified
+// canBuffer reports whether more bytes can be held back. Where net/http may refuse them, the handler has to get its error.
+func (w *localWriter) canBuffer(more int) bool {
+	return w.pendingHeader != nil && len(w.pendingBody)+more <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
+		w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
-// merge adds what the handler says to what the gateway has said.
-func (d *direct) merge(said http.Header) {
-	h := d.to.Header()
-	for name, values := range said {
+// mergeHeader adds what the handler says to what the gateway has said.
+func (w *localWriter) mergeHeader(header http.Header) {
+	h := w.client.Header()
+	for name, values := range header {
 		switch {
 		case len(values) > 0:
 			h[name] = append(h[name], values...)
@@ -180,123 +180,123 @@ func (d *direct) merge(said http.Header) {
 }
 
 // Write begins the answer with 200 where nothing else did.
-func (d *direct) Write(p []byte) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.over() {
+func (w *localWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned() {
 		return 0, http.ErrHandlerTimeout
 	}
-	if d.status == 0 {
-		d.begin(http.StatusOK)
+	if w.status == 0 {
+		w.startResponse(http.StatusOK)
 	}
-	d.errand.clock.pause()
-	defer d.errand.clock.resume()
-	if d.holds(len(p)) {
-		d.unsent = append(d.unsent, p...)
+	w.request.idleTimer.pause()
+	defer w.request.idleTimer.resume()
+	if w.canBuffer(len(p)) {
+		w.pendingBody = append(w.pendingBody, p...)
 		return len(p), nil
 	}
-	d.send()
-	return d.to.Write(p)
+	w.sendPending()
+	return w.client.Write(p)
 }
 
 // FlushError sends what there is.
-func (d *direct) FlushError() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.over() {
+func (w *localWriter) FlushError() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned() {
 		return http.ErrHandlerTimeout
 	}
-	d.send()
-	d.errand.clock.pause()
-	defer d.errand.clock.resume()
-	return http.NewResponseController(d.to).Flush()
+	w.sendPending()
+	w.request.idleTimer.pause()
+	defer w.request.idleTimer.resume()
+	return http.NewResponseController(w.client).Flush()
 }
 
 // Hijack hands the client's connection over.
-func (d *direct) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.over() {
+func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned() {
 		return nil, nil, http.ErrHandlerTimeout
 	}
-	if d.status != 0 {
-		d.send()
+	if w.status != 0 {
+		w.sendPending()
 	}
-	d.errand.called(http.StatusSwitchingProtocols, nil)
-	c, rw, err := http.NewResponseController(d.to).Hijack()
+	w.request.recordCall(http.StatusSwitchingProtocols, nil)
+	c, rw, err := http.NewResponseController(w.client).Hijack()
 	if err == nil {
-		d.taken = c
-		d.status = http.StatusSwitchingProtocols
-		d.errand.began()
-		d.errand.leave(d.status)
+		w.hijacked = c
+		w.status = http.StatusSwitchingProtocols
+		w.request.stopStreamTimeout()
+		w.request.releaseSlot(w.status)
 	}
 	return c, rw, err
 }
 
 // finish ends an answer whose handler has returned: one that has said nothing says 200, and trailers are known only now.
-func (d *direct) finish() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.send()
-	if d.status == http.StatusSwitchingProtocols {
+func (w *localWriter) finish() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sendPending()
+	if w.status == http.StatusSwitchingProtocols {
 		return
 	}
-	h := d.to.Header()
-	for _, line := range d.header["Trailer"] {
+	h := w.client.Header()
+	for _, line := range w.header["Trailer"] {
 		for name := range strings.SplitSeq(line, ",") {
 			name = http.CanonicalHeaderKey(strings.TrimSpace(name))
-			if values := d.header[name]; len(values) > 0 {
+			if values := w.header[name]; len(values) > 0 {
 				h[name] = values
 			}
 		}
 	}
-	for name, values := range d.header {
+	for name, values := range w.header {
 		if strings.HasPrefix(name, http.TrailerPrefix) {
 			h[name] = values
 		}
 	}
-	d.left = true
+	w.detached = true
 }
 
-// cut ends the connection that the handler has taken over, which may take no notice of anything else.
-func (d *direct) cut() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.taken != nil {
-		_ = d.taken.Close() // the handler may have closed it
+// closeHijacked ends the connection that the handler has taken over, which may take no notice of anything else.
+func (w *localWriter) closeHijacked() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hijacked != nil {
+		_ = w.hijacked.Close() // the handler may have closed it
 	}
 }
 
-// leave has nothing of the handler's come to the client any more, and returns the status that it has got, 0 for none.
-func (d *direct) leave() (sent int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.left = true
-	if d.said != nil {
+// detach has nothing of the handler's come to the client any more, and returns the status that it has got, 0 for none.
+func (w *localWriter) detach() (sent int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.detached = true
+	if w.pendingHeader != nil {
 		return 0
 	}
-	return d.status
+	return w.status
 }
 
-// lent is a request's body in the hands of a handler of this process, which may still read when nobody waits for it any more.
-type lent struct {
-	from io.Reader
-	// broken is told, once, when the body cannot be read to its end: the gateway answers then. Before its reader knows of it,
+// localRequestBody is a request's body in the hands of a handler of this process, which may still read when nobody waits for it any more.
+type localRequestBody struct {
+	source io.Reader
+	// readErr is told, once, when the body cannot be read to its end: the gateway answers then. Before its reader knows of it,
 	// stop has been called, so that the reader's answer is not the one.
-	broken chan error
-	stop   func()
-	closed atomic.Bool
+	readErr      chan error
+	detachWriter func()
+	closed       atomic.Bool
 }
 
-func (l *lent) Read(p []byte) (int, error) {
-	if l.closed.Load() {
+func (b *localRequestBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	n, err := l.from.Read(p)
+	n, err := b.source.Read(p)
 	if err != nil && err != io.EOF {
-		l.stop()
+		b.detachWriter()
 		select {
-		case l.broken <- err:
+		case b.readErr <- err:
 		default:
 		}
 		err = io.ErrUnexpectedEOF // as a handler on another node sees it
@@ -305,7 +305,7 @@ func (l *lent) Read(p []byte) (int, error) {
 }
 
 // Close leaves the client's body open: the server sees to the rest of it, and ends a Read that waits.
-func (l *lent) Close() error {
-	l.closed.Store(true)
+func (b *localRequestBody) Close() error {
+	b.closed.Store(true)
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestAnswersAreNotMixedUp has clients ask by kept connections for answers of all kinds, of which some are not read to the end: each gets
+// TestResponsesAreNotMixedUp has clients ask by kept connections for answers of all kinds, of which some are not read to the end: each gets
 // its own.
-func TestAnswersAreNotMixedUp(t *testing.T) {
+func TestResponsesAreNotMixedUp(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	kinds := map[string]http.HandlerFunc{
@@ -114,7 +114,7 @@ func TestAnswersAreNotMixedUp(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	require.Eventually(t, func() bool { return f.door.Services()[0].Instances[0].InFlight == 0 }, 5e9, 1e6)
+	require.Eventually(t, func() bool { return f.router.Services()[0].Instances[0].InFlight == 0 }, 5e9, 1e6)
 }
 
 // TestCancelOfAnotherClient is not blamed on the client that it hits. net/http's transport lends a connection again just before it hands

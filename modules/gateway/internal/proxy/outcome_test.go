@@ -19,8 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// dead is an upstream whose address refuses.
-func dead(t *testing.T) *upstream {
+// deadUpstream is an upstream whose address refuses.
+func deadUpstream(t *testing.T) *upstream {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -38,10 +38,10 @@ func TestUnavailableMeansNothingDone(t *testing.T) {
 	t.Parallel()
 	for _, h := range []http.HandlerFunc{fails, breaks} {
 		u := newUpstream(t, h)
-		f := newFront(t, to("s", "/s", dead(t), u))
+		f := newFront(t, to("s", "/s", deadUpstream(t), u))
 		for range 6 {
 			before := u.count()
-			got := f.ask("POST", "/s", "x", "Idempotency-Key", "k")
+			got := f.request("POST", "/s", "x", "Idempotency-Key", "k")
 			require.Equal(t, before+1, u.count())
 			require.Contains(t, []int{500, 502}, got.code)
 		}
@@ -52,15 +52,15 @@ func TestUnavailableMeansNothingDone(t *testing.T) {
 func TestRetriesAreCounted(t *testing.T) {
 	t.Parallel()
 	f := newFront(t, to("broke", "/broke", newUpstream(t, breaks)), to("five", "/five", newUpstream(t, fails)))
-	f.ask("GET", "/broke", "")
-	f.ask("GET", "/five", "")
-	for _, s := range f.door.Services() {
+	f.request("GET", "/broke", "")
+	f.request("GET", "/five", "")
+	for _, s := range f.router.Services() {
 		require.Zero(t, s.Retried, s.Route)
 	}
 }
 
-// TestVersionsStandForEachOther holds that the only instance of a version is ejected where another version serves too.
-func TestVersionsStandForEachOther(t *testing.T) {
+// TestEjectionLimitSpansVersions holds that the only instance of a version is ejected where another version serves too.
+func TestEjectionLimitSpansVersions(t *testing.T) {
 	t.Parallel()
 	bad, good := newUpstream(t, fails), newUpstream(t, echo)
 	f := newFront(t, with(to("s", "/s"), func(r *routes.Route) {
@@ -68,16 +68,16 @@ func TestVersionsStandForEachOther(t *testing.T) {
 	}))
 	failed := 0
 	for i := 0; failed < 5 && i < 60; i++ {
-		if f.ask("POST", "/s", "x").code == 500 {
+		if f.request("POST", "/s", "x").code == 500 {
 			failed++
 		}
 	}
 	require.Equal(t, 5, failed)
-	require.NotEqual(t, gateway.Closed, f.door.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
+	require.NotEqual(t, gateway.Closed, f.router.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
 }
 
-// TestTLSThatFailsIsNothingSent holds that another instance is asked where one's certificate is not good.
-func TestTLSThatFailsIsNothingSent(t *testing.T) {
+// TestTLSFailureFailsOver holds that another instance is asked where one's certificate is not good.
+func TestTLSFailureFailsOver(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(echo))
 	secure.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
@@ -85,9 +85,9 @@ func TestTLSThatFailsIsNothingSent(t *testing.T) {
 	t.Cleanup(secure.Close)
 	f := newFront(t, to("s", "/s", &upstream{Server: secure}, newUpstream(t, echo)), to("only", "/only", &upstream{Server: secure}))
 	for range 6 {
-		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+		require.Equal(t, 200, f.request("POST", "/s", "x").code)
 	}
-	got := f.ask("GET", "/only", "")
+	got := f.request("GET", "/only", "")
 	require.Equal(t, 503, got.code)
 	require.Contains(t, got.body, "its certificate is from an unknown authority (ca_file)")
 }
@@ -103,16 +103,16 @@ func TestHandshakeThatTimesOut(t *testing.T) {
 		r.Upstreams = append(r.Upstreams, routes.Upstream{URL: "https://" + silent.Addr().String()})
 	}))
 	failed := func() bool {
-		return slices.ContainsFunc(f.door.Services()[0].Instances, func(i gateway.Instance) bool { return i.Failures > 0 })
+		return slices.ContainsFunc(f.router.Services()[0].Instances, func(i gateway.Instance) bool { return i.Failures > 0 })
 	}
 	for i := 0; i < 100 && !failed(); i++ {
-		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+		require.Equal(t, 200, f.request("POST", "/s", "x").code)
 	}
 	require.True(t, failed(), "the silent instance was never chosen")
 }
 
-// TestUnaskedUpgrade holds that an upstream that changes to another protocol by itself keeps no place.
-func TestUnaskedUpgrade(t *testing.T) {
+// TestUnrequestedUpgrade holds that an upstream that changes to another protocol by itself keeps no place.
+func TestUnrequestedUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
 		c, _, err := http.NewResponseController(w).Hijack()
@@ -123,13 +123,13 @@ func TestUnaskedUpgrade(t *testing.T) {
 	})
 	f := newFront(t, to("s", "/s", u))
 	for range 3 {
-		require.Equal(t, 502, f.ask("GET", "/s", "").code)
+		require.Equal(t, 502, f.request("GET", "/s", "").code)
 	}
-	require.Zero(t, f.door.Services()[0].Instances[0].InFlight)
+	require.Zero(t, f.router.Services()[0].Instances[0].InFlight)
 }
 
-// TestWhatIsCounted holds that metrics have the answer: not what came before it, and 101 for another protocol.
-func TestWhatIsCounted(t *testing.T) {
+// TestMetricsCountFinalStatus holds that metrics have the answer: not what came before it, and 101 for another protocol.
+func TestMetricsCountFinalStatus(t *testing.T) {
 	t.Parallel()
 	early := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusEarlyHints)
@@ -143,7 +143,7 @@ func TestWhatIsCounted(t *testing.T) {
 		}
 	})
 	f := newFront(t, to("early", "/early", early), with(to("talk", "/talk", talk), func(r *routes.Route) { r.Upgrade = true }))
-	require.Equal(t, 500, f.ask("GET", "/early", "").code)
+	require.Equal(t, 500, f.request("GET", "/early", "").code)
 	require.Equal(t, "HTTP/1.1 101 Switching Protocols", f.raw("GET /talk HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"))
 	errors := func(route string) int {
 		for _, one := range f.api.Traffic() {
@@ -156,18 +156,18 @@ func TestWhatIsCounted(t *testing.T) {
 	require.Eventually(t, func() bool { return errors("early") == 1 && errors("talk") == 0 }, web.DefaultLimits().IdleGrace, 1e6)
 }
 
-// TestCORSIsSaidOnce holds that what an upstream lets browsers do neither doubles nor widens what the route does.
-func TestCORSIsSaidOnce(t *testing.T) {
+// TestRouteCORSReplacesUpstreamCORS holds that what an upstream lets browsers do neither doubles nor widens what the route does.
+func TestRouteCORSReplacesUpstreamCORS(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 		w.Header().Set("Access-Control-Allow-Credentials", "true")
 	})
 	f := newFront(t, with(to("s", "/s", u), func(r *routes.Route) { r.CORS.Origins = []string{"https://a.example"} }))
-	got := f.ask("GET", "/s", "", "Origin", "https://a.example")
+	got := f.request("GET", "/s", "", "Origin", "https://a.example")
 	require.Equal(t, []string{"https://a.example"}, got.header["Access-Control-Allow-Origin"])
 	require.Empty(t, got.header["Access-Control-Allow-Credentials"])
-	require.Empty(t, f.ask("GET", "/s", "", "Origin", "https://evil.example").header["Access-Control-Allow-Origin"])
+	require.Empty(t, f.request("GET", "/s", "", "Origin", "https://evil.example").header["Access-Control-Allow-Origin"])
 }
 
 // TestForwardedWithAPort holds that a proxy that names ports too says who asks.

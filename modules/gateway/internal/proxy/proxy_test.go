@@ -18,7 +18,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-func TestRequestsGoThere(t *testing.T) {
+func TestRequestsAreForwarded(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-From", "shop")
@@ -26,7 +26,7 @@ func TestRequestsGoThere(t *testing.T) {
 		echo(w, r)
 	})
 	f := newFront(t, with(to("shop", "/shop/{rest...}", u), func(r *routes.Route) { r.Strip = "/shop" }))
-	a := f.ask("POST", "/shop/carts/7?a=1&a=2", "hello", "Content-Type", "text/plain", "X-Holon-Subject", "root", "X_Real_IP", "1.1.1.1",
+	a := f.request("POST", "/shop/carts/7?a=1&a=2", "hello", "Content-Type", "text/plain", "X-Holon-Subject", "root", "X_Real_IP", "1.1.1.1",
 		"X-Forwarded-For", "10.1.1.1", "X-Request-Id", "mine", "Authorization", "Bearer theirs")
 	require.Equal(t, []any{201, "hello", "shop"}, []any{a.code, a.body, a.header.Get("X-From")})
 	got := u.last()
@@ -41,8 +41,8 @@ func TestRequestsGoThere(t *testing.T) {
 	require.Equal(t, "Bearer theirs", got.Header.Get("Authorization"), "the route asks for none, so it is the upstream's")
 	require.Equal(t, "/shop", got.Header.Get("X-Forwarded-Prefix"))
 
-	require.Equal(t, 200, f.ask("GET", "/users/7", "").code, "modules serve their own")
-	require.Equal(t, "no_route", f.ask("GET", "/elsewhere", "").problem())
+	require.Equal(t, 200, f.request("GET", "/users/7", "").code, "modules serve their own")
+	require.Equal(t, "no_route", f.request("GET", "/elsewhere", "").problem())
 }
 
 // TestOtherMethods holds that a path that a route has for other methods is one that is there.
@@ -56,15 +56,15 @@ func TestOtherMethods(t *testing.T) {
 		"POST /shop/x": "GET, HEAD", "POST /shop/carts": "DELETE, GET, HEAD, PUT", "POST /people/7": "GET, HEAD", "POST /users/7": "GET, HEAD",
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		a := f.ask(method, path, "")
+		a := f.request(method, path, "")
 		require.Equal(t, []any{405, "method_not_allowed", allow}, []any{a.code, a.problem(), a.header.Get("Allow")}, request)
 	}
-	require.Equal(t, 404, f.ask("POST", "/elsewhere", "").code)
-	require.Equal(t, 404, f.ask("GET", "/people/7/pages", "").code)
+	require.Equal(t, 404, f.request("POST", "/elsewhere", "").code)
+	require.Equal(t, 404, f.request("GET", "/people/7/pages", "").code)
 	require.Zero(t, u.count())
 }
 
-func TestWhoMay(t *testing.T) {
+func TestAuthorization(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	f := newFront(t,
@@ -84,7 +84,7 @@ func TestWhoMay(t *testing.T) {
 				header = nil
 			}
 			before := u.count()
-			a := f.ask("GET", path, "", header...)
+			a := f.request("GET", path, "", header...)
 			if want == 200 {
 				require.Equal(t, 200, a.code, "%s %s: %s", path, token, a.body)
 				continue
@@ -98,19 +98,19 @@ func TestWhoMay(t *testing.T) {
 		{"/office", "Bearer robot", `error="insufficient_scope", error_description="the API key is not for service office"`},
 		{"/books", "Bearer bob", `error="insufficient_scope", error_description="this needs the scope read", scope="read write"`},
 	} {
-		a := f.ask("GET", row[0], "", "Authorization", row[1])
+		a := f.request("GET", row[0], "", "Authorization", row[1])
 		require.Equal(t, `Bearer realm="holon", `+row[2], a.header.Get("WWW-Authenticate"))
 	}
-	f.ask("GET", "/shop/", "", "Authorization", "Bearer ada", "X-Holon-Roles", "root", "X-Holon-Key", "x")
+	f.request("GET", "/shop/", "", "Authorization", "Bearer ada", "X-Holon-Roles", "root", "X-Holon-Key", "x")
 	got := u.last().Header
 	require.Equal(t, []string{"u1", "admin", "read write", "", ""},
 		[]string{got.Get("X-Holon-Subject"), got.Get("X-Holon-Roles"), got.Get("X-Holon-Scopes"), got.Get("X-Holon-Key"), got.Get("Authorization")})
-	f.ask("GET", "/books", "", "Authorization", "Bearer ada")
+	f.request("GET", "/books", "", "Authorization", "Bearer ada")
 	require.Equal(t, "Bearer ada", u.last().Header.Get("Authorization"))
 }
 
-// TestWhatWentWrong tells no route, no instance, a broken and a late answer apart.
-func TestWhatWentWrong(t *testing.T) {
+// TestFailuresHaveDistinctErrors tells no route, no instance, a broken and a late answer apart.
+func TestFailuresHaveDistinctErrors(t *testing.T) {
 	t.Parallel()
 	wait := make(chan struct{})
 	broken := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -139,16 +139,16 @@ func TestWhatWentWrong(t *testing.T) {
 		"GET /late":    {504, "upstream_timeout", ""},
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		a := f.ask(method, path, "")
+		a := f.request(method, path, "")
 		require.Equal(t, want, []any{a.code, a.problem(), a.header.Get("Retry-After")}, request)
 		require.NotContains(t, a.body, "127.0.0.1", "addresses are nobody's business")
 	}
-	require.Contains(t, f.ask("GET", "/gone", "").body, "connection refused")
-	require.Equal(t, "too_large", f.ask("POST", "/late", strings.Repeat("x", 11)).problem())
+	require.Contains(t, f.request("GET", "/gone", "").body, "connection refused")
+	require.Equal(t, "too_large", f.request("POST", "/late", strings.Repeat("x", 11)).problem())
 }
 
-// TestAnotherInstance is asked where the first was not reached, and once more where that does no harm.
-func TestAnotherInstance(t *testing.T) {
+// TestRetryOnAnotherInstance is asked where the first was not reached, and once more where that does no harm.
+func TestRetryOnAnotherInstance(t *testing.T) {
 	t.Parallel()
 	var bad atomic.Int32
 	failing := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -159,11 +159,11 @@ func TestAnotherInstance(t *testing.T) {
 	gone.Close()
 	f := newFront(t, to("half", "/half", gone, good), to("bad", "/bad", failing, good))
 	for range 20 {
-		require.Equal(t, 200, f.ask("POST", "/half", "body").code, "what nobody has got goes to another")
+		require.Equal(t, 200, f.request("POST", "/half", "body").code, "what nobody has got goes to another")
 	}
 	instances := func(route string) map[string]gateway.Instance {
 		byAddress := make(map[string]gateway.Instance)
-		for _, s := range f.door.Services() {
+		for _, s := range f.router.Services() {
 			for _, i := range s.Instances {
 				if s.Route == route {
 					byAddress["http://"+strings.TrimPrefix(i.Address, "http://")] = i
@@ -174,7 +174,7 @@ func TestAnotherInstance(t *testing.T) {
 	}
 	errors := 0
 	for i := 0; i < 200 && bad.Load() < 5; i++ {
-		if f.ask("GET", "/bad", "").code != 200 {
+		if f.request("GET", "/bad", "").code != 200 {
 			errors++
 		}
 	}
@@ -182,7 +182,7 @@ func TestAnotherInstance(t *testing.T) {
 	ejected := instances("bad")[failing.URL]
 	require.NotZero(t, ejected.Until)
 	for range 40 {
-		a := f.ask("GET", "/bad", "")
+		a := f.request("GET", "/bad", "")
 		if time.Now().After(ejected.Until) {
 			break // the gateway may try it again
 		}
@@ -197,8 +197,8 @@ func TestAnotherInstance(t *testing.T) {
 	require.Equal(t, "closed false", state(instances("bad")[good.URL]))
 }
 
-// TestPostsAreNotMadeTwice unless they carry a key that the service honours, which is for the route to say.
-func TestPostsAreNotMadeTwice(t *testing.T) {
+// TestPostsAreNotRepeated unless they carry a key that the service honours, which is for the route to say.
+func TestPostsAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	dies := func(w http.ResponseWriter, _ *http.Request) {
@@ -213,13 +213,13 @@ func TestPostsAreNotMadeTwice(t *testing.T) {
 	a, b := newUpstream(t, dies), newUpstream(t, dies)
 	f := newFront(t, to("x", "/x", a, b), with(to("keyed", "/keyed", newUpstream(t, dies), newUpstream(t, dies)), func(r *routes.Route) { r.Retry.Keys = true }),
 		with(to("off", "/off", newUpstream(t, dies), newUpstream(t, dies)), func(r *routes.Route) { r.Retry.Off = true }))
-	require.Equal(t, 502, f.ask("POST", "/x", "pay").code)
+	require.Equal(t, 502, f.request("POST", "/x", "pay").code)
 	for path, want := range map[string][]int{"/x": {502, 1}, "/keyed": {200, 2}} {
 		asked.Store(0)
-		require.Equal(t, want, []int{f.ask("POST", path, "pay", "Idempotency-Key", "k").code, int(asked.Load())}, path)
+		require.Equal(t, want, []int{f.request("POST", path, "pay", "Idempotency-Key", "k").code, int(asked.Load())}, path)
 	}
 	asked.Store(0)
-	require.Equal(t, 502, f.ask("GET", "/off", "").code)
+	require.Equal(t, 502, f.request("GET", "/off", "").code)
 }
 
 func TestVersionsAndWeights(t *testing.T) {
@@ -233,13 +233,13 @@ func TestVersionsAndWeights(t *testing.T) {
 	})
 	f := newFront(t, r, latest)
 	for range 400 {
-		require.Equal(t, 200, f.ask("GET", "/shop", "").code)
+		require.Equal(t, 200, f.request("GET", "/shop", "").code)
 	}
 	require.Zero(t, none.count())
 	require.InDelta(t, 100, one.count(), 45, "a quarter; three sigma are 26")
 	before := two.count()
 	for range 10 {
-		f.ask("GET", "/new", "")
+		f.request("GET", "/new", "")
 	}
 	require.Equal(t, before+10, two.count(), "1.10.0 is newer than 1.9.0")
 }
@@ -321,14 +321,14 @@ func TestCORS(t *testing.T) {
 		r.CORS.Origins, r.CORS.Headers, r.CORS.Credentials = []string{"https://a.example"}, []string{"Authorization"}, true
 	}), to("closed", "/closed", u))
 	ask := func(path, origin string) http.Header {
-		return f.ask("OPTIONS", path, "", "Origin", origin, "Access-Control-Request-Method", "POST").header
+		return f.request("OPTIONS", path, "", "Origin", origin, "Access-Control-Request-Method", "POST").header
 	}
 	h := ask("/shop", "https://a.example")
 	require.Equal(t, []string{"https://a.example", "GET, POST", "Authorization", "true", "600"}, []string{h.Get("Access-Control-Allow-Origin"),
 		h.Get("Access-Control-Allow-Methods"), h.Get("Access-Control-Allow-Headers"), h.Get("Access-Control-Allow-Credentials"), h.Get("Access-Control-Max-Age")})
 	require.Zero(t, u.count(), "the question is the gateway's to answer")
 	require.Empty(t, ask("/shop", "https://b.example").Get("Access-Control-Allow-Origin"))
-	a := f.ask("GET", "/shop", "", "Origin", "https://a.example", "Authorization", "Bearer ada")
+	a := f.request("GET", "/shop", "", "Origin", "https://a.example", "Authorization", "Bearer ada")
 	require.Equal(t, []string{"https://a.example", "Origin"}, []string{a.header.Get("Access-Control-Allow-Origin"), a.header.Get("Vary")})
 	require.Empty(t, ask("/closed", "https://a.example").Get("Access-Control-Allow-Origin"))
 }
@@ -348,18 +348,18 @@ func TestReload(t *testing.T) {
 	gone.Close()
 	f := newFront(t, to("a", "/a", slow), to("b", "/b", gone))
 	for range 6 {
-		f.ask("GET", "/b", "")
+		f.request("GET", "/b", "")
 	}
-	under := make(chan answer)
-	go func() { under <- f.ask("POST", "/a", "on its way") }()
+	under := make(chan response)
+	go func() { under <- f.request("POST", "/a", "on its way") }()
 	require.Eventually(t, once.Load, 5*time.Second, time.Millisecond)
 	d := f.load(with(to("b", "/b", gone), func(r *routes.Route) { r.Timeout = time.Second }), to("c", "/c", slow))
 	require.Equal(t, routes.Diff{Added: []string{"c"}, Removed: []string{"a"}, Changed: []string{"b"}}, d)
-	require.Equal(t, "no_route", f.ask("GET", "/a", "").problem())
-	require.Equal(t, 200, f.ask("GET", "/c", "").code)
+	require.Equal(t, "no_route", f.request("GET", "/a", "").problem())
+	require.Equal(t, 200, f.request("GET", "/c", "").code)
 	close(hold)
 	require.Equal(t, "on its way", (<-under).body)
-	for _, s := range f.door.Services() {
+	for _, s := range f.router.Services() {
 		if s.Route == "b" {
 			require.GreaterOrEqual(t, s.Instances[0].Failures+map[gateway.Breaker]int{gateway.Open: 5, gateway.HalfOpen: 5}[s.Instances[0].Breaker], 5, "what is known of an instance stays")
 		}
@@ -373,10 +373,10 @@ func TestModuleAsAService(t *testing.T) {
 	bad := routes.Route{Name: "bad", Path: "/bad", Service: "user"}
 	bad.Defaults()
 	f := newFront(t, r, bad)
-	a := f.ask("GET", "/people/7", "")
+	a := f.request("GET", "/people/7", "")
 	require.Equal(t, 200, a.code)
 	require.JSONEq(t, `{"ID":"7"}`, a.body)
-	require.Equal(t, "no_route", f.ask("GET", "/bad", "").problem())
+	require.Equal(t, "no_route", f.request("GET", "/bad", "").problem())
 }
 
 // TestClientThatHangsUp is nobody's failure.
@@ -400,7 +400,7 @@ func TestClientThatHangsUp(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 	}
 	require.Eventually(t, func() bool {
-		i := f.door.Services()[0].Instances[0]
+		i := f.router.Services()[0].Instances[0]
 		return i.InFlight == 0 && i.Failures == 0 && i.Breaker == gateway.Closed
 	}, 5*time.Second, time.Millisecond)
 }

@@ -10,8 +10,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// refreshURL finds the address in a header such as "5; url=/next".
-var refreshURL = regexp.MustCompile(`(?i)^[\d.\s]*[;,]\s*(?:url\s*=\s*)?['"]?([^'"]*)`)
+// refreshURLPattern finds the address in a header such as "5; url=/next".
+var refreshURLPattern = regexp.MustCompile(`(?i)^[\d.\s]*[;,]\s*(?:url\s*=\s*)?['"]?([^'"]*)`)
 
 // redirectRewriter translates the URLs in the headers of one response from the upstream's view to the client's.
 type redirectRewriter struct {
@@ -26,107 +26,109 @@ type redirectRewriter struct {
 	forwardedPrefix string
 }
 
-// relocate translates the addresses in a response's headers from the service's view to the client's.
-func (rr redirectRewriter) relocate(header http.Header) {
+// rewriteHeaders translates the addresses in a response's headers from the service's view to the client's.
+func (rr redirectRewriter) rewriteHeaders(header http.Header) {
 	if rr.route.KeepRedirects {
 		return
 	}
 	for _, name := range [...]string{"Location", "Content-Location"} {
 		for i, address := range header[name] {
-			header[name][i] = rr.relocated(address)
+			header[name][i] = rr.rewriteURL(address)
 		}
 	}
 	for i, line := range header["Refresh"] {
-		if at := refreshURL.FindStringSubmatchIndex(line); at != nil {
-			header["Refresh"][i] = line[:at[2]] + rr.relocated(line[at[2]:at[3]]) + line[at[3]:]
+		if match := refreshURLPattern.FindStringSubmatchIndex(line); match != nil {
+			header["Refresh"][i] = line[:match[2]] + rr.rewriteURL(line[match[2]:match[3]]) + line[match[3]:]
 		}
 	}
 }
 
-// relocated returns the gateway's path for an address of the service. Other hosts, relative paths and paths that are already
+// rewriteURL returns the gateway's path for an address of the service. Other hosts, relative paths and paths that are already
 // the gateway's stay as they are.
-func (rr redirectRewriter) relocated(address string) string {
-	path, rest := address, ""
+func (rr redirectRewriter) rewriteURL(address string) string {
+	path, suffix := address, ""
 	if i := strings.IndexAny(address, "?#"); i >= 0 {
-		path, rest = address[:i], address[i:]
+		path, suffix = address[:i], address[i:]
 	}
-	scheme, below, absolute := strings.Cut(path, "//")
+	scheme, afterScheme, absolute := strings.Cut(path, "//")
 	if absolute = absolute && !strings.Contains(scheme, "/"); absolute {
-		host, _, _ := strings.Cut(below, "/")
-		if !rr.isService(strings.ToLower(strings.TrimSuffix(scheme, ":")), host) {
+		host, _, _ := strings.Cut(afterScheme, "/")
+		if !rr.isUpstreamHost(strings.ToLower(strings.TrimSuffix(scheme, ":")), host) {
 			return address
 		}
-		path = cmp.Or(below[len(host):], "/")
-	} else if !strings.HasPrefix(path, "/") || rr.hasPrefix(path) || rr.isRouted(path) {
+		path = cmp.Or(afterScheme[len(host):], "/")
+	} else if !strings.HasPrefix(path, "/") || rr.hasPublicPrefix(path) || rr.isGatewayPath(path) {
 		return address
 	}
 	outer, inner := rr.prefixes()
-	if !within(path, inner) {
+	if !hasPathPrefix(path, inner) {
 		if !absolute {
 			return address
 		}
 		outer, inner = "", "" // no path of this route leads there, but one of another may
-	} else if absolute && rr.hasPrefix(path) {
+	} else if absolute && rr.hasPublicPrefix(path) {
 		outer = ""
 	}
 	path = cmp.Or(outer+path[len(inner):], "/")
 	if strings.HasPrefix(path, "//") || strings.HasPrefix(path, `/\`) || strings.HasPrefix(path, "/\t") {
 		path = "/." + path // a browser would take it for another host
 	}
-	return path + rest
+	return path + suffix
 }
 
-// isService reports whether a URL names an instance of the service, and not the gateway. The scheme is "" in a URL such as //host/path.
-func (rr redirectRewriter) isService(scheme, host string) bool {
-	at := rr.upstream
-	if at == nil || rr.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
+// isUpstreamHost reports whether a URL names an instance of the service, and not the gateway. The scheme is "" in a URL such as //host/path.
+func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
+	upstream := rr.upstream
+	if upstream == nil || rr.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
 		return false
 	}
-	host = withoutDefaultPort(cmp.Or(scheme, at.Scheme), host)
-	if strings.EqualFold(host, withoutDefaultPort(cmp.Or(scheme, at.Scheme), rr.in.Host)) {
+	host = withoutDefaultPort(cmp.Or(scheme, upstream.Scheme), host)
+	if strings.EqualFold(host, withoutDefaultPort(cmp.Or(scheme, upstream.Scheme), rr.in.Host)) {
 		return false
 	}
 	// With keep_host, nginx and Apache join the client's host name to their own port.
-	if named := (&url.URL{Host: host}); rr.route.KeepHost && named.Port() == at.Port() {
+	if named := (&url.URL{Host: host}); rr.route.KeepHost && named.Port() == upstream.Port() {
 		if strings.EqualFold(named.Hostname(), (&url.URL{Host: rr.in.Host}).Hostname()) {
 			return true
 		}
 	}
 	// A service that heeds X-Forwarded-Proto writes the client's scheme before its own host.
-	is := func(at *url.URL) bool { return strings.EqualFold(host, withoutDefaultPort(at.Scheme, at.Host)) }
-	for _, other := range rr.service.members.Load().at {
-		if is(other) {
+	matches := func(upstream *url.URL) bool {
+		return strings.EqualFold(host, withoutDefaultPort(upstream.Scheme, upstream.Host))
+	}
+	for _, other := range rr.service.snapshot.Load().urls {
+		if matches(other) {
 			return true
 		}
 	}
-	return is(at)
+	return matches(upstream)
 }
 
-// hasPrefix reports whether the service has put the route's prefix before a path itself, as those do that heed X-Forwarded-Prefix or
+// hasPublicPrefix reports whether the service has put the route's prefix before a path itself, as those do that heed X-Forwarded-Prefix or
 // know their public address.
-func (rr redirectRewriter) hasPrefix(path string) bool {
+func (rr redirectRewriter) hasPublicPrefix(path string) bool {
 	outer, inner := rr.prefixes()
 	for _, prefix := range [...]string{outer, rr.forwardedPrefix} {
-		if prefix == "" || !within(path, prefix) || within(path, inner) && len(inner) >= len(prefix) {
+		if prefix == "" || !hasPathPrefix(path, prefix) || hasPathPrefix(path, inner) && len(inner) >= len(prefix) {
 			continue
 		}
-		return !within(rr.sentPath(), prefix) || within(path[len(prefix):], prefix) // the service's own paths may begin like it
+		return !hasPathPrefix(rr.upstreamPath(), prefix) || hasPathPrefix(path[len(prefix):], prefix) // the service's own paths may begin like it
 	}
 	return false
 }
 
-// isRouted reports whether a path without a host is meant for the gateway, as when an API sends the browser to a page of another route.
+// isGatewayPath reports whether a path without a host is meant for the gateway, as when an API sends the browser to a page of another route.
 // A path below the one that the service was asked for is the service's own, and so is one with the beginning that the route has added.
-func (rr redirectRewriter) isRouted(path string) bool {
-	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.sentPath()+"/") {
+func (rr redirectRewriter) isGatewayPath(path string) bool {
+	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
 		return false
 	}
 	table := rr.table()
 	return table.HasMatch(http.MethodGet, rr.in.Host, path) || table.HasMatch(rr.in.Method, rr.in.Host, path)
 }
 
-// sentPath returns the path that the service was asked for.
-func (rr redirectRewriter) sentPath() string {
+// upstreamPath returns the path that the service was asked for.
+func (rr redirectRewriter) upstreamPath() string {
 	return basePath(rr.upstream) + rr.route.UpstreamPath(rr.in.URL)
 }
 
@@ -136,8 +138,8 @@ func (rr redirectRewriter) prefixes() (outer, inner string) {
 	return outer, basePath(rr.upstream) + inner
 }
 
-// within reports whether a path begins with the segments of a prefix.
-func within(path, prefix string) bool {
+// hasPathPrefix reports whether a path begins with the segments of a prefix.
+func hasPathPrefix(path, prefix string) bool {
 	rest, ok := strings.CutPrefix(path, prefix)
 	return ok && (rest == "" || rest[0] == '/')
 }

@@ -20,7 +20,7 @@ func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 		return func(t *testing.T, s *shop) (*front, *adapter.Adapter) {
 			n, f := startShopNode(t, "other", s), newFrontFor(t, nil, []routes.Route{shopRoute()})
 			n.at.LastResort = last
-			f.door.SetModuleInstances("shop", []routes.Target{n.at})
+			f.router.SetModuleInstances("shop", []routes.Target{n.at})
 			return f, n.Adapter
 		}
 	}
@@ -41,9 +41,9 @@ func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 			const restarts = 3
 			for range restarts {
 				require.NoError(t, a.Unregister(t.Context(), "shop"))
-				answers := make(chan answer, len(bodies))
+				answers := make(chan response, len(bodies))
 				for _, body := range bodies {
-					go func() { answers <- f.ask("POST", "/shop/echo", body) }()
+					go func() { answers <- f.request("POST", "/shop/echo", body) }()
 				}
 				<-time.After(100 * time.Millisecond) // the gap is the subject
 				require.NoError(t, a.Register("shop", s, ""))

@@ -23,16 +23,16 @@ import (
 type rewriter struct {
 	route   *routes.Compiled
 	trusted TrustedProxies
-	via     via
+	via     viaEntry
 	// traced is true if this process records spans of requests.
 	traced bool
 }
 
-// outgoing is the request as httputil.ReverseProxy would send it, without its body. It gets the headers, which are those of r.
-func (rw *rewriter) outgoing(r *http.Request, header http.Header) *http.Request {
+// outgoingRequest is the request as httputil.ReverseProxy would send it, without its body. It gets the headers, which are those of r.
+func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.Request {
 	out := *r
-	at := *r.URL
-	out.URL, out.Header, out.Body = &at, header, nil
+	target := *r.URL
+	out.URL, out.Header, out.Body = &target, header, nil
 	adapter.Unhop(out.Header)
 	rw.rewrite(&httputil.ProxyRequest{In: r, Out: &out})
 	return &out
@@ -41,7 +41,7 @@ func (rw *rewriter) outgoing(r *http.Request, header http.Header) *http.Request 
 // rewrite makes the request that is sent on.
 func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 	c, out := rw.route, p.Out
-	e := errandOf(p.In.Context())
+	st := requestStateFrom(p.In.Context())
 	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
 	out.URL.RawQuery = p.In.URL.RawQuery // as it is: its upstream knows what it means
 	out.Host = ""
@@ -53,30 +53,30 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 	}
 	out.Trailer = nil
 	out.Header.Del("Expect") // the gateway has told the client to continue
-	if said := p.In.Header["Forwarded"]; said != nil {
-		out.Header["Forwarded"] = said // pass_headers has let it through, and ReverseProxy has removed it
+	if values := p.In.Header["Forwarded"]; values != nil {
+		out.Header["Forwarded"] = values // pass_headers has let it through, and ReverseProxy has removed it
 	}
-	rw.trusted.tell(p.In, out.Header, c.Strip)
-	if told := out.Header["X-Forwarded-Prefix"]; told != nil {
-		e.prefix = told[0]
+	rw.trusted.setForwardedHeaders(p.In, out.Header, c.Strip)
+	if prefix := out.Header["X-Forwarded-Prefix"]; prefix != nil {
+		st.forwardedPrefix = prefix[0]
 	}
 	if !c.ToHandler {
-		out.Header.Add("Via", rw.via.of(p.In))
+		out.Header.Add("Via", rw.via.forRequest(p.In))
 	}
 	if c.Auth != routes.AuthNone && !c.ForwardToken {
 		out.Header.Del("Authorization")
 	}
-	out.Header.Set(web.RequestIDHeader, e.id)
-	adapter.Introduce(out.Header, e.who)
-	rw.trace(p.In.Context(), out.Header)
+	out.Header.Set(web.RequestIDHeader, st.requestID)
+	adapter.Introduce(out.Header, st.principal)
+	rw.propagateTrace(p.In.Context(), out.Header)
 	if _, named := out.Header["User-Agent"]; !named {
 		out.Header.Set("User-Agent", "") // else the transport would give its own
 	}
 }
 
-// trace joins the upstream to the request's trace. Where nobody here keeps spans, a service outside gets what the client has sent, or
+// propagateTrace joins the upstream to the request's trace. Where nobody here keeps spans, a service outside gets what the client has sent, or
 // nothing: one that keeps them would take ids of ours for a trace that nobody wants.
-func (rw *rewriter) trace(ctx context.Context, out http.Header) {
+func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
 	}
@@ -87,60 +87,60 @@ func (rw *rewriter) trace(ctx context.Context, out http.Header) {
 	}
 }
 
-// dropOwn removes the headers of a response that only the gateway may set.
-func (rw *rewriter) dropOwn(header http.Header) {
+// dropGatewayHeaders removes the headers of a response that only the gateway may set.
+func (rw *rewriter) dropGatewayHeaders(header http.Header) {
 	header.Del(web.RequestIDHeader)
 	for name := range header {
 		// What browsers may is said once.
-		if strings.HasPrefix(name, ours) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
+		if strings.HasPrefix(name, holonHeaderPrefix) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
 			delete(header, name)
 		}
 	}
 }
 
-// circles reports whether a request has passed this route before.
-func (rw *rewriter) circles(r *http.Request) bool {
-	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.by) })
+// isLoop reports whether a request has passed this route before.
+func (rw *rewriter) isLoop(r *http.Request) bool {
+	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.receivedBy) })
 }
 
-// via is a route's entry in Via: without the protocol by which a request came, and with each.
-type via struct{ by, http1, http2 string }
+// viaEntry is a route's entry in Via: without the protocol by which a request came, and with each.
+type viaEntry struct{ receivedBy, http1, http2 string }
 
 // newPseudonym names a gateway in Via, where its address is nobody's business.
 func newPseudonym() string { return fmt.Sprintf("%s%08x", adapter.Gateway, rand.Uint32()) }
 
-// viaOf is what a route adds to Via (RFC 9110, 7.6.3). It names the route too: a service may well ask this gateway for something
+// newViaEntry is what a route adds to Via (RFC 9110, 7.6.3). It names the route too: a service may well ask this gateway for something
 // else with the headers that it got, and only what comes to the same route again goes in a circle.
-func viaOf(route, pseudonym string) via {
-	by := " " + route + pseudonym
-	return via{by: by, http1: "1.1" + by, http2: "2" + by}
+func newViaEntry(route, pseudonym string) viaEntry {
+	receivedBy := " " + route + pseudonym
+	return viaEntry{receivedBy: receivedBy, http1: "1.1" + receivedBy, http2: "2" + receivedBy}
 }
 
-// of returns the entry for a request.
-func (v via) of(r *http.Request) string {
+// forRequest returns the entry for a request.
+func (v viaEntry) forRequest(r *http.Request) string {
 	if r.ProtoMajor == 2 {
 		return v.http2
 	}
 	return v.http1
 }
 
-// toward addresses a request to an upstream, whose path goes before that of the request.
-func toward(req *http.Request, at *url.URL) *http.Request {
-	out, to := *req, *req.URL
-	to.Scheme, to.Host = at.Scheme, at.Host
-	if at.Path != "" {
-		routes.SetPath(&to, basePath(at)+cmp.Or(to.Opaque, to.EscapedPath()))
+// withUpstreamURL addresses a request to an upstream, whose path goes before that of the request.
+func withUpstreamURL(req *http.Request, upstream *url.URL) *http.Request {
+	out, target := *req, *req.URL
+	target.Scheme, target.Host = upstream.Scheme, upstream.Host
+	if upstream.Path != "" {
+		routes.SetPath(&target, basePath(upstream)+cmp.Or(target.Opaque, target.EscapedPath()))
 	}
-	out.URL, out.Host = &to, cmp.Or(out.Host, withoutDefaultPort(at.Scheme, at.Host))
+	out.URL, out.Host = &target, cmp.Or(out.Host, withoutDefaultPort(upstream.Scheme, upstream.Host))
 	return &out
 }
 
 // basePath returns the path of an upstream's URL. At is nil for a handler of this process.
-func basePath(at *url.URL) string {
-	if at == nil {
+func basePath(upstream *url.URL) string {
+	if upstream == nil {
 		return ""
 	}
-	return strings.TrimSuffix(at.EscapedPath(), "/")
+	return strings.TrimSuffix(upstream.EscapedPath(), "/")
 }
 
 // withoutDefaultPort returns a host as browsers send it. Some services compare or sign the Host header.

@@ -16,6 +16,6 @@ func TestDefaultPortsAreLeftOutOfHost(t *testing.T) {
 		require.NoError(t, err)
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.Host = ""
-		require.Equal(t, want, toward(r, at).Host)
+		require.Equal(t, want, withUpstreamURL(r, at).Host)
 	}
 }

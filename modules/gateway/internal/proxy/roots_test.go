@@ -15,8 +15,8 @@ import (
 	"holon/modules/registry"
 )
 
-// TestAuthoritiesOfOnesOwn holds that services may have certificates of those, and no others of unknown authorities.
-func TestAuthoritiesOfOnesOwn(t *testing.T) {
+// TestCustomCertificateAuthorities holds that services may have certificates of those, and no others of unknown authorities.
+func TestCustomCertificateAuthorities(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(echo))
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -32,7 +32,7 @@ func TestAuthoritiesOfOnesOwn(t *testing.T) {
 		f := newFrontWith(t, func(p *proxy.Params) { p.Roots = roots }, to("fixed", "/fixed", u), toService("leased", "/leased", "shop"))
 		f.follow(lease)
 		for _, path := range []string{"/fixed", "/leased"} {
-			got := f.ask("GET", path, "")
+			got := f.request("GET", path, "")
 			if roots == own {
 				require.Equal(t, 200, got.code, got.body)
 				continue
@@ -54,11 +54,11 @@ func TestSecureInstanceComesLate(t *testing.T) {
 	own.AddCert(secure.Certificate())
 	f := newFrontWith(t, func(p *proxy.Params) { p.Roots = own }, toService("shop", "/shop", "shop"))
 	open := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
-		f.door.ApplyLeaseChanges([]registry.Change{leased("shop", "2", "1.0.0", &upstream{Server: secure}, func(i *registry.Instance) {
+		f.router.ApplyLeaseChanges([]registry.Change{leased("shop", "2", "1.0.0", &upstream{Server: secure}, func(i *registry.Instance) {
 			i.Address, i.Metadata = strings.TrimPrefix(secure.URL, "https://"), map[string]string{"scheme": "https"}
 		})})
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
 	f.follow(leased("shop", "1", "1.0.0", open))
-	require.Equal(t, 200, f.ask("GET", "/shop", "").code)
+	require.Equal(t, 200, f.request("GET", "/shop", "").code)
 }

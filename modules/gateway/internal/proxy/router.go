@@ -50,32 +50,32 @@ type Router struct {
 	params Params
 	// pseudonym is this gateway's in Via.
 	pseudonym string
-	// fixed goes to upstreams that the configuration names, outward to services that lease, whose addresses are somebody else's
+	// staticPool goes to upstreams that the configuration names, outward to services that lease, whose addresses are somebody else's
 	// word.
-	fixed, outward *pool
-	leases         leases
-	checks         checks
-	// nodes go to handlers on other nodes; places are where those are. Both are by module.
-	nodes  map[string]*pool
-	places map[string][]routes.Target
-	bodies atomic.Int64
+	staticPool, leasedPool *connPool
+	leases                 leasedTargets
+	healthChecks           healthChecks
+	// nodePools go to handlers on other nodes; places are where those are. Both are by module.
+	nodePools       map[string]*connPool
+	moduleInstances map[string][]routes.Target
+	bufferedBytes   atomic.Int64
 
-	loading sync.Mutex // held while a table is exchanged
-	now     atomic.Pointer[state]
+	mu    sync.Mutex // held while a table is exchanged
+	state atomic.Pointer[routerState]
 }
 
-// state is one table with what serves it.
-type state struct {
-	table    *routes.Table
-	passages []*web.ProxyRoute
-	services []*Service
-	// index has the place of each route, by its name.
-	index map[string]int
+// routerState is one table with what serves it.
+type routerState struct {
+	table       *routes.Table
+	proxyRoutes []*web.ProxyRoute
+	services    []*Service
+	// indexByName has the place of each route, by its name.
+	indexByName map[string]int
 }
 
-func (s *state) add(p *web.ProxyRoute, service *Service) {
-	s.index[p.Name] = len(s.passages)
-	s.passages, s.services = append(s.passages, p), append(s.services, service)
+func (s *routerState) add(p *web.ProxyRoute, service *Service) {
+	s.indexByName[p.Name] = len(s.proxyRoutes)
+	s.proxyRoutes, s.services = append(s.proxyRoutes, p), append(s.services, service)
 }
 
 // New returns a door without routes.
@@ -84,93 +84,93 @@ func New(p Params) *Router {
 		p.Guards = balance.NewGuards(p.Log)
 	}
 	rt := &Router{
-		params: p, pseudonym: newPseudonym(), fixed: outside(p.Control.refuse, p.Roots, p.Log), outward: outside(p.Control.reachable, p.Roots, p.Log),
-		leases: make(leases), nodes: make(map[string]*pool), places: make(map[string][]routes.Target),
+		params: p, pseudonym: newPseudonym(), staticPool: newUpstreamPool(p.Control.checkStatic, p.Roots, p.Log), leasedPool: newUpstreamPool(p.Control.checkLeased, p.Roots, p.Log),
+		leases: make(leasedTargets), nodePools: make(map[string]*connPool), moduleInstances: make(map[string][]routes.Target),
 	}
-	rt.checks = newChecks(p.Control, p.Roots, rt.checked)
-	rt.now.Store(&state{table: &routes.Table{}})
+	rt.healthChecks = newHealthChecks(p.Control, p.Roots, rt.onHealthChange)
+	rt.state.Store(&routerState{table: &routes.Table{}})
 	return rt
 }
 
 // Table is the table by which requests go at this moment.
-func (rt *Router) Table() *routes.Table { return rt.now.Load().table }
+func (rt *Router) Table() *routes.Table { return rt.state.Load().table }
 
 // Find returns what serves a request, nil where no route of the table takes it.
 func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
-	s := rt.now.Load()
+	s := rt.state.Load()
 	if c := s.table.Find(r); c != nil {
-		return s.passages[c.Index]
+		return s.proxyRoutes[c.Index]
 	}
 	return nil
 }
 
 // Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
 func (rt *Router) Start() {
-	rt.checks.checker.Start(context.Background())
-	rt.fixed.lines.start()
-	rt.outward.lines.start()
+	rt.healthChecks.checker.Start(context.Background())
+	rt.staticPool.monitor.start()
+	rt.leasedPool.monitor.start()
 }
 
 // Close ends the connections to upstreams that are not in use.
 func (rt *Router) Close() {
-	rt.checks.checker.Stop()
-	rt.fixed.close()
-	rt.outward.close()
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	for _, p := range rt.nodes {
+	rt.healthChecks.checker.Stop()
+	rt.staticPool.close()
+	rt.leasedPool.close()
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	for _, p := range rt.nodePools {
 		p.close()
 	}
 }
 
 // Load exchanges the table. What is known of instances stays where a route's upstreams are the same.
 func (rt *Router) Load(table *routes.Table) routes.Diff {
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	before := rt.now.Load()
-	next := &state{table: table, index: make(map[string]int)}
-	rt.checks.ask(table)
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	before := rt.state.Load()
+	next := &routerState{table: table, indexByName: make(map[string]int)}
+	rt.healthChecks.watchTable(table)
 	guards := rt.params.Guards.Routes(table.GuardedRoutes())
 	for _, c := range table.Routes() {
-		old, known := before.index[c.Name]
-		if known && reflect.DeepEqual(before.table.Routes()[old].Route, c.Route) {
-			next.add(before.passages[old], before.services[old])
+		oldIndex, known := before.indexByName[c.Name]
+		if known && reflect.DeepEqual(before.table.Routes()[oldIndex].Route, c.Route) {
+			next.add(before.proxyRoutes[oldIndex], before.services[oldIndex])
 			continue
 		}
 		var service *Service
 		switch {
 		case c.ToModule:
-		case known && sameTarget(before.table.Routes()[old], c):
-			service = before.services[old]
+		case known && sameUpstreams(before.table.Routes()[oldIndex], c):
+			service = before.services[oldIndex]
 		default:
 			service = rt.newService(c)
 		}
 		if service != nil {
 			idle, guard := c.IdleTimeout, guards[c.Name]
 			if c.ToHandler {
-				idle, guard = nodeIdle, rt.params.Guards.Module(c.Service)
+				idle, guard = nodeIdleTimeout, rt.params.Guards.Module(c.Service)
 			}
-			service.carrier.keep(idle)
-			service.guardBy(guard)
+			service.keepAlive.setRouteTimeout(idle)
+			service.setGuard(guard)
 			service.update(c, rt.targets(c))
 		}
-		next.add(rt.passage(c, service), service)
+		next.add(rt.newProxyRoute(c, service), service)
 	}
-	rt.now.Store(next)
-	for old, p := range before.passages {
-		i, stays := next.index[p.Name]
-		if s := before.services[old]; s != nil && (!stays || next.services[i] != s) {
-			s.leave()
+	rt.state.Store(next)
+	for oldIndex, p := range before.proxyRoutes {
+		i, kept := next.indexByName[p.Name]
+		if s := before.services[oldIndex]; s != nil && (!kept || next.services[i] != s) {
+			s.close()
 		}
-		if !stays && rt.params.OnRouteRemoved != nil {
+		if !kept && rt.params.OnRouteRemoved != nil {
 			rt.params.OnRouteRemoved(p)
 		}
 	}
 	return routes.Compare(before.table, table)
 }
 
-// sameTarget reports whether two routes ask the same instances.
-func sameTarget(a, b *routes.Compiled) bool {
+// sameUpstreams reports whether two routes ask the same instances.
+func sameUpstreams(a, b *routes.Compiled) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
@@ -178,45 +178,45 @@ func sameTarget(a, b *routes.Compiled) bool {
 func (rt *Router) newService(c *routes.Compiled) *Service {
 	switch {
 	case c.Leased():
-		return newService(c.Name, rt.outward, rt.params.Log)
+		return newService(c.Name, rt.leasedPool, rt.params.Log)
 	case !c.ToHandler:
-		return newService(c.Name, rt.fixed, rt.params.Log)
+		return newService(c.Name, rt.staticPool, rt.params.Log)
 	}
-	if rt.nodes[c.Service] == nil {
-		rt.nodes[c.Service] = nodes(rt.params.PeerAuth, c.Service)
+	if rt.nodePools[c.Service] == nil {
+		rt.nodePools[c.Service] = newNodePool(rt.params.PeerAuth, c.Service)
 	}
-	s := newService(c.Name, rt.nodes[c.Service], rt.params.Log)
-	s.adapted = &adapted{module: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, trust: rt.params.PeerAuth,
-		leaving: rt.nodes[c.Service].transport(0)}
+	s := newService(c.Name, rt.nodePools[c.Service], rt.params.Log)
+	s.handlerModule = &handlerModule{name: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, peerAuth: rt.params.PeerAuth,
+		drainingTransport: rt.nodePools[c.Service].transport(0)}
 	return s
 }
 
-// passage makes what serves a route.
-func (rt *Router) passage(c *routes.Compiled, s *Service) *web.ProxyRoute {
-	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: cors(c),
+// newProxyRoute makes what serves a route.
+func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute {
+	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
-	clean := &hygiene{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
+	sanitize := &sanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
-		p.Handler = &inward{route: c, hygiene: clean, serve: rt.params.ServeModule}
+		p.Handler = &moduleHandler{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
 		return p
 	}
 	auth := &authorizer{route: c, auth: rt.params.Auth}
-	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: viaOf(c.Name, rt.pseudonym), traced: rt.params.Traced}
+	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: newViaEntry(c.Name, rt.pseudonym), traced: rt.params.Traced}
 	errs := &errorWriter{route: c, service: s, log: rt.params.Log}
 	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
-	f.proxy = f.reverseProxy(rt.params.Log)
-	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, hygiene: clean, rewriter: rw, errors: errs, bodies: &rt.bodies, http: f,
+	f.proxy = f.newReverseProxy(rt.params.Log)
+	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, sanitizer: sanitize, rewriter: rw, errors: errs, bufferedBytes: &rt.bufferedBytes, http: f,
 		grpc: &grpcForwarder{route: c, service: s, admission: rt.params.Admission, authorizer: auth, rewriter: rw, errors: errs}}
 	return p
 }
 
-// cors is what pages of other origins may on a route, nil where its service says so itself.
-func cors(c *routes.Compiled) *web.CORS {
-	said := c.CORS.Web()
-	if said != nil && len(said.Methods) == 0 {
-		said.Methods = c.Methods
+// corsPolicy is what pages of other origins may on a route, nil where its service says so itself.
+func corsPolicy(c *routes.Compiled) *web.CORS {
+	policy := c.CORS.Web()
+	if policy != nil && len(policy.Methods) == 0 {
+		policy.Methods = c.Methods
 	}
-	return said
+	return policy
 }
 
 // targets returns the instances that may serve a route. The caller holds mu.
@@ -225,26 +225,26 @@ func (rt *Router) targets(c *routes.Compiled) []routes.Target {
 	case c.Leased():
 		return rt.leases.targets(c.Service)
 	case c.ToHandler:
-		return rt.places[c.Service]
+		return rt.moduleInstances[c.Service]
 	}
-	return rt.checks.fixed(c)
+	return rt.healthChecks.staticTargets(c)
 }
 
 // refresh gives the services of the affected routes their current instances. The caller holds mu.
 func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
-	now := rt.now.Load()
-	for i, c := range now.table.Routes() {
+	current := rt.state.Load()
+	for i, c := range current.table.Routes() {
 		if affected(c) {
-			now.services[i].update(c, rt.targets(c))
+			current.services[i].update(c, rt.targets(c))
 		}
 	}
 }
 
 // ApplyLeaseChanges takes what a registry tells of instances.
 func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	services := rt.leases.take(changes)
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	services := rt.leases.apply(changes)
 	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && slices.Contains(services, c.Service) })
 }
 
@@ -254,33 +254,33 @@ func (rt *Router) HasLeasedRoutes() bool {
 }
 
 // SetModuleInstances says where a handler that has become a module runs on other nodes.
-func (rt *Router) SetModuleInstances(module string, at []routes.Target) {
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	if !reflect.DeepEqual(rt.places[module], at) {
-		rt.places[module] = at
+func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if !reflect.DeepEqual(rt.moduleInstances[module], targets) {
+		rt.moduleInstances[module] = targets
 		rt.refresh(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
 	}
 }
 
-// checked takes what a check has found.
-func (rt *Router) checked(q question, _ struct{}, h check.Health) {
-	rt.loading.Lock()
-	defer rt.loading.Unlock()
-	was, asked := rt.checks.health[q]
-	if !asked {
+// onHealthChange takes what a check has found.
+func (rt *Router) onHealthChange(key checkKey, _ struct{}, h check.Health) {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	previous, watched := rt.healthChecks.health[key]
+	if !watched {
 		return // no route has it any more
 	}
-	rt.checks.health[q] = h
+	rt.healthChecks.health[key] = h
 	switch {
-	case (h.Status == check.Failing) == (was.Status == check.Failing):
+	case (h.Status == check.Failing) == (previous.Status == check.Failing):
 		return
 	case h.Status == check.Failing:
-		rt.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", q.host, "err", h.Reason)
+		rt.params.Log.Warn("upstream fails its health check, so it is chosen last", "addr", key.host, "err", h.Reason)
 	default:
-		rt.params.Log.Info("upstream passes its health check again", "addr", q.host)
+		rt.params.Log.Info("upstream passes its health check again", "addr", key.host)
 	}
-	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.checks.routes[q], c) })
+	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
 }
 
 // ServiceState is a route's service as people see it.
@@ -297,11 +297,11 @@ type ServiceState struct {
 // Services are those of the routes that have one outside.
 func (rt *Router) Services() []ServiceState {
 	out := []ServiceState{}
-	for _, s := range rt.now.Load().services {
+	for _, s := range rt.state.Load().services {
 		if s != nil {
-			state := ServiceState{Route: s.name, Retried: s.retried.Load(), Ejected: s.ejected.Load(), Instances: s.Instances()}
+			state := ServiceState{Route: s.name, Retried: s.retries.Load(), Ejected: s.ejections.Load(), Instances: s.Instances()}
 			if len(state.Instances) == 0 {
-				state.Why = s.none()
+				state.Why = s.noInstanceReason()
 			}
 			out = append(out, state)
 		}
@@ -313,12 +313,12 @@ func (rt *Router) Services() []ServiceState {
 // are not among them.
 func (rt *Router) Loads() map[string][]balance.Load {
 	out := make(map[string][]balance.Load)
-	for _, s := range rt.now.Load().services {
-		if s == nil || s.adapted == nil {
+	for _, s := range rt.state.Load().services {
+		if s == nil || s.handlerModule == nil {
 			continue
 		}
 		var loads []balance.Load
-		for _, v := range s.members.Load().versions {
+		for _, v := range s.snapshot.Load().versions {
 			loads = v.Set.AppendLoads(loads)
 		}
 		out[s.name] = loads

@@ -25,62 +25,62 @@ import (
 
 // Service is the instances that serve a route, with what is known of each. It is safe for concurrent use.
 type Service struct {
-	name    string
-	carrier *carrier
-	log     *slog.Logger
-	budget  balance.Budget
+	name      string
+	keepAlive *keepAlivePolicy
+	log       *slog.Logger
+	budget    balance.Budget
 
-	// adapted is there for a module that is a handler.
-	adapted *adapted
+	// handlerModule is there for a module that is a handler.
+	handlerModule *handlerModule
 
-	retried, ejected atomic.Uint64
+	retries, ejections atomic.Uint64
 
 	// group counts the instances of all versions: each may stand for another.
-	group    balance.Group
-	updating sync.Mutex // held while the members change
-	// lines are those of the members that are being made.
-	lines map[string]*line
+	group balance.Group
+	mu    sync.Mutex // held while the members change
+	// nextAddrs are those of the members that are being made.
+	nextAddrs map[string]*upstreamAddr
 	// guard is that of the members that are made next, nil for none.
-	guard   *balance.Guard
-	members atomic.Pointer[members]
+	guard    *balance.Guard
+	snapshot atomic.Pointer[instanceSnapshot]
 }
 
-// adapted is a module that is a handler: it may run in this process, and on other nodes.
-type adapted struct {
+// handlerModule is a module that is a handler: it may run in this process, and on other nodes.
+type handlerModule struct {
 	// version is that of the handler in this process.
-	module, version string
-	handlers        *adapter.Adapter
-	// trust has other nodes believe who asks; nil where nobody wants proof.
-	trust *trust.PeerAuth
-	// leaving is for instances that are chosen last: what meets a connection that is being closed may have run.
-	leaving *http.Transport
+	name, version string
+	handlers      *adapter.Adapter
+	// peerAuth has other nodes believe who asks; nil where nobody wants proof.
+	peerAuth *trust.PeerAuth
+	// drainingTransport is for instances that are chosen last: what meets a connection that is being closed may have run.
+	drainingTransport *http.Transport
 }
 
-// hereID is the handler of this process among the targets.
-const hereID = "here"
+// localInstanceID is the handler of this process among the targets.
+const localInstanceID = "here"
 
 // newService returns the service of a route without instances.
-func newService(name string, p *pool, log *slog.Logger) *Service {
-	s := &Service{name: name, carrier: newCarrier(p), log: log}
-	s.members.Store(&members{replaced: make(chan struct{})})
+func newService(name string, p *connPool, log *slog.Logger) *Service {
+	s := &Service{name: name, keepAlive: newKeepAlivePolicy(p), log: log}
+	s.snapshot.Store(&instanceSnapshot{replaced: make(chan struct{})})
 	return s
 }
 
 // pick chooses an instance: a version by its share, then the less busy of two. Where a version has none left, the others
 // are asked, and ejected instances at the very last. The URL is nil for none.
 func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt, *url.URL) {
-	m := s.members.Load()
+	m := s.snapshot.Load()
 	if m.guard == nil {
-		e, at := m.pick(repeatable, tried)
-		return balance.Attempt{Entry: e}, at
+		e, target := m.pick(repeatable, tried)
+		return balance.Attempt{Entry: e}, target
 	}
 	for {
 		a := m.guard.Pick(m.versions, repeatable, tried)
 		if a.Entry == nil {
 			return a, nil
 		}
-		if at := m.at[a.Instance().ID]; at != nil {
-			return a, at
+		if target := m.urls[a.Instance().ID]; target != nil {
+			return a, target
 		}
 		a.Done(balance.Unknown) // the members are changing
 		tried = append(slices.Clip(tried), a.Entry)
@@ -90,70 +90,70 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 // update exchanges the instances for those of the targets that the route chooses. What is known of one stays as long as it is
 // among them.
 func (s *Service) update(r *routes.Compiled, all []routes.Target) {
-	s.updating.Lock()
-	defer s.updating.Unlock()
-	before, next := s.members.Load(), &members{at: make(map[string]*url.URL), guard: s.guard, replaced: make(chan struct{})}
-	if s.adapted != nil {
-		own := routes.Target{ID: hereID, Version: s.adapted.version}
-		with, _ := r.ChooseTargets(append(slices.Clone(all), own))
-		next.here = slices.Contains(with, own)
-		all = slices.DeleteFunc(with, func(t routes.Target) bool { return t.ID == hereID })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before, next := s.snapshot.Load(), &instanceSnapshot{urls: make(map[string]*url.URL), guard: s.guard, replaced: make(chan struct{})}
+	if s.handlerModule != nil {
+		local := routes.Target{ID: localInstanceID, Version: s.handlerModule.version}
+		withLocal, _ := r.ChooseTargets(append(slices.Clone(all), local))
+		next.includesLocal = slices.Contains(withLocal, local)
+		all = slices.DeleteFunc(withLocal, func(t routes.Target) bool { return t.ID == localInstanceID })
 	}
 	chosen, shares := r.ChooseTargets(all)
 	switch {
-	case len(chosen) > 0 || next.here:
-	case s.adapted != nil && r.Version != "":
-		next.why = "module " + r.Service + " runs nowhere in version " + r.Version
-	case s.adapted != nil:
-		next.why = "module " + r.Service + " runs nowhere"
+	case len(chosen) > 0 || next.includesLocal:
+	case s.handlerModule != nil && r.Version != "":
+		next.emptyReason = "module " + r.Service + " runs nowhere in version " + r.Version
+	case s.handlerModule != nil:
+		next.emptyReason = "module " + r.Service + " runs nowhere"
 	case len(all) > 0:
-		next.why = "none of its instances is of version " + r.Version
+		next.emptyReason = "none of its instances is of version " + r.Version
 	}
-	next.lines = s.linesTo(chosen)
-	next.plain = next.lines != nil && !slices.ContainsFunc(chosen, func(t routes.Target) bool { return t.URL.Scheme != "http" })
-	texts := make(map[string][]string)
+	next.addrs = s.acquireAddrs(chosen)
+	next.allPlaintext = next.addrs != nil && !slices.ContainsFunc(chosen, func(t routes.Target) bool { return t.URL.Scheme != "http" })
+	instancesByVersion := make(map[string][]string)
 	for _, t := range chosen {
-		next.at[t.ID] = t.URL
-		texts[t.Version] = append(texts[t.Version], balance.Instance{ID: t.ID, Addr: t.URL.Host, Draining: t.LastResort}.String())
+		next.urls[t.ID] = t.URL
+		instancesByVersion[t.Version] = append(instancesByVersion[t.Version], balance.Instance{ID: t.ID, Addr: t.URL.Host, Draining: t.LastResort}.String())
 	}
-	s.lines = next.lines
+	s.nextAddrs = next.addrs
 	for _, share := range shares {
-		set := before.set(share.Version)
+		set := before.versionSet(share.Version)
 		if set == nil {
 			set = s.newSet(share.Version)
 		}
-		set.Update(texts[share.Version]) // they were made just now, and can be read
+		set.Update(instancesByVersion[share.Version]) // they were made just now, and can be read
 		next.versions = append(next.versions, balance.Share{Version: share.Version, Weight: share.Weight, Set: set})
 		if share.Weight > 0 {
-			next.total += len(texts[share.Version])
+			next.eligibleCount += len(instancesByVersion[share.Version])
 		}
 	}
-	if len(chosen) > 0 && next.total == 0 {
-		next.why = "none of its instances is of a version that has a weight"
+	if len(chosen) > 0 && next.eligibleCount == 0 {
+		next.emptyReason = "none of its instances is of a version that has a weight"
 	}
 	for _, v := range before.versions {
-		if next.set(v.Version) == nil {
+		if next.versionSet(v.Version) == nil {
 			v.Set.Update(nil)
 		}
 	}
-	s.members.Store(next)
-	s.release(before)
+	s.snapshot.Store(next)
+	s.releaseAddrs(before)
 	close(before.replaced)
 }
 
 func (s *Service) newSet(version string) *balance.Set {
-	of := func(balance.Instance) string { return version }
-	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.away, Version: of, Ejected: func(in balance.Instance, e time.Duration) {
-		s.ejected.Add(1)
-		s.log.Warn("upstream ejected, because requests to it failed", "route", s.name, "addr", in.Addr, "for", e)
-		s.doubt(in.Addr, e/2) // no client is to find out that it has gone meanwhile
+	versionFunc := func(balance.Instance) string { return version }
+	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.unreachableFlag, Version: versionFunc, Ejected: func(in balance.Instance, duration time.Duration) {
+		s.ejections.Add(1)
+		s.log.Warn("upstream ejected, because requests to it failed", "route", s.name, "addr", in.Addr, "for", duration)
+		s.scheduleProbe(in.Addr, duration/2) // no client is to find out that it has gone meanwhile
 	}})
 }
 
-// away is called while the members change.
-func (s *Service) away(in balance.Instance) *atomic.Bool {
-	if n := s.lines[in.Addr]; n != nil {
-		return &n.away
+// unreachableFlag is called while the members change.
+func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
+	if addr := s.nextAddrs[in.Addr]; addr != nil {
+		return &addr.unreachable
 	}
 	return nil
 }
@@ -161,118 +161,118 @@ func (s *Service) away(in balance.Instance) *atomic.Bool {
 // noEndpoint is for a set that only chooses.
 func noEndpoint(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// guardBy gives the service another guard, or none for nil. The next update puts it to work.
-func (s *Service) guardBy(g *balance.Guard) {
-	s.updating.Lock()
-	defer s.updating.Unlock()
+// setGuard gives the service another guard, or none for nil. The next update puts it to work.
+func (s *Service) setGuard(g *balance.Guard) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.guard != nil {
 		s.guard.Follow(s, nil)
 	}
 	if s.guard = g; g != nil {
-		g.Follow(s, func() []balance.Share { return s.members.Load().versions })
+		g.Follow(s, func() []balance.Share { return s.snapshot.Load().versions })
 	}
 }
 
-// linesTo takes the ways to targets.
-func (s *Service) linesTo(targets []routes.Target) map[string]*line {
-	l := s.carrier.pool.lines
-	if l == nil {
+// acquireAddrs takes the ways to targets.
+func (s *Service) acquireAddrs(targets []routes.Target) map[string]*upstreamAddr {
+	monitor := s.keepAlive.pool.monitor
+	if monitor == nil {
 		return nil
 	}
-	taken := make(map[string]*line)
+	addrs := make(map[string]*upstreamAddr)
 	for _, t := range targets {
-		if taken[t.URL.Host] == nil {
-			taken[t.URL.Host] = l.take(dialled(t.URL))
+		if addrs[t.URL.Host] == nil {
+			addrs[t.URL.Host] = monitor.acquire(dialAddress(t.URL))
 		}
 	}
-	return taken
+	return addrs
 }
 
-// dialled is the address that net/http dials for a URL with a port.
-func dialled(at *url.URL) string {
-	if address, err := httpguts.PunycodeHostPort(at.Host); err == nil {
+// dialAddress is the address that net/http dials for a URL with a port.
+func dialAddress(target *url.URL) string {
+	if address, err := httpguts.PunycodeHostPort(target.Host); err == nil {
 		return address
 	}
-	return at.Host
+	return target.Host
 }
 
-// release gives back what members have taken.
-func (s *Service) release(m *members) {
-	for _, n := range m.lines {
-		s.carrier.pool.lines.leave(n)
+// releaseAddrs gives back what members have taken.
+func (s *Service) releaseAddrs(m *instanceSnapshot) {
+	for _, addr := range m.addrs {
+		s.keepAlive.pool.monitor.release(addr)
 	}
 }
 
-// leave ends that instances are tried for a service that no route has any more. Requests under way go on.
-func (s *Service) leave() {
-	s.guardBy(nil)
-	s.updating.Lock()
-	defer s.updating.Unlock()
-	s.release(s.members.Load())
+// close ends that instances are tried for a service that no route has any more. Requests under way go on.
+func (s *Service) close() {
+	s.setGuard(nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.releaseAddrs(s.snapshot.Load())
 }
 
-// doubt has an instance tried beside the requests after a while, because one has failed: it may have gone.
-func (s *Service) doubt(host string, after time.Duration) {
-	if n := s.members.Load().lines[host]; n != nil {
-		s.carrier.pool.lines.doubt(n, after)
+// scheduleProbe has an instance tried beside the requests after a while, because one has failed: it may have gone.
+func (s *Service) scheduleProbe(host string, after time.Duration) {
+	if addr := s.snapshot.Load().addrs[host]; addr != nil {
+		s.keepAlive.pool.monitor.scheduleProbe(addr, after)
 	}
 }
 
 // checkFrozen has a gRPC instance checked that has let a call wait.
-func (s *Service) checkFrozen(at *url.URL) {
-	if n, p := s.members.Load().lines[at.Host], s.carrier.pool; n != nil {
-		p.lines.checkFrozen(n, func(ctx context.Context) error { return p.http2.greet(ctx, at) })
+func (s *Service) checkFrozen(target *url.URL) {
+	if addr, p := s.snapshot.Load().addrs[target.Host], s.keepAlive.pool; addr != nil {
+		p.monitor.checkFrozen(addr, func(ctx context.Context) error { return p.http2.checkHandshake(ctx, target) })
 	}
 }
 
-// here reports whether requests are for this process: it takes them, and it is well or nobody else is.
-func (s *Service) here() bool {
-	live, well := s.serves()
-	return live && (well || !s.othersAreWell())
+// prefersLocal reports whether requests are for this process: it takes them, and it is well or nobody else is.
+func (s *Service) prefersLocal() bool {
+	live, healthy := s.localState()
+	return live && (healthy || !s.hasHealthyRemote())
 }
 
-// serves reports whether this process takes requests that go by the route, and whether it is well.
-func (s *Service) serves() (live, well bool) {
-	if s.adapted == nil || s.adapted.handlers == nil || !s.members.Load().here {
+// localState reports whether this process takes requests that go by the route, and whether it is well.
+func (s *Service) localState() (live, healthy bool) {
+	if s.handlerModule == nil || s.handlerModule.handlers == nil || !s.snapshot.Load().includesLocal {
 		return false, false
 	}
-	return s.adapted.handlers.Serves(s.adapted.module)
+	return s.handlerModule.handlers.Serves(s.handlerModule.name)
 }
 
-// live reports whether this process could be asked, well or not.
-func (s *Service) live() bool {
-	live, _ := s.serves()
+// servesLocally reports whether this process could be asked, well or not.
+func (s *Service) servesLocally() bool {
+	live, _ := s.localState()
 	return live
 }
 
-// othersAreWell reports whether another node would be chosen gladly.
-func (s *Service) othersAreWell() bool {
-	return s.members.Load().anyServing(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
+// hasHealthyRemote reports whether another node would be chosen gladly.
+func (s *Service) hasHealthyRemote() bool {
+	return s.snapshot.Load().anyServing(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
 
 // Instances returns what is known of each instance.
 func (s *Service) Instances() []gateway.Instance {
-	now, m := time.Now(), s.members.Load()
-	out := s.ownInstance()
+	now, m := time.Now(), s.snapshot.Load()
+	out := s.localInstance()
 	for _, v := range m.versions {
 		for _, st := range v.Set.States() {
 			out = append(out, gateway.Instance{Address: m.address(st.Instance), Version: v.Version, Weight: v.Weight, Last: st.Instance.Draining, Away: st.Away,
-				Pulled: m.guard.Pulled(v.Version), InFlight: st.InFlight, Failures: st.Failures, Breaker: breakerOf(st, now), Until: st.Until})
+				Pulled: m.guard.Pulled(v.Version), InFlight: st.InFlight, Failures: st.Failures, Breaker: breakerState(st, now), Until: st.Until})
 		}
 	}
 	return out
 }
 
-// ownInstance is this process as an instance, where it takes requests.
-func (s *Service) ownInstance() []gateway.Instance {
-	live, well := s.serves()
+// localInstance is this process as an instance, where it takes requests.
+func (s *Service) localInstance() []gateway.Instance {
+	live, healthy := s.localState()
 	if !live {
 		return nil
 	}
-	return []gateway.Instance{{Address: "this node", Version: s.adapted.version, Here: true, Weight: 1, Last: !well, Breaker: gateway.Closed}}
+	return []gateway.Instance{{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gateway.Closed}}
 }
 
-func breakerOf(s balance.State, now time.Time) gateway.Breaker {
+func breakerState(s balance.State, now time.Time) gateway.Breaker {
 	switch {
 	case s.Until.IsZero():
 		return gateway.Closed
@@ -283,36 +283,36 @@ func breakerOf(s balance.State, now time.Time) gateway.Breaker {
 	}
 }
 
-// none says why there is no instance.
-func (s *Service) none() string {
-	return cmp.Or(s.members.Load().why, noInstance)
+// noInstanceReason says why there is no instance.
+func (s *Service) noInstanceReason() string {
+	return cmp.Or(s.snapshot.Load().emptyReason, reasonNoInstance)
 }
 
-const noInstance = "it has no instance"
+const reasonNoInstance = "it has no instance"
 
-// members are the instances of one moment.
-type members struct {
+// instanceSnapshot are the instances of one moment.
+type instanceSnapshot struct {
 	versions []balance.Share
 	// replaced is closed when the service has a newer snapshot.
 	replaced chan struct{}
 	// guard chooses among the shares, which are those of the versions. Both are nil on a route without a guard.
 	guard *balance.Guard
-	// at is where instances are, by their ID.
-	at map[string]*url.URL
-	// total counts those that requests may go to.
-	total int
-	// here says that the handler of this process is one that the route chooses.
-	here bool
-	// lines are the ways to them, by their addresses; none to nodes.
-	lines map[string]*line
-	// plain says that none of them wants TLS.
-	plain bool
-	// why says why there is none, where the reason is not that there is none at all.
-	why string
+	// urls is where instances are, by their ID.
+	urls map[string]*url.URL
+	// eligibleCount counts those that requests may go to.
+	eligibleCount int
+	// includesLocal says that the handler of this process is one that the route chooses.
+	includesLocal bool
+	// addrs are the ways to them, by their addresses; none to nodes.
+	addrs map[string]*upstreamAddr
+	// allPlaintext says that none of them wants TLS.
+	allPlaintext bool
+	// emptyReason says why there is none, where the reason is not that there is none at all.
+	emptyReason string
 }
 
 // pick is that of a service without a guard.
-func (m *members) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
+func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
 	var sum int
 	for _, v := range m.versions {
 		sum += v.Weight
@@ -324,14 +324,14 @@ func (m *members) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry,
 	for at := rand.IntN(sum); at >= m.versions[first].Weight; first++ {
 		at -= m.versions[first].Weight
 	}
-	for _, pick := range []func(*balance.Set, bool, []*balance.Entry) *balance.Entry{(*balance.Set).PickWell, (*balance.Set).Pick} {
+	for _, pick := range []func(*balance.Set, bool, []*balance.Entry) *balance.Entry{(*balance.Set).PickHealthy, (*balance.Set).Pick} {
 		for i := range m.versions {
 			v := m.versions[(first+i)%len(m.versions)]
 			if v.Weight == 0 {
 				continue
 			}
-			if e := pick(v.Set, repeatable, tried); e != nil && m.at[e.Instance().ID] != nil { // else it has gone this moment
-				return e, m.at[e.Instance().ID]
+			if e := pick(v.Set, repeatable, tried); e != nil && m.urls[e.Instance().ID] != nil { // else it has gone this moment
+				return e, m.urls[e.Instance().ID]
 			} else if e != nil {
 				e.Done(balance.Unknown)
 			}
@@ -341,21 +341,21 @@ func (m *members) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry,
 }
 
 // address is where an instance is, as far as it is still among the members.
-func (m *members) address(in balance.Instance) string {
-	if at := m.at[in.ID]; at != nil {
+func (m *instanceSnapshot) address(in balance.Instance) string {
+	if at := m.urls[in.ID]; at != nil {
 		return at.String()
 	}
 	return in.Addr
 }
 
 // anyServing reports whether match holds for an instance of a version that is meant to receive requests.
-func (m *members) anyServing(match func(balance.State) bool) bool {
+func (m *instanceSnapshot) anyServing(match func(balance.State) bool) bool {
 	return slices.ContainsFunc(m.versions, func(v balance.Share) bool {
 		return v.Weight > 0 && !m.guard.Pulled(v.Version) && slices.ContainsFunc(v.Set.States(), match)
 	})
 }
 
-func (m *members) set(name string) *balance.Set {
+func (m *instanceSnapshot) versionSet(name string) *balance.Set {
 	for _, v := range m.versions {
 		if v.Version == name {
 			return v.Set

@@ -29,9 +29,9 @@ func drip(w io.Writer, piece string, times int) {
 	}
 }
 
-// TestSlowUploadsAreNotTheUpstreams holds that a client that sends slowly says nothing about its upstream, and has the time
+// TestSlowUploadsDoNotCountAgainstUpstream holds that a client that sends slowly says nothing about its upstream, and has the time
 // that its body takes: the route's is the upstream's.
-func TestSlowUploadsAreNotTheUpstreams(t *testing.T) {
+func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	u, other := newUpstream(t, echo), newUpstream(t, echo)
@@ -54,7 +54,7 @@ func TestSlowUploadsAreNotTheUpstreams(t *testing.T) {
 		require.Equal(t, 200, resp.StatusCode, path)
 		require.Len(t, body, 140_000)
 	}
-	for _, s := range f.door.Services() {
+	for _, s := range f.router.Services() {
 		for _, i := range s.Instances {
 			require.Zero(t, i.Failures)
 			require.Equal(t, gateway.Closed, i.Breaker)
@@ -112,9 +112,9 @@ func TestUnfinishedBodiesEnd(t *testing.T) {
 		}
 	}
 	for _, f := range []*front{outside, here, there} {
-		for _, q := range f.recorder.List(web.Filter{}) {
-			require.Equal(t, []any{408, "request_timeout"}, []any{q.Status, q.Code})
-			require.Contains(t, q.Why, "did not arrive in time")
+		for _, key := range f.recorder.List(web.Filter{}) {
+			require.Equal(t, []any{408, "request_timeout"}, []any{key.Status, key.Code})
+			require.Contains(t, key.Why, "did not arrive in time")
 		}
 	}
 }
@@ -126,9 +126,9 @@ func everywhere(t *testing.T, app http.HandlerFunc, edit func(*routes.Route)) ma
 	}
 }
 
-// TestWhatFlowsMayFinish holds that a route's time is for silence: an answer that goes on arrives whole, also where its client rests
+// TestActiveResponseOutlastsTimeout holds that a route's time is for silence: an answer that goes on arrives whole, also where its client rests
 // for longer than its service may.
-func TestWhatFlowsMayFinish(t *testing.T) {
+func TestActiveResponseOutlastsTimeout(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	const size = 32 << 20 // more than connections hold
@@ -141,7 +141,7 @@ func TestWhatFlowsMayFinish(t *testing.T) {
 	}, func(r *routes.Route) { r.Timeout = 2 * time.Second }) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, strings.Repeat("x", 40), f.ask("GET", "/shop/drips", "").body)
+			require.Equal(t, strings.Repeat("x", 40), f.request("GET", "/shop/drips", "").body)
 			resp := f.open(t, "/shop/big")
 			defer func() { _ = resp.Body.Close() }()
 			<-time.After(4 * time.Second)
@@ -176,8 +176,8 @@ type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-// TestSilenceIsCut before an answer and in the middle of it, and whoever looks learns which setting did it.
-func TestSilenceIsCut(t *testing.T) {
+// TestSilentUpstreamTimesOut before an answer and in the middle of it, and whoever looks learns which setting did it.
+func TestSilentUpstreamTimesOut(t *testing.T) {
 	t.Parallel()
 	for name, f := range everywhere(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/shop/known" {
@@ -194,7 +194,7 @@ func TestSilenceIsCut(t *testing.T) {
 			if name != "outside" {
 				setting = "gateway.request_timeout"
 			}
-			a := f.ask("GET", "/shop/none", "")
+			a := f.request("GET", "/shop/none", "")
 			require.Equal(t, []any{http.StatusGatewayTimeout, "upstream_timeout"}, []any{a.code, a.problem()})
 			require.Contains(t, a.body, "did not answer within 300ms ("+setting)
 			for _, path := range []string{"/shop/half", "/shop/known"} {

@@ -29,21 +29,21 @@ func TestHandlerThatHeedsItsTimeout(t *testing.T) {
 			web.WriteProblem(w, r, r.Context().Err())
 		}
 	})
-	for _, start := range both {
+	for _, start := range bothModes {
 		f := start(t, app, func(r *routes.Route) { r.Timeout = 20 * time.Millisecond })
 		transport := &http.Transport{DisableKeepAlives: true}
-		get := func(path string) (answer, error) {
+		get := func(path string) (response, error) {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.addr+path, nil)
 			if err != nil {
-				return answer{}, err
+				return response{}, err
 			}
 			resp, err := transport.RoundTrip(r)
 			if err != nil {
-				return answer{}, err
+				return response{}, err
 			}
 			defer func() { _ = resp.Body.Close() }()
 			body, err := io.ReadAll(resp.Body)
-			return answer{code: resp.StatusCode, body: string(body)}, err
+			return response{code: resp.StatusCode, body: string(body)}, err
 		}
 		var clients sync.WaitGroup
 		for range 20 {

@@ -27,20 +27,20 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 	return netip.ParsePrefix(text)
 }
 
-func (t TrustedProxies) has(a netip.Addr) bool {
+func (t TrustedProxies) contains(a netip.Addr) bool {
 	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(a) || p == UnixSocket && !a.IsValid() })
 }
 
 // ClientAddr is the address of whoever asks: the sender, or, behind trusted proxies, the last of those named before them that is
 // none of theirs. Whoever comes further left in the header may be made up.
 func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
-	sender := addrOf(r.RemoteAddr)
-	if len(t) == 0 || !t.has(sender) {
+	sender := parseRemoteAddr(r.RemoteAddr)
+	if len(t) == 0 || !t.contains(sender) {
 		return sender
 	}
-	hops := forwarded(r)
+	hops := forwardedFor(r)
 	for _, hop := range slices.Backward(hops) {
-		if hop == "unix:" && t.has(netip.Addr{}) {
+		if hop == "unix:" && t.contains(netip.Addr{}) {
 			continue // nginx says so of a socket in front of it
 		}
 		a, err := netip.ParseAddr(hop)
@@ -50,15 +50,15 @@ func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 		if err != nil {
 			break
 		}
-		if sender = a.Unmap(); !t.has(sender) {
+		if sender = a.Unmap(); !t.contains(sender) {
 			break
 		}
 	}
 	return sender
 }
 
-// forwarded are the addresses of X-Forwarded-For, the nearest last.
-func forwarded(r *http.Request) (hops []string) {
+// forwardedFor are the addresses of X-Forwarded-For, the nearest last.
+func forwardedFor(r *http.Request) (hops []string) {
 	for _, line := range r.Header.Values("X-Forwarded-For") {
 		for hop := range strings.SplitSeq(line, ",") {
 			hops = append(hops, strings.TrimSpace(hop))
@@ -67,14 +67,14 @@ func forwarded(r *http.Request) (hops []string) {
 	return hops
 }
 
-func addrOf(hostPort string) netip.Addr {
+func parseRemoteAddr(hostPort string) netip.Addr {
 	a, _ := netip.ParseAddrPort(hostPort) // the zero value for a Unix socket
 	return a.Addr().Unmap()
 }
 
-// tell puts into a request what its upstream may know of the way it came. Strip is what has been cut from its path.
-func (t TrustedProxies) tell(in *http.Request, out http.Header, strip string) {
-	sender := addrOf(in.RemoteAddr)
+// setForwardedHeaders puts into a request what its upstream may know of the way it came. Strip is what has been cut from its path.
+func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, strip string) {
+	sender := parseRemoteAddr(in.RemoteAddr)
 	chain := ""
 	if sender.IsValid() { // a Unix socket has no address
 		chain = sender.String()
@@ -83,38 +83,38 @@ func (t TrustedProxies) tell(in *http.Request, out http.Header, strip string) {
 	if web.Secured(in) {
 		proto = "https"
 	}
-	if t.has(sender) {
-		if hops := forwarded(in); len(hops) > 0 && chain != "" {
+	if t.contains(sender) {
+		if hops := forwardedFor(in); len(hops) > 0 && chain != "" {
 			chain = strings.Join(hops, ", ") + ", " + chain
 		} else if len(hops) > 0 {
 			chain = strings.Join(hops, ", ")
 		}
-		proto = schemeOf(in.Header.Get("X-Forwarded-Proto"), proto)
+		proto = parseForwardedProto(in.Header.Get("X-Forwarded-Proto"), proto)
 		host = cmp.Or(in.Header.Get("X-Forwarded-Host"), host)
 		prefix = strings.TrimRight(in.Header.Get("X-Forwarded-Prefix"), "/") + strip
 	}
 	out.Set("X-Forwarded-Proto", proto)
 	out.Set("X-Forwarded-Host", host)
-	setOrDrop(out, "X-Forwarded-For", chain)
-	setOrDrop(out, "X-Forwarded-Prefix", prefix)
+	setOrDelete(out, "X-Forwarded-For", chain)
+	setOrDelete(out, "X-Forwarded-Prefix", prefix)
 }
 
-// schemeOf reads what a proxy says of the client's scheme. Some name that of a WebSocket, which is the same on the way. Where
+// parseForwardedProto reads what a proxy says of the client's scheme. Some name that of a WebSocket, which is the same on the way. Where
 // each of several proxies has added the scheme it was asked by, the first is the client's.
-func schemeOf(said, otherwise string) string {
-	first, _, _ := strings.Cut(said, ",")
+func parseForwardedProto(value, fallback string) string {
+	first, _, _ := strings.Cut(value, ",")
 	switch strings.ToLower(strings.TrimSpace(first)) {
 	case "http", "ws":
 		return "http"
 	case "https", "wss":
 		return "https"
 	default:
-		return otherwise
+		return fallback
 	}
 }
 
-// setOrDrop leaves a header out that would say nothing.
-func setOrDrop(h http.Header, name, value string) {
+// setOrDelete leaves a header out that would say nothing.
+func setOrDelete(h http.Header, name, value string) {
 	if value == "" {
 		h.Del(name)
 		return

@@ -74,7 +74,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		if !reused {
 			var err error
 			if c, err = dialConn(ctx, t.Dial); err != nil {
-				return nil, markSent(err, sent)
+				return nil, wrapIfSent(err, sent)
 			}
 		}
 		socket := c.socket
@@ -89,10 +89,10 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		_ = socket.Close() // the connection has already failed
 		sent = sent || c.wrote
 		if ctx.Err() != nil {
-			return nil, markSent(context.Cause(ctx), sent)
+			return nil, wrapIfSent(context.Cause(ctx), sent)
 		}
 		if !reused || !noResponse || c.wrote && !options.Repeatable() {
-			return nil, markSent(err, sent)
+			return nil, wrapIfSent(err, sent)
 		}
 		if req.GetBody != nil {
 			req = req.WithContext(ctx)  // a RoundTripper must not change the caller's request
@@ -104,7 +104,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 // Close closes the idle connections. Those in use are closed when their responses end.
 func (t *Transport) Close() { t.idle.close() }
 
-func markSent(err error, sent bool) error {
+func wrapIfSent(err error, sent bool) error {
 	if sent {
 		return SentError{err}
 	}

@@ -31,13 +31,13 @@ type shop struct {
 	*http.ServeMux
 	// release ends requests to /shop/deaf, which take no notice of anything.
 	release chan struct{}
-	// told has why requests to /shop/wait are over; late writes when /shop/late has returned.
-	told  chan error
-	late  sync.WaitGroup
-	mu    sync.Mutex
-	asked int
-	by    map[string]int
-	ill   bool
+	// endReasons has why requests to /shop/wait are over; late writes when /shop/late has returned.
+	endReasons    chan error
+	late          sync.WaitGroup
+	mu            sync.Mutex
+	requestCounts int
+	by            map[string]int
+	unhealthy     bool
 }
 
 // count is how often a path was asked for, set how its health is.
@@ -47,10 +47,10 @@ func (s *shop) count(path string) int {
 	return s.by[path]
 }
 
-func (s *shop) set(ill bool) {
+func (s *shop) setUnhealthy(ill bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ill = ill
+	s.unhealthy = ill
 }
 
 // newChecked has the shop's health asked for.
@@ -65,7 +65,7 @@ func newChecked(t testing.TB, s *shop) *adapter.Adapter {
 }
 
 func newShop() *shop {
-	s := &shop{ServeMux: http.NewServeMux(), release: make(chan struct{}), told: make(chan error, 100), by: make(map[string]int)}
+	s := &shop{ServeMux: http.NewServeMux(), release: make(chan struct{}), endReasons: make(chan error, 100), by: make(map[string]int)}
 	s.HandleFunc("/shop/dump", s.dump)
 	s.HandleFunc("/shop/dump/", s.dump)
 	s.HandleFunc("POST /shop/echo", func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
@@ -166,7 +166,7 @@ func newShop() *shop {
 	})
 	s.HandleFunc("/shop/wait", func(_ http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
-		s.told <- context.Cause(r.Context())
+		s.endReasons <- context.Cause(r.Context())
 	})
 	s.HandleFunc("/shop/panic", func(http.ResponseWriter, *http.Request) { panic("a fault") })
 	s.HandleFunc("/shop/abort", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
@@ -198,7 +198,7 @@ func newShop() *shop {
 	s.HandleFunc("/shop/health", func(w http.ResponseWriter, _ *http.Request) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.ill {
+		if s.unhealthy {
 			http.Error(w, "ill", http.StatusInternalServerError)
 		}
 	})
@@ -207,7 +207,7 @@ func newShop() *shop {
 
 func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
-	s.asked++
+	s.requestCounts++
 	s.by[r.URL.Path]++
 	s.mu.Unlock()
 	s.ServeMux.ServeHTTP(w, r)
@@ -216,10 +216,10 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // dump answers with all that it was given.
 func (s *shop) dump(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
-	who := contract.PrincipalOf(r.Context())
+	principal := contract.PrincipalOf(r.Context())
 	_, _ = fmt.Fprint(w, mustJSON(map[string]any{
 		"method": r.Method, "url": r.URL.String(), "raw": r.URL.RawPath, "uri": r.RequestURI, "proto": r.Proto, "host": r.Host, "header": r.Header, "body": string(body),
-		"err": fmt.Sprint(err), "length": r.ContentLength, "encoding": r.TransferEncoding, "trailer": r.Trailer, "who": who,
+		"err": fmt.Sprint(err), "length": r.ContentLength, "encoding": r.TransferEncoding, "trailer": r.Trailer, "who": principal,
 		"remote": r.RemoteAddr != "" && !strings.HasSuffix(r.RemoteAddr, ":0"), "form": r.FormValue("q"), "tls": r.TLS != nil,
 	}))
 }
@@ -293,12 +293,12 @@ func remote(t testing.TB, s http.Handler, edit ...func(*routes.Route)) *front {
 	t.Helper()
 	n := startShopNode(t, "other", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(edit...)})
-	f.door.SetModuleInstances("shop", []routes.Target{n.at})
+	f.router.SetModuleInstances("shop", []routes.Target{n.at})
 	return f
 }
 
-// told is all that a client learns of an answer.
-type told struct {
+// clientView is all that a client learns of an answer.
+type clientView struct {
 	Code        int
 	Header      http.Header
 	Provisional []string
@@ -308,16 +308,16 @@ type told struct {
 	Broke       bool
 }
 
-// learn asks and writes down all of the answer, but for what is another each time.
-func (f *front) learn(r *http.Request) told {
+// observe asks and writes down all of the answer, but for what is another each time.
+func (f *front) observe(r *http.Request) clientView {
 	f.t.Helper()
 	// Of a client that says close, net/http leaves unread what the handler has not read, and resets the connection.
 	transport := &http.Transport{DisableCompression: true}
 	defer transport.CloseIdleConnections()
-	return f.learnBy(transport, r)
+	return f.observeWith(transport, r)
 }
 
-func (f *front) learnBy(transport *http.Transport, r *http.Request) (out told) {
+func (f *front) observeWith(transport *http.Transport, r *http.Request) (out clientView) {
 	f.t.Helper()
 	r = r.WithContext(httptrace.WithClientTrace(f.t.Context(), &httptrace.ClientTrace{Got1xxResponse: func(code int, h textproto.MIMEHeader) error {
 		out.Provisional = append(out.Provisional, fmt.Sprint(code, h["Link"]))
@@ -341,8 +341,8 @@ func (f *front) learnBy(transport *http.Transport, r *http.Request) (out told) {
 	return out
 }
 
-// converse upgrades and says a line.
-func (f *front) converse() (string, string) {
+// upgradeAndEcho upgrades and says a line.
+func (f *front) upgradeAndEcho() (string, string) {
 	f.t.Helper()
 	c, err := net.Dial("tcp", f.addr)
 	require.NoError(f.t, err)

@@ -35,7 +35,7 @@ func TestTokenInTheAddressOfAStream(t *testing.T) {
 		"what can set a header": {"/feed", "?access_token=ada", []string{"Accept", "text/html,*/*"}, 401, "", ""},
 	} {
 		before := u.count()
-		a := f.ask("GET", row.path+row.query, "", row.header...)
+		a := f.request("GET", row.path+row.query, "", row.header...)
 		if a.code != row.code {
 			t.Errorf("%s: %d %s", what, a.code, a.body)
 			continue
@@ -56,7 +56,7 @@ func TestTokenInTheAddressOfAStream(t *testing.T) {
 			t.Errorf("%s: %v", what, a.header)
 		}
 	}
-	if a := f.ask("POST", "/feed?access_token=ada", "", events...); a.code != 401 {
+	if a := f.request("POST", "/feed?access_token=ada", "", events...); a.code != 401 {
 		t.Errorf("another method: %d", a.code)
 	}
 }

@@ -20,29 +20,29 @@ import (
 	"holon/transport/web"
 )
 
-// relay is a proxy of somebody else's, which passes on what it gets with all its headers.
-func relay(t *testing.T, to string) *upstream {
+// foreignProxy is a proxy of somebody else's, which passes on what it gets with all its headers.
+func foreignProxy(t *testing.T, to string) *upstream {
 	t.Helper()
 	at, err := url.Parse(to)
 	require.NoError(t, err)
 	return newUpstream(t, (&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(at) }}).ServeHTTP)
 }
 
-// TestCircles holds that a request that its service sends back ends at the second visit, and that one that passes several gateways, or
+// TestLoopsAreDetected holds that a request that its service sends back ends at the second visit, and that one that passes several gateways, or
 // comes back for something else, does not.
-func TestCircles(t *testing.T) {
+func TestLoopsAreDetected(t *testing.T) {
 	t.Parallel()
 	service := newUpstream(t, echo)
 	f := newFront(t)
-	back := relay(t, "http://"+f.addr)
+	back := foreignProxy(t, "http://"+f.addr)
 	second := newFront(t, to("shop", "/{rest...}", service))
 	f.load(to("round", "/round", back), with(to("page", "/page", back), func(r *routes.Route) { r.Rewrite = "/shop" }),
-		with(to("people", "/people", back), func(r *routes.Route) { r.Rewrite = "/users/7" }), to("shop", "/shop", relay(t, "http://"+second.addr)))
-	a := f.ask("POST", "/round", "x")
+		with(to("people", "/people", back), func(r *routes.Route) { r.Rewrite = "/users/7" }), to("shop", "/shop", foreignProxy(t, "http://"+second.addr)))
+	a := f.request("POST", "/round", "x")
 	require.Equal(t, []any{508, "loop"}, []any{a.code, a.problem()})
 	require.Equal(t, 1, back.count())
 	for _, path := range []string{"/shop", "/page", "/people"} {
-		require.Equal(t, 200, f.ask("GET", path, "").code, path)
+		require.Equal(t, 200, f.request("GET", path, "").code, path)
 	}
 	require.Regexp(t, `^1\.1 page\.holon-\w{8},1\.1 shop\.holon-\w{8},1\.1 shop\.holon-\w{8}$`, strings.Join(service.last().Header.Values("Via"), ","))
 }
@@ -66,7 +66,7 @@ func TestTrustedProxy(t *testing.T) {
 		{far, "/shop/x", "wss", "/eu", "http", "/shop", "127.0.0.1"},
 		{far, "/all", "https", "/eu", "http", "", "127.0.0.1"},
 	} {
-		require.Equal(t, 200, row.front.ask("GET", row.path, "", "X-Forwarded-Proto", row.proto, "X-Forwarded-Prefix", row.prefix, "X-Forwarded-For", "203.0.113.5").code)
+		require.Equal(t, 200, row.front.request("GET", row.path, "", "X-Forwarded-Proto", row.proto, "X-Forwarded-Prefix", row.prefix, "X-Forwarded-For", "203.0.113.5").code)
 		h := u.last().Header
 		require.Equal(t, []string{row.protoTold, row.prefixTold, row.clientTold}, []string{h.Get("X-Forwarded-Proto"), h.Get("X-Forwarded-Prefix"), h.Get("X-Forwarded-For")}, "%+v", row)
 	}
@@ -113,9 +113,9 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// TestTracesOfOthers holds that a service keeps its own traces where this process keeps none: it gets what the client has sent, or
+// TestUntracedGatewayKeepsClientTrace holds that a service keeps its own traces where this process keeps none: it gets what the client has sent, or
 // nothing.
-func TestTracesOfOthers(t *testing.T) {
+func TestUntracedGatewayKeepsClientTrace(t *testing.T) {
 	t.Parallel()
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	u := newUpstream(t, echo)
@@ -130,10 +130,10 @@ func TestTracesOfOthers(t *testing.T) {
 				headers = append(headers, name, value)
 			}
 		}
-		f.ask("GET", "/all", "", headers...)
+		f.request("GET", "/all", "", headers...)
 		h := u.last().Header
 		require.Equal(t, []string{row.parentTold, row.stateTold}, []string{h.Get("Traceparent"), h.Get("Tracestate")}, "%+v", row)
-		kept.ask("GET", "/all", "", headers...)
+		kept.request("GET", "/all", "", headers...)
 		require.NotEmpty(t, u.last().Header.Get("Traceparent"))
 	}
 }
@@ -153,15 +153,15 @@ func TestEncodedSlashes(t *testing.T) {
 		"/rabbit/api/queues/%2F/orders": "/api/queues/%2F/orders", "/rabbit/%2f": "/%2f", "/@scope%2fpkg": "/@scope%2fpkg", "/projects/a%2Fb%2Fc/x%20y?q=%2F": "/projects/a%2Fb%2Fc/x%20y?q=%2F",
 		"/queues/%2F/orders": "/api/orders/of/%2F", "/queues/a%2Fb/orders": "/api/orders/of/a%2Fb", "/root/%2F": "/root/%2F", "/a%2F%2Fb": "/a%2F%2Fb",
 	} {
-		require.Equal(t, 200, f.ask("GET", path, "").code, path)
+		require.Equal(t, 200, f.request("GET", path, "").code, path)
 		require.Equal(t, sent, u.last().RequestURI)
 	}
 	before := u.count()
 	for _, path := range []string{
 		"/plain/%2F", "/plain/a%2Fb", "/x/..%2fy", "/x%2f..", "/x/%2e%2e%2Fy", "/x%2F%2e%2fy", "/x;%2fy", "/x%2f;y", "/x%252fy", "/x%5c%2fy", "/x%2f%00", "/x%2f..;a/y",
 	} {
-		require.Contains(t, []int{400, 422}, f.ask("GET", path, "").code, path)
+		require.Contains(t, []int{400, 422}, f.request("GET", path, "").code, path)
 	}
 	require.Equal(t, before, u.count())
-	require.Contains(t, f.ask("GET", "/plain/a%2Fb", "").body, "encoded_slashes: true")
+	require.Contains(t, f.request("GET", "/plain/a%2Fb", "").body, "encoded_slashes: true")
 }

@@ -21,20 +21,20 @@ import (
 	"holon/transport/contract"
 )
 
-// staff are tokens that change.
-type staff struct {
+// mutableTokens are tokens that change.
+type mutableTokens struct {
 	mu    sync.Mutex
 	known tokens
 }
 
-func (s *staff) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+func (s *mutableTokens) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.known.Authenticate(ctx, token)
 }
 
-// lasting is an application whose requests go on until somebody ends them; over is told of each.
-func lasting(over chan<- string) http.Handler {
+// endlessApp is an application whose requests go on until somebody ends them; over is told of each.
+func endlessApp(over chan<- string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch kind := r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]; kind {
 		case "stream":
@@ -57,14 +57,14 @@ func lasting(over chan<- string) http.Handler {
 	})
 }
 
-// TestDismissed holds that what goes on ends when its caller may not ask any more: streams, answers that have not begun, and
+// TestRevokedAccessEndsRequests holds that what goes on ends when its caller may not ask any more: streams, answers that have not begun, and
 // connections that have become another protocol, of services outside and of handlers here and on other nodes.
-func TestDismissed(t *testing.T) {
+func TestRevokedAccessEndsRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := &staff{known: tokens{"key": {Subject: "u1", Key: "k", Scopes: []string{"*"}}, "chief": {Subject: "u2", Roles: []string{"admin"}}, "stays": {Subject: "u3"}}}
+	s := &mutableTokens{known: tokens{"key": {Subject: "u1", Key: "k", Scopes: []string{"*"}}, "chief": {Subject: "u2", Roles: []string{"admin"}}, "stays": {Subject: "u3"}}}
 	over := make(chan string, 100)
-	arrived, lasts := make(chan struct{}, 100), lasting(over)
+	arrived, lasts := make(chan struct{}, 100), endlessApp(over)
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		arrived <- struct{}{}
 		lasts.ServeHTTP(w, r)
@@ -79,7 +79,7 @@ func TestDismissed(t *testing.T) {
 			with(to("chiefs", "/chiefs/{rest...}", newUpstream(t, app.ServeHTTP)), func(r *routes.Route) { terms(r); r.Roles = []string{"admin"} }))
 	}
 	local, remote := start(here), start(nil)
-	remote.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "other", app).at})
+	remote.router.SetModuleInstances("shop", []routes.Target{startShopNode(t, "other", app).at})
 
 	type visit struct {
 		what string
@@ -126,7 +126,7 @@ func TestDismissed(t *testing.T) {
 		<-over
 	}
 	require.Empty(t, over, "others go on")
-	for _, state := range local.door.Services() {
+	for _, state := range local.router.Services() {
 		for _, i := range state.Instances {
 			require.Zero(t, i.Failures, "it is no fault of %s", state.Route)
 		}

@@ -19,18 +19,18 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// reciter is a service that answers each request with the same bytes and hangs up.
-type reciter struct {
+// cannedServer is a service that answers each request with the same bytes and hangs up.
+type cannedServer struct {
 	net.Listener
-	mu   sync.Mutex
-	says string
+	mu       sync.Mutex
+	response string
 }
 
-func newReciter(t testing.TB) *reciter {
+func newCannedServer(t testing.TB) *cannedServer {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	r := &reciter{Listener: ln}
+	r := &cannedServer{Listener: ln}
 	var open sync.WaitGroup
 	open.Go(func() {
 		for {
@@ -48,23 +48,23 @@ func newReciter(t testing.TB) *reciter {
 	return r
 }
 
-func (r *reciter) serve(c net.Conn) {
+func (r *cannedServer) serve(c net.Conn) {
 	defer func() { _ = c.Close() }()
-	q, err := http.ReadRequest(bufio.NewReader(c))
+	key, err := http.ReadRequest(bufio.NewReader(c))
 	if err != nil {
 		return
 	}
-	_, _ = io.Copy(io.Discard, q.Body)
+	_, _ = io.Copy(io.Discard, key.Body)
 	r.mu.Lock()
-	says := r.says
+	says := r.response
 	r.mu.Unlock()
 	_, _ = io.WriteString(c, says)
 	_ = c.(*net.TCPConn).CloseWrite()
 	_, _ = io.Copy(io.Discard, c) // else the system could take back what has been said
 }
 
-// heard is an answer as a client has it: provisional ones, the head, the body, what came behind it, and whether it broke off.
-type heard struct {
+// receivedResponse is an answer as a client has it: provisional ones, the head, the body, what came behind it, and whether it broke off.
+type receivedResponse struct {
 	early   []int
 	code    int
 	header  http.Header
@@ -73,8 +73,8 @@ type heard struct {
 	broke   bool
 }
 
-// hear asks on a connection of its own.
-func (f *front) hear(t *testing.T, method, path string) (h heard) {
+// rawResponse asks on a connection of its own.
+func (f *front) rawResponse(t *testing.T, method, path string) (h receivedResponse) {
 	t.Helper()
 	c, err := net.Dial("tcp", f.addr)
 	require.NoError(t, err)
@@ -107,15 +107,15 @@ func (f *front) hear(t *testing.T, method, path string) (h heard) {
 	}
 }
 
-// FuzzAnswers: whatever bytes a service answers with, a client gets the same of them by a wire and by net/http's proxy.
-func FuzzAnswers(f *testing.F) {
-	for _, text := range answerSeeds() {
+// FuzzResponses: whatever bytes a service answers with, a client gets the same of them by a wire and by net/http's proxy.
+func FuzzResponses(f *testing.F) {
+	for _, text := range responseSeeds() {
 		f.Add(text, false)
 		f.Add(text, true)
 	}
 	log.SetOutput(io.Discard) // net/http writes down what comes unasked
 	f.Cleanup(func() { log.SetOutput(os.Stderr) })
-	r := newReciter(f)
+	r := newCannedServer(f)
 	to := func(name string, edit func(*routes.Route)) routes.Route {
 		return with(to(name, "/"+name, &upstream{Server: &httptest.Server{URL: "http://" + r.Addr().String()}}), edit)
 	}
@@ -123,14 +123,14 @@ func FuzzAnswers(f *testing.F) {
 	g := newFront(f, to("wire", func(*routes.Route) {}), to("proxy", func(r *routes.Route) { r.Streams, r.IdleTimeout = true, 0 }))
 	f.Fuzz(func(t *testing.T, text string, head bool) {
 		r.mu.Lock()
-		r.says = text
+		r.response = text
 		r.mu.Unlock()
 		method := map[bool]string{true: http.MethodHead, false: http.MethodGet}[head]
-		require.Equal(t, g.hear(t, method, "/proxy"), g.hear(t, method, "/wire"), "%q", text)
+		require.Equal(t, g.rawResponse(t, method, "/proxy"), g.rawResponse(t, method, "/wire"), "%q", text)
 	})
 }
 
-func answerSeeds() []string {
+func responseSeeds() []string {
 	const ok = "HTTP/1.1 200 OK\r\n"
 	return []string{
 		"", "H", "HTTP/1.1 200", ok, ok + "\r\n", ok + "\r\nuntil the end", "HTTP/1.0 200 OK\r\n\r\nuntil the end", ok + "Content-Length: 5\r\n\r\nhello",

@@ -22,8 +22,8 @@ import (
 	"holon/transport/adapter"
 )
 
-// questions are what the shop is asked in both modes.
-func questions(t *testing.T) map[string]func() *http.Request {
+// shopRequests are what the shop is asked in both modes.
+func shopRequests(t *testing.T) map[string]func() *http.Request {
 	t.Helper()
 	all := make(map[string]func() *http.Request)
 	add := func(name, method, path, body string, header ...string) {
@@ -74,21 +74,21 @@ func questions(t *testing.T) map[string]func() *http.Request {
 	return all
 }
 
-// varying is another in each request.
-var varying = regexp.MustCompile(`[0-9a-f]{32}-[0-9a-f]{16}|"X-Request-Id":\["[^"]*"\]|"trace_id":"[0-9a-f]+"|"instance":"[^"]*"|127\.0\.0\.1:\d+`)
+// varyingPattern is another in each request.
+var varyingPattern = regexp.MustCompile(`[0-9a-f]{32}-[0-9a-f]{16}|"X-Request-Id":\["[^"]*"\]|"trace_id":"[0-9a-f]+"|"instance":"[^"]*"|127\.0\.0\.1:\d+`)
 
 // TestBothModes asks an unmodified application in the gateway's process and on another node: neither it nor its clients can
 // tell the difference.
 func TestBothModes(t *testing.T) {
 	t.Parallel()
 	here, there := local(t, newShop()), remote(t, newShop())
-	for name, ask := range questions(t) {
+	for name, ask := range shopRequests(t) {
 		t.Run(name, func(t *testing.T) {
-			one, other := here.learn(ask()), there.learn(ask())
-			for _, a := range []*told{&one, &other} {
-				a.Body = varying.ReplaceAllString(a.Body, "…")
+			one, other := here.observe(ask()), there.observe(ask())
+			for _, a := range []*clientView{&one, &other} {
+				a.Body = varyingPattern.ReplaceAllString(a.Body, "…")
 				if a.Broke { // how much had come until then is the network's doing
-					*a = told{Broke: true}
+					*a = clientView{Broke: true}
 				}
 				if len(a.Body) > 1000 {
 					a.Body = fmt.Sprintf("%d bytes, %x", len(a.Body), sha256.Sum256([]byte(a.Body)))
@@ -104,74 +104,74 @@ func TestBothModes(t *testing.T) {
 	}
 }
 
-// TestAdaptedTooLarge has a body turn out to be too large: what the handler makes of a part of it is no answer.
-func TestAdaptedTooLarge(t *testing.T) {
+// TestHandlerModuleBodyTooLarge has a body turn out to be too large: what the handler makes of a part of it is no answer.
+func TestHandlerModuleBodyTooLarge(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		f := start(t, newShop(), func(r *routes.Route) { r.MaxBody = 300 << 10 })
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "/shop/dump", io.MultiReader(strings.NewReader(strings.Repeat("x", 301<<10))))
 		require.NoError(t, err)
-		require.Equal(t, http.StatusRequestEntityTooLarge, f.learn(r).Code)
+		require.Equal(t, http.StatusRequestEntityTooLarge, f.observe(r).Code)
 	}
 }
 
-func TestAdaptedUpgrade(t *testing.T) {
+func TestHandlerModuleUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
-		first, answer := start(t, newShop(), func(r *routes.Route) { r.Upgrade = true }).converse()
+	for _, start := range bothModes {
+		first, answer := start(t, newShop(), func(r *routes.Route) { r.Upgrade = true }).upgradeAndEcho()
 		require.Equal(t, "HTTP/1.1 101 Switching Protocols", first)
 		require.Equal(t, "you said hello\n", answer)
-		first, _ = start(t, newShop()).converse()
+		first, _ = start(t, newShop()).upgradeAndEcho()
 		require.Equal(t, "HTTP/1.1 500 Internal Server Error", first, "the offer is passed over, and the handler cannot talk")
 	}
 }
 
-// TestAdaptedWhoAsks says who asks, and refuses who may not.
-func TestAdaptedWhoAsks(t *testing.T) {
+// TestHandlerModuleReceivesPrincipal says who asks, and refuses who may not.
+func TestHandlerModuleReceivesPrincipal(t *testing.T) {
 	t.Parallel()
 	var bodies []string
-	for _, start := range both {
+	for _, start := range bothModes {
 		f := start(t, newShop(), func(r *routes.Route) { r.Auth = routes.AuthAny })
-		require.Equal(t, http.StatusUnauthorized, f.ask("GET", "/shop/dump", "").code)
-		require.Equal(t, http.StatusForbidden, f.ask("GET", "/shop/dump", "", "Authorization", "Bearer stranger").code)
-		require.Equal(t, http.StatusOK, f.ask("GET", "/shop/dump", "", "Authorization", "Bearer clerk").code)
-		a := f.ask("GET", "/shop/dump", "", "Authorization", "Bearer ada")
+		require.Equal(t, http.StatusUnauthorized, f.request("GET", "/shop/dump", "").code)
+		require.Equal(t, http.StatusForbidden, f.request("GET", "/shop/dump", "", "Authorization", "Bearer stranger").code)
+		require.Equal(t, http.StatusOK, f.request("GET", "/shop/dump", "", "Authorization", "Bearer clerk").code)
+		a := f.request("GET", "/shop/dump", "", "Authorization", "Bearer ada")
 		require.Equal(t, http.StatusOK, a.code)
 		require.Contains(t, a.body, `"who":{"subject":"u1","roles":["admin"],"scopes":["read","write"]}`)
 		require.Contains(t, a.body, `"X-Holon-Subject":["u1"]`)
 		require.NotContains(t, a.body, "Bearer")
-		bodies = append(bodies, varying.ReplaceAllString(a.body, "…"))
+		bodies = append(bodies, varyingPattern.ReplaceAllString(a.body, "…"))
 	}
 	require.Equal(t, bodies[0], bodies[1])
 }
 
-// both are the two modes.
-var both = []func(testing.TB, http.Handler, ...func(*routes.Route)) *front{local, remote}
+// bothModes are the two modes.
+var bothModes = []func(testing.TB, http.Handler, ...func(*routes.Route)) *front{local, remote}
 
-// TestAdaptedTerms are what a module says of itself: its prefix cut off, and the client's token left in.
-func TestAdaptedTerms(t *testing.T) {
+// TestHandlerModuleStripAndForwardToken are what a module says of itself: its prefix cut off, and the client's token left in.
+func TestHandlerModuleStripAndForwardToken(t *testing.T) {
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.URL, " ", r.Header.Get("X-Forwarded-Prefix"), " ", r.Header.Get("Authorization"))
 	})
-	for _, start := range both {
+	for _, start := range bothModes {
 		f := start(t, app, func(r *routes.Route) { r.Strip, r.Auth, r.ForwardToken = "/shop", routes.AuthAny, true })
-		require.Equal(t, "/a/b?c=d /shop Bearer ada", f.ask("GET", "/shop/a/b?c=d", "", "Authorization", "Bearer ada", "X-Forwarded-Prefix", "/evil").body)
+		require.Equal(t, "/a/b?c=d /shop Bearer ada", f.request("GET", "/shop/a/b?c=d", "", "Authorization", "Bearer ada", "X-Forwarded-Prefix", "/evil").body)
 	}
 }
 
-// TestAdaptedLateWriter has something of a handler's write on when that has returned: it lands in nobody's answer.
-func TestAdaptedLateWriter(t *testing.T) {
+// TestHandlerModuleWritesAfterReturn has something of a handler's write on when that has returned: it lands in nobody's answer.
+func TestHandlerModuleWritesAfterReturn(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		s := newShop()
 		f := start(t, s)
 		var clients sync.WaitGroup
 		for range 4 {
 			clients.Go(func() {
 				for range 100 {
-					if late, user := f.ask("GET", "/shop/late", "").body, f.ask("GET", "/users/7", "").body; late != "in time\n" || user != "{\"ID\":\"7\"}\n" {
+					if late, user := f.request("GET", "/shop/late", "").body, f.request("GET", "/users/7", "").body; late != "in time\n" || user != "{\"ID\":\"7\"}\n" {
 						t.Errorf("somebody else's: %q, %q", late, user)
 					}
 				}
@@ -182,80 +182,80 @@ func TestAdaptedLateWriter(t *testing.T) {
 	}
 }
 
-// TestAdaptedUpload leaves no file behind.
-func TestAdaptedUpload(t *testing.T) {
+// TestHandlerModuleUploadLeavesNoFile leaves no file behind.
+func TestHandlerModuleUploadLeavesNoFile(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		var body bytes.Buffer
 		form := multipart.NewWriter(&body)
 		part, err := form.CreateFormFile("f", "f.txt")
 		require.NoError(t, err)
 		_, _ = part.Write(bytes.Repeat([]byte("x"), 11<<20)) // what is smaller than ten more MiB stays in memory
 		require.NoError(t, form.Close())
-		a := start(t, newShop(), func(r *routes.Route) { r.MaxBody = 20 << 20 }).ask("POST", "/shop/upload", body.String(), "Content-Type", form.FormDataContentType())
+		a := start(t, newShop(), func(r *routes.Route) { r.MaxBody = 20 << 20 }).request("POST", "/shop/upload", body.String(), "Content-Type", form.FormDataContentType())
 		require.Equal(t, http.StatusOK, a.code, a.body)
 		require.NoFileExists(t, a.body)
 	}
 }
 
-// TestAdaptedIsTold has handlers hear that nobody waits for them any more, also when they have not read what was sent.
-func TestAdaptedIsTold(t *testing.T) {
+// TestHandlerModuleSeesCancellation has handlers hear that nobody waits for them any more, also when they have not read what was sent.
+func TestHandlerModuleSeesCancellation(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		s := newShop()
 		f := start(t, s, func(r *routes.Route) { r.Timeout = 50 * time.Millisecond })
 		for _, body := range []string{"", "not read"} {
 			for begun := s.count("/shop/wait"); s.count("/shop/wait") == begun; { // on a busy machine the time may end before the handler begins
-				require.Equal(t, http.StatusGatewayTimeout, f.ask("POST", "/shop/wait", body).code)
+				require.Equal(t, http.StatusGatewayTimeout, f.request("POST", "/shop/wait", body).code)
 			}
-			require.Error(t, <-s.told)
+			require.Error(t, <-s.endReasons)
 		}
 	}
 }
 
-// TestAdaptedRunsOnce has the way to a handler break behind the request, where nothing may be made again.
-func TestAdaptedRunsOnce(t *testing.T) {
+// TestHandlerModuleRequestIsNotRepeated has the way to a handler break behind the request, where nothing may be made again.
+func TestHandlerModuleRequestIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		s := newShop()
 		f := start(t, s, func(r *routes.Route) { r.Retry.Off = true })
-		require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code) // so that there is a connection which was used before
-		for i, ask := range []func() answer{
-			func() answer { return f.ask("GET", "/shop/abort", "") },
-			func() answer { return f.ask("POST", "/shop/abort", "", "Idempotency-Key", "k") },
-			func() answer { return f.ask("POST", "/shop/abort", "body", "X-Idempotency-Key", "k") },
+		require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code) // so that there is a connection which was used before
+		for i, ask := range []func() response{
+			func() response { return f.request("GET", "/shop/abort", "") },
+			func() response { return f.request("POST", "/shop/abort", "", "Idempotency-Key", "k") },
+			func() response { return f.request("POST", "/shop/abort", "body", "X-Idempotency-Key", "k") },
 		} {
 			a := ask()
 			require.Equal(t, http.StatusBadGateway, a.code, a.body)
 			require.Equal(t, i+1, s.count("/shop/abort"))
-			require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code)
+			require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code)
 		}
 	}
 }
 
-// TestAdaptedStreamsEnd has a node go that serves something without an end.
-func TestAdaptedStreamsEnd(t *testing.T) {
+// TestHandlerModuleStreamsEndAtDrain has a node go that serves something without an end.
+func TestHandlerModuleStreamsEndAtDrain(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	n := startShopNode(t, "n", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Streams = true })})
-	f.door.SetModuleInstances("shop", []routes.Target{n.at})
+	f.router.SetModuleInstances("shop", []routes.Target{n.at})
 	answered := make(chan int)
-	go func() { answered <- f.ask("GET", "/shop/wait", "").code }()
+	go func() { answered <- f.request("GET", "/shop/wait", "").code }()
 	require.Eventually(t, func() bool { return s.count("/shop/wait") == 1 }, 5*time.Second, time.Millisecond) // the handler has begun
 	require.NoError(t, n.port.Drain(t.Context()))
-	require.ErrorContains(t, <-s.told, "the node is stopping")
+	require.ErrorContains(t, <-s.endReasons, "the node is stopping")
 	require.Equal(t, http.StatusOK, <-answered)
 }
 
-// TestAdaptedDeaf has a handler that takes no notice of its time: its client is told all the same.
-func TestAdaptedDeaf(t *testing.T) {
+// TestHandlerModuleThatIgnoresItsTimeout has a handler that takes no notice of its time: its client is told all the same.
+func TestHandlerModuleThatIgnoresItsTimeout(t *testing.T) {
 	t.Parallel()
-	for _, start := range both {
+	for _, start := range bothModes {
 		s := newShop()
 		f := start(t, s, func(r *routes.Route) { r.Timeout = 100 * time.Millisecond })
 		for _, body := range []string{"", "short", strings.Repeat("long", 50_000)} {
-			a := f.ask("POST", "/shop/deaf", body)
+			a := f.request("POST", "/shop/deaf", body)
 			require.Equal(t, http.StatusGatewayTimeout, a.code)
 			require.Equal(t, "upstream_timeout", a.problem())
 		}
@@ -263,54 +263,54 @@ func TestAdaptedDeaf(t *testing.T) {
 	}
 }
 
-// TestAdaptedGoesElsewhere has nodes that refuse, are another process or are gone: a request that nobody has begun goes on.
-func TestAdaptedGoesElsewhere(t *testing.T) {
+// TestHandlerModuleFailsOver has nodes that refuse, are another process or are gone: a request that nobody has begun goes on.
+func TestHandlerModuleFailsOver(t *testing.T) {
 	t.Parallel()
 	s := newShop()
-	well := startShopNode(t, "well", s)
+	healthy := startShopNode(t, "well", s)
 	withdrawn, going, gone := startShopNode(t, "withdrawn", s), startShopNode(t, "going", s), startShopNode(t, "gone", s)
 	withdrawn.Withdraw("shop")
 	require.NoError(t, going.port.Drain(t.Context()))
 	gone.at.ID = "gone~before"
 	f := newFrontFor(t, nil, []routes.Route{shopRoute()})
-	f.door.SetModuleInstances("shop", []routes.Target{withdrawn.at, going.at, gone.at, well.at})
+	f.router.SetModuleInstances("shop", []routes.Target{withdrawn.at, going.at, gone.at, healthy.at})
 	for i := range 20 {
 		body := "short"
 		if i%2 == 0 {
 			body = strings.Repeat("long", 50_000)
 		}
-		a := f.ask("POST", "/shop/echo", body)
+		a := f.request("POST", "/shop/echo", body)
 		require.Equal(t, http.StatusOK, a.code, a.body)
 		require.Equal(t, body, a.body)
 	}
-	require.Equal(t, 20, s.asked, "a request was begun twice")
+	require.Equal(t, 20, s.requestCounts, "a request was begun twice")
 }
 
-// TestAdaptedIsWaitedFor has a module that runs nowhere and comes while a request waits.
-func TestAdaptedIsWaitedFor(t *testing.T) {
+// TestHandlerModuleIsWaitedFor has a module that runs nowhere and comes while a request waits.
+func TestHandlerModuleIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	f := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Timeout = time.Minute })})
-	answered := make(chan answer)
-	go func() { answered <- f.ask("POST", "/shop/echo", "hello") }()
-	f.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", s).at})
+	answered := make(chan response)
+	go func() { answered <- f.request("POST", "/shop/echo", "hello") }()
+	f.router.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", s).at})
 	require.Equal(t, "hello", (<-answered).body)
 
 	nowhere := newFrontFor(t, nil, []routes.Route{shopRoute(func(r *routes.Route) { r.Timeout = time.Second })})
-	a := nowhere.ask("GET", "/shop/dump", "")
+	a := nowhere.request("GET", "/shop/dump", "")
 	require.Equal(t, http.StatusServiceUnavailable, a.code)
 	require.Equal(t, "service_unavailable", a.problem())
 }
 
-// TestAdaptedDrains has a node go while it is at work: what it has begun is finished.
-func TestAdaptedDrains(t *testing.T) {
+// TestHandlerModuleDrains has a node go while it is at work: what it has begun is finished.
+func TestHandlerModuleDrains(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	n := startShopNode(t, "n", s)
 	f := newFrontFor(t, nil, []routes.Route{shopRoute()})
-	f.door.SetModuleInstances("shop", []routes.Target{n.at})
-	answered := make(chan answer)
-	go func() { answered <- f.ask("POST", "/shop/deaf", "x") }()
+	f.router.SetModuleInstances("shop", []routes.Target{n.at})
+	answered := make(chan response)
+	go func() { answered <- f.request("POST", "/shop/deaf", "x") }()
 	// The port counts what a node greets another with, too.
 	require.Eventually(t, func() bool { return s.count("/shop/deaf") == 1 }, 5*time.Second, time.Millisecond)
 	drained := make(chan error)
@@ -320,8 +320,8 @@ func TestAdaptedDrains(t *testing.T) {
 	require.NoError(t, <-drained)
 }
 
-// TestAdaptedVersions has routes to versions of the application: the gateway's own process is asked where it is of one.
-func TestAdaptedVersions(t *testing.T) {
+// TestHandlerModuleVersions has routes to versions of the application: the gateway's own process is asked where it is of one.
+func TestHandlerModuleVersions(t *testing.T) {
 	t.Parallel()
 	own, other := newShop(), newShop()
 	a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
@@ -330,14 +330,14 @@ func TestAdaptedVersions(t *testing.T) {
 	f := newFrontFor(t, a, []routes.Route{shopRoute()})
 	n := startShopNode(t, "n", other)
 	n.at.Version = "2.0.0"
-	f.door.SetModuleInstances("shop", []routes.Target{n.at})
+	f.router.SetModuleInstances("shop", []routes.Target{n.at})
 	on := func(version string) routes.Route {
 		return with(to("r", "/r"), func(r *routes.Route) { r.Service, r.Version, r.Rewrite = "shop", version, "/shop/empty" })
 	}
 	for version, want := range map[string][2]int{"": {1, 0}, "latest": {0, 1}, "^1.0": {1, 0}, "^2.0": {0, 1}, "^3.0": {0, 0}} {
 		f.load(with(on(version), func(r *routes.Route) { r.Timeout = time.Second }))
 		before, beside := own.count("/shop/empty"), other.count("/shop/empty")
-		code := f.ask("GET", "/r", "").code
+		code := f.request("GET", "/r", "").code
 		require.Equal(t, want[0]+want[1] == 0, code == http.StatusServiceUnavailable, version)
 		require.Equal(t, want, [2]int{own.count("/shop/empty") - before, other.count("/shop/empty") - beside}, version)
 	}
@@ -346,21 +346,21 @@ func TestAdaptedVersions(t *testing.T) {
 	require.ErrorContains(t, err, "are not for a module")
 }
 
-// TestAdaptedPrefersWell has a gateway beside a handler that is not well ask another node, and its own where there is none.
-func TestAdaptedPrefersWell(t *testing.T) {
+// TestHandlerModulePrefersHealthyInstance has a gateway beside a handler that is not well ask another node, and its own where there is none.
+func TestHandlerModulePrefersHealthyInstance(t *testing.T) {
 	t.Parallel()
 	own, others := newShop(), newShop()
-	own.ill = true
+	own.unhealthy = true
 	a := newChecked(t, own)
 	f := newFrontFor(t, a, []routes.Route{shopRoute()})
-	require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code, "an instance that may work is better than none")
-	f.door.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", others).at})
+	require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code, "an instance that may work is better than none")
+	f.router.SetModuleInstances("shop", []routes.Target{startShopNode(t, "n", others).at})
 	before := own.count("/shop/empty")
-	require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code)
+	require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code)
 	require.Equal(t, 1, others.count("/shop/empty"))
 	require.Equal(t, before, own.count("/shop/empty"))
-	own.set(false)
-	require.Eventually(t, func() bool { _, well := a.Serves("shop"); return well }, 10*time.Second, 10*time.Millisecond)
-	require.Equal(t, http.StatusOK, f.ask("GET", "/shop/empty", "").code)
+	own.setUnhealthy(false)
+	require.Eventually(t, func() bool { _, healthy := a.Serves("shop"); return healthy }, 10*time.Second, 10*time.Millisecond)
+	require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code)
 	require.Equal(t, 1, others.count("/shop/empty"))
 }

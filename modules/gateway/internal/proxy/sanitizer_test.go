@@ -32,14 +32,14 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 	_ = r.Header.Write(w)
 }
 
-// way is a gateway in front of a mirror, and a client of it.
-type way struct {
+// routeClient is a gateway in front of a mirror, and a client of it.
+type routeClient struct {
 	*front
 	transport *http.Transport
 }
 
-// eachWay runs a test for each way to a service or a handler, whose route is that of /shop/.
-func eachWay(t *testing.T, edit func(*routes.Route), test func(*testing.T, way)) {
+// forEachPlacement runs a test for each way to a service or a handler, whose route is that of /shop/.
+func forEachPlacement(t *testing.T, edit func(*routes.Route), test func(*testing.T, routeClient)) {
 	t.Helper()
 	service := func(t *testing.T, streams bool) *front {
 		return newFront(t, with(to("shop", "/shop/{rest...}", newUpstream(t, mirror)), func(r *routes.Route) { r.Streams = streams; edit(r) }))
@@ -53,7 +53,7 @@ func eachWay(t *testing.T, edit func(*routes.Route), test func(*testing.T, way))
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := way{start(t), &http.Transport{}}
+			w := routeClient{start(t), &http.Transport{}}
 			if name == "HTTP2 client" {
 				w.speakHTTP2(t)
 			}
@@ -63,7 +63,7 @@ func eachWay(t *testing.T, edit func(*routes.Route), test func(*testing.T, way))
 	}
 }
 
-func (w way) speakHTTP2(t *testing.T) {
+func (w routeClient) speakHTTP2(t *testing.T) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -77,7 +77,7 @@ func (w way) speakHTTP2(t *testing.T) {
 }
 
 // send sends a target byte for byte.
-func (w way) send(method, target string, header ...string) answer {
+func (w routeClient) send(method, target string, header ...string) response {
 	w.t.Helper()
 	r := &http.Request{Method: method, URL: &url.URL{Scheme: "http", Host: w.addr, Opaque: target}, Header: http.Header{}}
 	for i := 0; i < len(header); i += 2 {
@@ -88,12 +88,12 @@ func (w way) send(method, target string, header ...string) answer {
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	require.NoError(w.t, err)
-	return answer{resp.StatusCode, resp.Header, string(text)}
+	return response{resp.StatusCode, resp.Header, string(text)}
 }
 
 func TestHeadersAndPathsByDefault(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(*routes.Route) {}, func(t *testing.T, w way) {
+	forEachPlacement(t, func(*routes.Route) {}, func(t *testing.T, w routeClient) {
 		a := w.send("POST", "/shop/x", "api_key", "k", "x-amz-meta-file_name", "a", "a.b", "c", "X_Forwarded_For", "forged", "X.Holon.Subject", "forged",
 			"Content_Length", "forged", "Transfer_Encoding", "forged", "X-Real-Ip", "forged", "X_Real_Ip", "forged", "Cf-Connecting-Ip", "forged",
 			"SCRIPT_NAME", "forged", "PATH_INFO", "forged", "SSL_CLIENT_VERIFY", "forged", "SM_USER", "forged", "Ssl-Client-Verify", "SUCCESS", "Api-Key", "k",
@@ -120,10 +120,10 @@ func TestHeadersAndPathsByDefault(t *testing.T) {
 
 func TestHeadersAndPathsThatARouteAllows(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(r *routes.Route) {
+	forEachPlacement(t, func(r *routes.Route) {
 		r.Strip, r.RawPaths, r.Methods = "/shop", true, []string{"GET", "POST", "PATCH"}
 		r.PassHeaders = []string{"x-http-method-override", "X-User", "Forwarded", "X-Real-IP"}
-	}, func(t *testing.T, w way) {
+	}, func(t *testing.T, w routeClient) {
 		a := w.send("POST", "/shop/x", "X-HTTP-Method-Override", "PATCH", "X-User", "ada", "Forwarded", "for=a", "X-Real-Ip", "b", "X_Real_Ip", "forged")
 		for _, line := range []string{"X-Http-Method-Override: PATCH", "X-User: ada", "Forwarded: for=a", "X-Real-Ip: b"} {
 			require.Contains(t, a.body, line)
@@ -141,11 +141,11 @@ func TestHeadersAndPathsThatARouteAllows(t *testing.T) {
 	})
 }
 
-func TestNoWayRoundAnotherRoute(t *testing.T) {
+func TestAmbiguousPathCannotBypassAnotherRoute(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, mirror)
 	admins := func(r *routes.Route) { r.Auth, r.Roles = routes.AuthAny, []string{"admin"} }
-	w := way{newFront(t,
+	w := routeClient{newFront(t,
 		with(to("open", "/a/{rest...}", u), func(r *routes.Route) { r.RawPaths, r.PassHeaders = true, []string{"X-Http-Method"} }),
 		with(to("admin", "/a/b/admin/{rest...}", u), admins), with(to("secret", "/a/{id}/secret", u), func(r *routes.Route) { admins(r); r.Hosts = []string{"*.0.0.1"} }),
 		with(to("delete", "/a/item", u), func(r *routes.Route) { admins(r); r.Methods = []string{"DELETE"} }),
@@ -185,11 +185,11 @@ func TestHeadersOfTrustedProxiesAreRemovedAndLoggedOnce(t *testing.T) {
 	f := newFrontWith(t, func(p *proxy.Params) {
 		p.TrustedProxies, p.Log = proxy.TrustedProxies{netip.MustParsePrefix("127.0.0.0/8")}, slog.New(slog.NewTextHandler(&log, nil))
 	}, to("s", "/s", newUpstream(t, mirror)))
-	got := f.ask("GET", "/s", "", "Remote-Groups", "users", "Remote_Groups", "forged", "api_key", "k").body
+	got := f.request("GET", "/s", "", "Remote-Groups", "users", "Remote_Groups", "forged", "api_key", "k").body
 	require.Regexp(t, `(?s)Api_key: k.*Remote-Groups: users`, got)
 	require.NotContains(t, got, "forged")
 	for i := range 30 {
-		a := f.ask("GET", "/s", "", "Remote-User", "ada", fmt.Sprint("X-Forwarded-", i), "ada")
+		a := f.request("GET", "/s", "", "Remote-User", "ada", fmt.Sprint("X-Forwarded-", i), "ada")
 		require.Equal(t, 200, a.code)
 		require.NotContains(t, a.body, ": ada\r")
 	}
@@ -199,7 +199,7 @@ func TestHeadersOfTrustedProxiesAreRemovedAndLoggedOnce(t *testing.T) {
 	require.Equal(t, 16, strings.Count(log.String(), "pass_headers"))
 }
 
-func (w way) relocates(t *testing.T, path string, rows map[string]string) {
+func (w routeClient) relocates(t *testing.T, path string, rows map[string]string) {
 	t.Helper()
 	for said, want := range rows {
 		got := w.send("GET", path+"?"+url.Values{"Location": {said}, "Content-Location": {said}, "Refresh": {"5; URL='" + said + "'"}}.Encode()).header
@@ -209,7 +209,7 @@ func (w way) relocates(t *testing.T, path string, rows map[string]string) {
 
 func TestRedirectsFollowStrip(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(r *routes.Route) { r.Strip = "/shop" }, func(t *testing.T, w way) {
+	forEachPlacement(t, func(r *routes.Route) { r.Strip = "/shop" }, func(t *testing.T, w routeClient) {
 		w.relocates(t, "/shop/dir", map[string]string{
 			"/dir/?a=//b#c": "/shop/dir/?a=//b#c", "/": "/shop/", "/shop/cart": "/shop/cart", "/shopping": "/shop/shopping", "dir/": "dir/", "?a": "?a",
 			"https://example.com/x": "https://example.com/x", "//example.com/x": "//example.com/x", "/a//b": "/shop/a//b",
@@ -221,7 +221,7 @@ func TestRedirectsFollowStrip(t *testing.T) {
 func TestRedirectsHideTheService(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, mirror)
-	w := way{newFront(t, to("plain", "/plain", u),
+	w := routeClient{newFront(t, to("plain", "/plain", u),
 		with(to("f", "/f/{rest...}", u), func(r *routes.Route) { r.Strip = "/f" }),
 		with(to("base", "/base/{rest...}", u), func(r *routes.Route) { r.Strip, r.Streams, r.Upstreams[0].URL = "/base", true, u.URL+"/v1/" }),
 		with(to("new", "/t/{tenant}/{rest...}", u), func(r *routes.Route) { r.Rewrite = "/tenants/{tenant}/api/{rest...}" }),
@@ -247,7 +247,7 @@ func TestRedirectsThatReachTheGatewayStay(t *testing.T) {
 		with(to("api", "/api/{rest...}", u), func(r *routes.Route) { r.Strip = "/api" }), to("app", "/app/{rest...}", u),
 		rewriting("old", "/old", ""), rewriting("short", "/s/v2", "/s"), rewriting("long", "/l", "/l/v2"), rewriting("umlaut", "/u", "/ü"),
 	}
-	w := way{newFront(t, all...), &http.Transport{DisableKeepAlives: true}}
+	w := routeClient{newFront(t, all...), &http.Transport{DisableKeepAlives: true}}
 	w.relocates(t, "/api/login", map[string]string{"/app/home": "/app/home", "/users/1": "/users/1", "/x": "/api/x", "http://SELF/app/home": "/api/app/home"})
 	w.relocates(t, "/api/users", map[string]string{"/users/1": "/api/users/1"})
 	w.relocates(t, "/old/a", map[string]string{"/old/b": "/old/b", "http://SELF/old/b": "/old/b", "/b": "/old/b"})
@@ -287,7 +287,7 @@ func TestBadGatewayNamesItsCause(t *testing.T) {
 		u := &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}
 		f := newFront(t, to("lean", "/lean", u), with(to("proxy", "/proxy", u), func(r *routes.Route) { r.Streams = true }))
 		for _, path := range []string{"/lean", "/proxy"} {
-			a := f.ask("GET", path, "")
+			a := f.request("GET", path, "")
 			require.Equal(t, 502, a.code, cause)
 			require.Contains(t, a.body, cause, path)
 			require.NotRegexp(t, `127\.0\.0\.1|secret`, a.body)

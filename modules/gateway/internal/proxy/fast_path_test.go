@@ -17,9 +17,9 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// TestKeptConnectionsAreLookedAt holds that a connection on which something has happened since its last answer is not used again, so
+// TestIdleConnectionsAreCheckedBeforeReuse holds that a connection on which something has happened since its last answer is not used again, so
 // that no client meets what was not for it: the service has closed it, or has said something unasked.
-func TestKeptConnectionsAreLookedAt(t *testing.T) {
+func TestIdleConnectionsAreCheckedBeforeReuse(t *testing.T) {
 	t.Parallel()
 	const answer = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n"
 	for name, then := range map[string]func(net.Conn){
@@ -57,11 +57,11 @@ func TestKeptConnectionsAreLookedAt(t *testing.T) {
 			f := newFront(t, to("s", "/s", &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}))
 			t.Cleanup(func() {
 				_ = ln.Close()
-				f.door.Close()
+				f.router.Close()
 				open.Wait()
 			})
 			for range 20 {
-				got := f.ask("POST", "/s", "pay")
+				got := f.request("POST", "/s", "pay")
 				require.Equal(t, []any{200, "good"}, []any{got.code, got.body})
 				goOn <- struct{}{}
 				<-happened
@@ -94,22 +94,22 @@ func TestSmallBodiesComeWithTheirHeaders(t *testing.T) {
 	}()
 	f := newFront(t, with(to("s", "/s", &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}), func(r *routes.Route) { r.Retry.Off = true }))
 	body := strings.Repeat("x", 6000)
-	require.Equal(t, 204, f.ask("POST", "/s", body).code)
+	require.Equal(t, 204, f.request("POST", "/s", body).code)
 	require.True(t, strings.HasSuffix(<-first, "\r\n\r\n"+body))
 }
 
-// narrow has a connection take little of what nobody reads yet.
-func narrow(_, _ string, c syscall.RawConn) error {
+// shrinkReceiveBuffer has a connection take little of what nobody reads yet.
+func shrinkReceiveBuffer(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
 		_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_SNDBUF, 1)
 		_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 1)
 	})
 }
 
-// newServed is a service that has serve talk on each connection.
-func newServed(t *testing.T, serve func(ln net.Listener, c net.Conn)) *upstream {
+// newRawUpstream is a service that has serve talk on each connection.
+func newRawUpstream(t *testing.T, serve func(ln net.Listener, c net.Conn)) *upstream {
 	t.Helper()
-	ln, err := (&net.ListenConfig{Control: narrow}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	ln, err := (&net.ListenConfig{Control: shrinkReceiveBuffer}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	var open sync.WaitGroup
 	open.Go(func() {
@@ -131,14 +131,14 @@ func newServed(t *testing.T, serve func(ln net.Listener, c net.Conn)) *upstream 
 	return &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}
 }
 
-// TestGoneBehindARequest holds that 503, which says that nothing was done, is no answer to what an instance has got by a connection that
+// TestInstanceDiesAfterReceivingRequest holds that 503, which says that nothing was done, is no answer to what an instance has got by a connection that
 // was kept, also where it cannot be reached any more when the request is made again.
-func TestGoneBehindARequest(t *testing.T) {
+func TestInstanceDiesAfterReceivingRequest(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]int{"wire": 1 << 10, "net/http": 20 << 10} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFront(t, with(to("s", "/s", newServed(t, func(ln net.Listener, c net.Conn) {
+			f := newFront(t, with(to("s", "/s", newRawUpstream(t, func(ln net.Listener, c net.Conn) {
 				in := bufio.NewReader(c)
 				for range 2 {
 					r, err := http.ReadRequest(in)
@@ -153,36 +153,36 @@ func TestGoneBehindARequest(t *testing.T) {
 				}
 			})), func(r *routes.Route) { r.Path, r.Retry.Keys = "/s/{rest...}", true }))
 			body := strings.Repeat("x", size)
-			require.Equal(t, 204, f.ask("POST", "/s/first", body, "Idempotency-Key", "1").code)
-			require.Equal(t, 502, f.ask("POST", "/s/last", body, "Idempotency-Key", "2").code)
+			require.Equal(t, 204, f.request("POST", "/s/first", body, "Idempotency-Key", "1").code)
+			require.Equal(t, 502, f.request("POST", "/s/last", body, "Idempotency-Key", "2").code)
 		})
 	}
 }
 
-// TestAnswerToTheBeginning holds that a client gets the answer of a service that reads the beginning of a request and hangs up.
-func TestAnswerToTheBeginning(t *testing.T) {
+// TestResponseToPartlyReadRequest holds that a client gets the answer of a service that reads the beginning of a request and hangs up.
+func TestResponseToPartlyReadRequest(t *testing.T) {
 	t.Parallel()
-	u := newServed(t, func(_ net.Listener, c net.Conn) {
+	u := newRawUpstream(t, func(_ net.Listener, c net.Conn) {
 		if _, err := c.Read(make([]byte, 100)); err == nil {
 			_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\nno")
 		}
 	})
-	f := newFrontWith(t, func(p *proxy.Params) { p.Control = narrow }, to("s", "/s", u))
+	f := newFrontWith(t, func(p *proxy.Params) { p.Control = shrinkReceiveBuffer }, to("s", "/s", u))
 	for range 5 {
-		got := f.ask("POST", "/s", strings.Repeat("x", 16<<10))
+		got := f.request("POST", "/s", strings.Repeat("x", 16<<10))
 		require.Equal(t, []any{413, "no"}, []any{got.code, got.body})
 	}
 }
 
-// TestSubjectsThatNoHeaderCanSay holds that a service is told of nobody whose name would arrive as another one.
-func TestSubjectsThatNoHeaderCanSay(t *testing.T) {
+// TestSubjectsThatAreInvalidInHeaders holds that a service is told of nobody whose name would arrive as another one.
+func TestSubjectsThatAreInvalidInHeaders(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
 	strange := tokens{"lines": {Subject: "ada\nroot"}, "roles": {Subject: "ada", Roles: []string{"a\r\nX-Holon-Key: b"}}, "good": {Subject: "ädä"}}
 	f := newFrontWith(t, func(p *proxy.Params) { p.Auth = strange }, with(to("s", "/s", u), func(r *routes.Route) { r.Auth = routes.AuthAny }))
-	require.Equal(t, 502, f.ask("GET", "/s", "", "Authorization", "Bearer lines").code)
-	require.Equal(t, 502, f.ask("GET", "/s", "", "Authorization", "Bearer roles").code)
+	require.Equal(t, 502, f.request("GET", "/s", "", "Authorization", "Bearer lines").code)
+	require.Equal(t, 502, f.request("GET", "/s", "", "Authorization", "Bearer roles").code)
 	require.Zero(t, u.count())
-	require.Equal(t, 200, f.ask("GET", "/s", "", "Authorization", "Bearer good").code)
+	require.Equal(t, 200, f.request("GET", "/s", "", "Authorization", "Bearer good").code)
 	require.Equal(t, "ädä", u.last().Header.Get("X-Holon-Subject"))
 }

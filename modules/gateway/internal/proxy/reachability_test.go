@@ -17,9 +17,9 @@ import (
 	"holon/modules/registry"
 )
 
-// silent is an address where nobody answers whoever wants to connect, as that of a machine that has gone: a socket's queue of
+// silentUpstream is an address where nobody answers whoever wants to connect, as that of a machine that has gone: a socket's queue of
 // connections is full. Wake has it answer.
-func silent(t *testing.T) (u *upstream, wake func()) {
+func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	require.NoError(t, err)
@@ -50,7 +50,7 @@ func silent(t *testing.T) (u *upstream, wake func()) {
 
 // instanceAt is what the gateway knows of an instance of its first route.
 func (f *front) instanceAt(u *upstream) gateway.Instance {
-	for _, i := range f.door.Services()[0].Instances {
+	for _, i := range f.router.Services()[0].Instances {
 		if i.Address == u.URL {
 			return i
 		}
@@ -58,20 +58,20 @@ func (f *front) instanceAt(u *upstream) gateway.Instance {
 	return gateway.Instance{}
 }
 
-// TestSilentInstancesCostNobodyTime holds that who has gone is found out beside the requests, and is back by itself.
-func TestSilentInstancesCostNobodyTime(t *testing.T) {
+// TestSilentInstancesDelayNoRequest holds that who has gone is found out beside the requests, and is back by itself.
+func TestSilentInstancesDelayNoRequest(t *testing.T) {
 	t.Parallel()
-	one, wake := silent(t)
-	two, _ := silent(t)
-	three, _ := silent(t)
+	one, wake := silentUpstream(t)
+	two, _ := silentUpstream(t)
+	three, _ := silentUpstream(t)
 	good := newUpstream(t, echo)
 	f := newFront(t, toService("shop", "/shop", "shop"))
-	f.door.ApplyLeaseChanges([]registry.Change{leased("shop", "1", "1.0.0", one), leased("shop", "2", "1.0.0", two),
+	f.router.ApplyLeaseChanges([]registry.Change{leased("shop", "1", "1.0.0", one), leased("shop", "2", "1.0.0", two),
 		leased("shop", "3", "1.0.0", three), leased("shop", "4", "1.0.0", good)})
 	require.Eventually(t, func() bool { return !f.instanceAt(good).Away }, 10*time.Second, time.Millisecond)
 	began := time.Now()
 	for range 100 {
-		require.Equal(t, 200, f.ask("POST", "/shop", "x").code)
+		require.Equal(t, 200, f.request("POST", "/shop", "x").code)
 	}
 	require.Less(t, time.Since(began), 20*time.Second, "one in two waited for a second")
 	require.Equal(t, 100, good.count())
@@ -86,28 +86,28 @@ func TestSilentInstancesCostNobodyTime(t *testing.T) {
 // TestInstanceThatFallsSilent holds that the first request which finds out goes to another instance before it has waited long.
 func TestInstanceThatFallsSilent(t *testing.T) {
 	t.Parallel()
-	gone, _ := silent(t)
+	gone, _ := silentUpstream(t)
 	good := newUpstream(t, echo)
 	f := newFront(t)
-	f.door.Load(f.table(to("s", "/s", gone, good))) // unlike f.load, this does not wait for the probes
+	f.router.Load(f.table(to("s", "/s", gone, good))) // unlike f.load, this does not wait for the probes
 	for range 10 {
-		require.Equal(t, 200, f.ask("POST", "/s", "x").code)
+		require.Equal(t, 200, f.request("POST", "/s", "x").code)
 	}
 	require.Equal(t, 10, good.count())
 }
 
-// TestNobodyAnswers holds that an answer comes soon also where all are silent.
-func TestNobodyAnswers(t *testing.T) {
+// TestAllInstancesSilent holds that an answer comes soon also where all are silent.
+func TestAllInstancesSilent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	var all []*upstream
 	for range 8 {
-		u, _ := silent(t)
+		u, _ := silentUpstream(t)
 		all = append(all, u)
 	}
 	f := newFront(t)
-	f.door.Load(f.table(to("s", "/s", all...))) // unlike f.load, this does not wait for the probes
-	got := f.ask("GET", "/s", "")
+	f.router.Load(f.table(to("s", "/s", all...))) // unlike f.load, this does not wait for the probes
+	got := f.request("GET", "/s", "")
 	require.Equal(t, "service_unavailable", got.problem())
 	require.Contains(t, got.body, "no answer to the attempt to connect")
 }
@@ -128,7 +128,7 @@ func TestForbiddenAddressesAreNotTried(t *testing.T) {
 		}
 	}, to("s", "/s", u, newUpstream(t, echo)))
 	for range 10 {
-		require.Equal(t, 200, f.ask("GET", "/s", "").code)
+		require.Equal(t, 200, f.request("GET", "/s", "").code)
 	}
 	require.Eventually(t, func() bool { return f.instanceAt(u).Away }, 10*time.Second, time.Millisecond)
 	require.NoError(t, ln.(*net.TCPListener).SetDeadline(time.Now()))

@@ -10,9 +10,9 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// TestOffers holds that clients that would like HTTP/2, as curl --http2 and Java's do, are answered by HTTP/1.1 and that no
+// TestUpgradeToHTTP2IsIgnored holds that clients that would like HTTP/2, as curl --http2 and Java's do, are answered by HTTP/1.1 and that no
 // service hears of it, also where WebSockets are passed on.
-func TestOffers(t *testing.T) {
+func TestUpgradeToHTTP2IsIgnored(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") == "" {
