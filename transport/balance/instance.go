@@ -36,7 +36,7 @@ func Parse(text string) (Instance, error) {
 	id, addr, found := strings.Cut(rest, "@")
 	switch {
 	case !ok || !found || id == "" || addr == "":
-		return Instance{}, fmt.Errorf("instance %q is not node~boot@addr;state", text)
+		return Instance{}, fmt.Errorf("instance %q does not have the form node~boot@addr;state", text)
 	case state != stateReady && state != stateDraining:
 		return Instance{}, fmt.Errorf("instance %q has the unknown state %q", text, state)
 	}

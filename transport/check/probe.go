@@ -127,7 +127,7 @@ func failureReason(err error) error {
 	case insecure != "":
 		return errors.New(insecure)
 	case noName:
-		return errors.New("its name is not known")
+		return errors.New("its host name cannot be resolved")
 	case errors.As(err, &timeoutErr) && timeoutErr.Timeout():
 		return fmt.Errorf("no answer within %s", probeTimeout)
 	default:
@@ -136,7 +136,7 @@ func failureReason(err error) error {
 }
 
 // errBroken is the reason where no other is known.
-var errBroken = errors.New("no connection, or it broke")
+var errBroken = errors.New("the connection could not be opened, or broke")
 
 // noResponseReason is the reason for a request that got no response. Wrong is that for an instance that took the connection and then failed: the
 // error varies with timing when it speaks another protocol.
@@ -204,7 +204,7 @@ func TLSFailureReason(err error) string {
 	case noTLS, errors.Is(err, http.ErrSchemeMismatch):
 		return "it does not speak TLS"
 	case alert:
-		return "no agreement on TLS"
+		return "the TLS handshake failed"
 	case authority:
 		return "its certificate is from an unknown authority (ca_file)"
 	case name:

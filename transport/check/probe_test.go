@@ -49,7 +49,7 @@ func TestProbes(t *testing.T) {
 	require.Empty(t, probeResult(t, p, Target{Address: at}))
 	for _, path := range []string{"", "/good"} {
 		require.Equal(t, "connection refused", probeResult(t, p, Target{Address: closed.Addr().String(), HTTP: path}))
-		require.Equal(t, "its name is not known", probeResult(t, p, Target{Address: "no..such..name:80", HTTP: path}))
+		require.Equal(t, "its host name cannot be resolved", probeResult(t, p, Target{Address: "no..such..name:80", HTTP: path}))
 	}
 }
 

@@ -52,7 +52,7 @@ func (e *noInstanceError) Error() string {
 func (e *noInstanceError) Unwrap() error { return e.lastErr }
 
 // errServeLocally says that nobody else can be asked, and that this process can.
-var errServeLocally = errors.New("only this process is left")
+var errServeLocally = errors.New("only the handler in this process is left to serve the request")
 
 // refusedError says that a node did not ask its handler.
 type refusedError struct{ reason string }
@@ -60,7 +60,7 @@ type refusedError struct{ reason string }
 func (e refusedError) Error() string { return e.reason }
 
 // errUpstreamFailed says that an instance answered that it has failed.
-var errUpstreamFailed = errors.New("it answered that it has failed")
+var errUpstreamFailed = errors.New("the upstream responded with a server error")
 
 // errorWriter turns the failures of a route's requests into error responses. They never contain an upstream's address or bytes.
 type errorWriter struct {
@@ -208,9 +208,9 @@ func unreachedReason(err error) string {
 	case errors.Is(err, errNoHTTP2):
 		return errNoHTTP2.Error()
 	case noName:
-		return "its name is not known"
+		return "its host name cannot be resolved"
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return "no answer to the attempt to connect"
+		return "connection attempt timed out"
 	default:
 		return "no connection"
 	}

@@ -226,10 +226,10 @@ func copyResponseBody(w *statusWriter, resp *http.Response) error {
 }
 
 // errUnrequestedUpgrade says that an upstream changed to a protocol that nobody had asked for.
-var errUnrequestedUpgrade = errors.New("it changed to another protocol unasked")
+var errUnrequestedUpgrade = errors.New("the upstream switched protocols although no upgrade was requested")
 
 // errInvalidStatus says that an upstream answered with a status that none can have.
-var errInvalidStatus = errors.New("its answer has no status")
+var errInvalidStatus = errors.New("the response has an invalid status code")
 
 // checkResponse looks at an answer before it is passed on.
 func (f *forwarder) checkResponse(resp *http.Response) error {

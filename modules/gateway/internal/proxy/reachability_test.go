@@ -109,7 +109,7 @@ func TestAllInstancesSilent(t *testing.T) {
 	f.router.Load(f.table(to("s", "/s", all...))) // unlike f.load, this does not wait for the probes
 	got := f.request("GET", "/s", "")
 	require.Equal(t, "service_unavailable", got.problem())
-	require.Contains(t, got.body, "no answer to the attempt to connect")
+	require.Contains(t, got.body, "connection attempt timed out")
 }
 
 // TestForbiddenAddressesAreNotTried holds that nothing is tried where Control refuses.

@@ -53,7 +53,7 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 		for token := range strings.SplitSeq(line, ",") {
 			name := http.CanonicalHeaderKey(strings.TrimSpace(token))
 			if endToEndHeaders[name] || strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, holonHeaderPrefix) || routes.ClassifyHeader(name) == routes.MethodOverrideHeader {
-				return status.New(status.Malformed, "", "the Connection header names %s, which is not for one connection only", name)
+				return status.New(status.Malformed, "", "the Connection header names %s, which is not a hop-by-hop header", name)
 			}
 		}
 	}

@@ -226,7 +226,7 @@ func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (
 }
 
 // errWouldResend ends an attempt that would be made twice.
-var errWouldResend = errors.New("the connection broke behind the request")
+var errWouldResend = errors.New("the connection broke after the request was sent")
 
 // maxAtomicBody is the size of a body, in bytes, that goes out at once with its headers: of one that could not be written, nothing
 // has arrived.
