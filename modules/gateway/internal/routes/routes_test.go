@@ -146,7 +146,7 @@ func TestRefusals(t *testing.T) {
 		{"routes[0].grpc is not for a module", edit(func(r *routes.Route) { r.Service, r.Upstreams, r.GRPC = "user", nil, true })},
 		{"routes[0].version must be latest", edit(func(r *routes.Route) { r.Version = "newest" })},
 		{"no upstream has such a version", edit(func(r *routes.Route) { r.Version = "^2" })},
-		{"of which there is no upstream", edit(func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "2.0.0", Weight: 1}} })},
+		{"which no upstream has", edit(func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "2.0.0", Weight: 1}} })},
 		{"must be above 0", edit(func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "1.0.0"}} })},
 		{"routes[0].weights must be between", edit(func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "1.0.0", Weight: -1}} })},
 		{"remove one of them", edit(func(r *routes.Route) { r.Strip, r.Rewrite = "/x", "/y" })},
