@@ -2,64 +2,91 @@ package web
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
+	"maps"
 	"mime"
 	"mime/multipart"
 	"net/http"
+	"net/url"
 	"os"
+	"slices"
 	"strings"
+	"syscall"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/transport/contract"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
+	"holon/transport/web/internal/binding"
+	"holon/transport/web/internal/jsonbody"
 )
 
-// take reads the whole body, and with it the Idempotency-Key of a route that has one, before anything looks inside.
-func (a *API) take(route Route) func(huma.Context, func(huma.Context)) {
-	return func(c huma.Context, next func(huma.Context)) {
-		r, w := humago.Unwrap(c)
-		var once contract.Once
-		var err error
-		if route.Keyed {
-			once.Key, err = keyOf(r.Header)
-		}
-		var body []byte
-		switch {
-		case err != nil:
-		case route.takesForm:
-			var form *multipart.Form
-			if form, err = a.readForm(r, route.MaxBody); err != nil {
-				break
-			}
-			defer removeForm(form)
-			r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
-			if once.Key != "" {
-				body, err = digestOf(form)
-			}
-		default:
-			body, err = a.takeBytes(r, route, c.Operation())
-			if route.takesJSON && route.takesRaw {
-				c = huma.WithValue(c, rawBodyKey{}, body)
-			}
-		}
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			WriteLateBody(w, r)
-			return
-		}
-		if err != nil {
-			a.refuse(c, explainEncoding(r, err))
-			return
-		}
-		if once.Key != "" {
-			once.Fingerprint = fingerprint(r.URL, body)
-			c = huma.WithValue(c, onceKey{}, &asked{once: once})
-		}
-		next(c)
+// bodyReader reads request bodies within their limits.
+type bodyReader struct {
+	// defaultLimit is Limits.MaxBody.
+	defaultLimit int64
+	schemas      huma.Registry
+	metrics      *serverMetrics
+}
+
+// rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
+type rawBodyKey struct{}
+
+// takeBytes returns the body as it was sent, and leaves in the request what huma is to read.
+func (b *bodyReader) takeBytes(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
+	body, err := b.readBody(r, route.MaxBody)
+	meant := body
+	if err == nil && route.takesJSON {
+		meant, err = jsonbody.Normalize(body)
 	}
+	if err != nil {
+		return nil, err
+	}
+	if route.takesJSON && route.Lenient {
+		meant = jsonbody.WithoutUnknown(meant, jsonbody.Schema(op), b.schemas)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(meant))
+	plainMediaType(r.Header)
+	return body, nil
+}
+
+// readBody reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
+func (b *bodyReader) readBody(r *http.Request, limit int64) ([]byte, error) {
+	if r.ContentLength > limit {
+		return nil, b.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
+	if err != nil {
+		return nil, b.unreadable(err, limit)
+	}
+	return body, nil
+}
+
+// unreadable explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
+func (b *bodyReader) unreadable(err error, limit int64) error {
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok && over.Limit == limit {
+		return b.tooLarge(limit)
+	} else if ok { // the limit of a middleware
+		return status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return status.New(status.Malformed, "", "the request body could not be read")
+}
+
+func (b *bodyReader) tooLarge(limit int64) error {
+	b.metrics.countRefusal(maxBody)
+	setting := "gateway.max_body"
+	if limit != b.defaultLimit {
+		setting = "the MaxBody of this route"
+	}
+	return status.New(status.TooLarge, "", "the request body is over %d bytes", limit).With(status.DetailHint, "the limit is "+setting)
 }
 
 // explainEncoding turns the error of a malformed body into 415 if the body is compressed. The header alone is no reason to refuse a
@@ -74,65 +101,10 @@ func explainEncoding(r *http.Request, err error) error {
 	return p
 }
 
-// rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
-type rawBodyKey struct{}
-
-// takeBytes returns the body as it was sent, and leaves in the request what huma is to read.
-func (a *API) takeBytes(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
-	body, err := a.readBody(r, route.MaxBody)
-	meant := body
-	if err == nil && route.takesJSON {
-		meant, err = plainJSON(body)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if route.takesJSON && route.Lenient {
-		meant = withoutUnknown(meant, bodySchema(op), a.huma.OpenAPI().Components.Schemas)
-	}
-	r.Body = io.NopCloser(bytes.NewReader(meant))
-	plainMediaType(r.Header)
-	return body, nil
-}
-
-// readBody reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
-func (a *API) readBody(r *http.Request, limit int64) ([]byte, error) {
-	if r.ContentLength > limit {
-		return nil, a.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
-	if err != nil {
-		return nil, a.unreadable(err, limit)
-	}
-	return body, nil
-}
-
-// unreadable explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
-func (a *API) unreadable(err error, limit int64) error {
-	if over, ok := errors.AsType[*http.MaxBytesError](err); ok && over.Limit == limit {
-		return a.tooLarge(limit)
-	} else if ok { // the limit of a middleware
-		return status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
-	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return err
-	}
-	return status.New(status.Malformed, "", "the request body could not be read")
-}
-
-func (a *API) tooLarge(limit int64) error {
-	a.metrics.refused.count(maxBody)
-	setting := "gateway.max_body"
-	if limit != a.limits.MaxBody {
-		setting = "the MaxBody of this route"
-	}
-	return status.New(status.TooLarge, "", "the request body is over %d bytes", limit).With(status.DetailHint, "the limit is "+setting)
-}
-
 // plainMediaType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.
 func plainMediaType(h http.Header) {
 	given := h.Get("Content-Type")
-	if given == "" || given == jsonType {
+	if given == "" || given == jsonbody.MediaType {
 		return
 	}
 	if mediaType, _, err := mime.ParseMediaType(given); err == nil && !strings.HasPrefix(mediaType, "multipart/") { // that needs its boundary
@@ -154,4 +126,135 @@ func WriteLateBody(w http.ResponseWriter, r *http.Request) {
 		may = "each piece may take " + httpserver.StreamPiece.String()
 	}
 	WriteRefusal(w, r, http.StatusRequestTimeout, "request_timeout", "the request body did not arrive in time: "+may)
+}
+
+const (
+	// formMemory is how many bytes of a form's files stay in memory; the others go to a temporary file.
+	formMemory = 1 << 20
+	// maxFormText is what multipart.Reader.ReadForm allows for the fields that are not files.
+	maxFormText = 10 << 20
+	// maxFormFiles limits the files of a form, since each takes file descriptors.
+	maxFormFiles = 100
+)
+
+// readForm reads a whole form, of either media type, within the limit. The caller passes it to removeForm.
+func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
+	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	switch {
+	case mediaType == binding.URLEncodedType:
+		body, err := b.readBody(r, min(limit, maxFormText))
+		if err != nil {
+			return nil, err
+		}
+		form := new(multipart.Form)
+		if form.Value, err = url.ParseQuery(escapeSemicolons(string(body))); err != nil {
+			return nil, status.New(status.Malformed, "", "the request body is not a URL-encoded form")
+		}
+		return form, checkForm(form)
+	case mediaType != binding.MultipartType:
+		p := newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's content type")
+		p.Hint = "send a form with Content-Type: multipart/form-data (curl: -F name=value -F file=@PATH)"
+		return nil, p
+	case params["boundary"] == "":
+		return nil, status.New(status.Malformed, "", "the request's Content-Type has no boundary").
+			With(status.DetailHint, "do not set the header by hand: the client that encodes the form adds it")
+	case r.ContentLength > limit:
+		return nil, b.tooLarge(limit)
+	}
+	body := http.MaxBytesReader(nil, r.Body, limit)
+	form, err := multipart.NewReader(body, params["boundary"]).ReadForm(formMemory)
+	if err != nil {
+		return nil, b.formError(err, body, limit)
+	}
+	if _, err = io.Copy(io.Discard, body); err != nil { // the epilogue
+		err = b.unreadable(err, limit)
+	} else {
+		err = checkForm(form)
+	}
+	if err != nil {
+		removeForm(form)
+		return nil, err
+	}
+	return form, nil
+}
+
+// formError explains why a form could not be read. The multipart reader does not pass on all errors of the body, but the body, which is an
+// http.MaxBytesReader, repeats the error that ended it.
+func (b *bodyReader) formError(err error, body io.Reader, limit int64) error {
+	_, onDisk := errors.AsType[*fs.PathError](err)
+	switch _, ended := body.Read(nil); {
+	case ended != nil && ended != io.EOF:
+		return b.unreadable(ended, limit)
+	case errors.Is(err, multipart.ErrMessageTooLarge):
+		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", size(maxFormText))
+	case errors.Is(err, syscall.ENOSPC):
+		return status.New(status.StorageFull, "", "the gateway has no disk space for the upload").WithCause(err)
+	case onDisk:
+		return status.Wrap(fmt.Errorf("store an upload: %w; set TMPDIR to a writable directory", err))
+	}
+	return status.New(status.Malformed, "", "the request body is not a complete multipart form")
+}
+
+func checkForm(form *multipart.Form) error {
+	files := 0
+	for name, list := range form.File {
+		files += len(list)
+		if slices.ContainsFunc(list, func(f *multipart.FileHeader) bool { return !utf8.ValidString(f.Filename) }) {
+			return status.New(status.Malformed, "not_utf8", "the name of a file in the field %.100q is not UTF-8", name)
+		}
+	}
+	if files > maxFormFiles {
+		return status.New(status.TooLarge, "", "the form has over %d files", maxFormFiles)
+	}
+	for name, values := range form.Value {
+		if !utf8.ValidString(name) || slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }) {
+			return status.New(status.Malformed, "not_utf8", "the field %.100q is not UTF-8", name).
+				With(status.DetailHint, "send binary data as a file, with a filename")
+		}
+	}
+	return nil
+}
+
+// removeForm deletes a form's temporary file. It empties the file first: huma leaves it open, which would keep its disk space in use until
+// the next garbage collection.
+func removeForm(form *multipart.Form) {
+	for _, list := range form.File {
+		for _, header := range list {
+			f, err := header.Open()
+			if err != nil {
+				continue // the handler has moved it
+			}
+			var at io.ReaderAt = f
+			if section, ok := f.(interface {
+				Outer() (io.ReaderAt, int64, int64)
+			}); ok {
+				at, _, _ = section.Outer()
+			}
+			if file, ok := at.(*os.File); ok {
+				_ = os.Truncate(file.Name(), 0) // removing it frees the space too, only later
+			}
+			_ = f.Close() // nothing was written
+		}
+	}
+	_ = form.RemoveAll() // the system's cleaning of its temporary directory is all that is left
+}
+
+// digestOf stands for a form in the fingerprint of a request. The bytes of the body would not do: each attempt has a new boundary.
+func digestOf(form *multipart.Form) ([]byte, error) {
+	sum := sha256.New()
+	_, _ = io.WriteString(sum, url.Values(form.Value).Encode()) // a hash does not fail
+	for _, name := range slices.Sorted(maps.Keys(form.File)) {
+		for _, header := range form.File[name] {
+			_, _ = fmt.Fprintf(sum, "\n%q %q %d\n", name, header.Filename, header.Size)
+			f, err := header.Open()
+			if err != nil {
+				return nil, fmt.Errorf("open an upload: %w", err)
+			}
+			_, err = io.Copy(sum, f)
+			if err = errors.Join(err, f.Close()); err != nil {
+				return nil, fmt.Errorf("read an upload: %w", err)
+			}
+		}
+	}
+	return sum.Sum(nil), nil
 }

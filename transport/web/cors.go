@@ -3,7 +3,6 @@ package web
 import (
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -26,58 +25,10 @@ var (
 	pageReads   = []string{"ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
 )
 
-// LetIn says what pages of other origins may do on the routes of modules, nil for nothing.
-func (a *API) LetIn(c *CORS) { a.pages.Store(c) }
-
 // Preflight reports whether a request is a browser's question what a page of another origin may send. There is nothing else in it.
 func Preflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.ContentLength == 0 && r.Header.Get("Upgrade") == "" &&
 		r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
-}
-
-// find returns the passage that takes a request, nil where none does or where a module's route does. Before a page of another origin
-// sends something, its browser asks by OPTIONS: that is for the route of what is to be sent.
-func (a *API) find(r *http.Request) *ProxyRoute {
-	if a.outside == nil || !strings.HasPrefix(r.URL.Path, "/") {
-		return nil
-	}
-	if Preflight(r) {
-		sent := r.WithContext(r.Context())
-		sent.Method = r.Header.Get("Access-Control-Request-Method")
-		p := a.outside.Find(sent)
-		if p != nil && p.CORS != nil || p == nil && a.pages.Load() != nil && a.has(sent) {
-			return p
-		}
-	}
-	return a.outside.Find(r)
-}
-
-// has reports whether a module's route takes a request.
-func (a *API) has(r *http.Request) bool {
-	_, pattern := a.mux.Handler(r)
-	return pattern != "/" && pattern != ""
-}
-
-// meet notes what the page may do that asks, if one does: on a passage, or on the routes of modules for nil.
-func (a *API) meet(w *answer, r *http.Request, p *ProxyRoute) {
-	w.origin, w.pages = r.Header.Get("Origin"), a.pages.Load()
-	if p != nil {
-		w.pages = p.CORS
-	}
-}
-
-// answersPage answers a browser's question, where it is for the edge to answer.
-func (w *answer) answersPage(r *http.Request) bool {
-	if w.pages == nil || !Preflight(r) {
-		return false
-	}
-	if c, h := w.pages, w.Header(); c.allows(w.origin) { // without the headers it is a no
-		h.Set("Access-Control-Allow-Methods", orElse(c.Methods, pageMethods))
-		h.Set("Access-Control-Allow-Headers", orElse(c.Headers, pageSends))
-		h.Set("Access-Control-Max-Age", strconv.Itoa(int(c.MaxAge/time.Second)))
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return true
 }
 
 func (c *CORS) everybody() bool { return slices.Contains(c.Origins, "*") }

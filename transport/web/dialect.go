@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/net/http/httpguts"
 )
 
@@ -22,8 +22,7 @@ type dialect struct {
 	signIn bool
 	// cookies is nil where tokens come in no cookie.
 	cookies *cookies
-	errors  ErrorFormat
-	log     *slog.Logger
+	errors  errorWriter
 }
 
 const (
@@ -44,15 +43,15 @@ func newDialect(p Params) (*dialect, error) {
 			return nil, fmt.Errorf("the gateway's Schemes must be single words, such as Bearer or Token, not %q", scheme)
 		}
 	}
-	d.errors, d.log = p.Errors, p.Log
+	d.errors = errorWriter{format: p.Errors, log: p.Log}
 	var err error
 	d.cookies, err = newCookies(p.Cookie)
-	return &d, errors.Join(err, d.errors.check())
+	return &d, errors.Join(err, p.Errors.check())
 }
 
 // custom reports whether the program has chosen any of it.
 func (d *dialect) custom() bool {
-	return d.cookies != nil || d.errors.body != nil || d.realm != standard.realm || !slices.Equal(d.schemes, standard.schemes)
+	return d.cookies != nil || d.errors.custom() || d.realm != standard.realm || !slices.Equal(d.schemes, standard.schemes)
 }
 
 type dialectKey struct{}
@@ -67,4 +66,49 @@ func dialectOf(ctx context.Context) *dialect {
 // attach returns the request with the dialect in its context.
 func (d *dialect) attach(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), dialectKey{}, d))
+}
+
+// cookieScheme is the name of the cookie's security scheme in the document.
+const cookieScheme = "cookieAuth"
+
+// securitySchemes describes the ways to send a token.
+func (d *dialect) securitySchemes() map[string]*huma.SecurityScheme {
+	what := "An API key, or a token of an issuer that the gateway takes."
+	if d.signIn {
+		what = "The access_token of POST /sessions, an API key, or a token of another issuer that the gateway takes."
+	}
+	out := make(map[string]*huma.SecurityScheme)
+	for _, scheme := range d.schemes {
+		switch name := strings.ToLower(scheme); name {
+		case "bearer":
+			out[name] = &huma.SecurityScheme{Type: "http", Scheme: name, Description: what}
+		case "basic":
+			out[name] = &huma.SecurityScheme{Type: "http", Scheme: name}
+		default: // tools know only the registered schemes
+			out[name] = &huma.SecurityScheme{Type: "apiKey", In: "header", Name: "Authorization",
+				Description: "The header's value is `" + scheme + " TOKEN`."}
+		}
+	}
+	if d.cookies != nil {
+		out[cookieScheme] = &huma.SecurityScheme{Type: "apiKey", In: "cookie", Name: d.cookies.Name, Description: "Signing in sets it."}
+	}
+	return out
+}
+
+// security lists the ways in which a route's caller may sign in. An empty list needs nothing, which is not the same as no list.
+func (d *dialect) security(r Route) []map[string][]string {
+	ways := []map[string][]string{}
+	if r.Knows {
+		ways = append(ways, map[string][]string{})
+	}
+	if r.Access != SignedIn && !r.Knows {
+		return ways
+	}
+	for _, scheme := range d.schemes {
+		ways = append(ways, map[string][]string{strings.ToLower(scheme): {}})
+	}
+	if d.cookies != nil {
+		ways = append(ways, map[string][]string{cookieScheme: {}})
+	}
+	return ways
 }

@@ -61,14 +61,6 @@ func NoteGRPC(w http.ResponseWriter, code uint32) (httpStatus int) {
 	return int(known.httpStatus)
 }
 
-// outcome is the status that metrics and records show for a response.
-func (a *answer) outcome() int {
-	if s := a.visit.grpc.httpStatus; s != 0 {
-		return int(s)
-	}
-	return a.status
-}
-
 // grpcCodeOf is the code of a refusal. Clients retry only Unavailable by default, so a limit that a retry would meet again is not that.
 func grpcCodeOf(httpStatus int) codes.Code {
 	switch httpStatus {

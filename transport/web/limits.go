@@ -1,6 +1,15 @@
 package web
 
-import "time"
+import (
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/capacity"
+	"holon/transport/internal/httpserver"
+)
 
 // Limits bound what one client can cost. Every limit refuses; none truncates.
 type Limits struct {
@@ -58,4 +67,117 @@ func DefaultLimits() Limits {
 		HTTP2:              HTTP2OverTLS,
 		MaxStreams:         128, // fewer than a gateway passes to a service at first, so that one page does not count as an overload
 	}
+}
+
+// limit is one bound on what a client can cost. Its number is its line in Limits.Describe.
+type limit uint8
+
+const (
+	maxURL limit = iota
+	maxHeaderFields
+	maxHeaderSize
+	maxBody
+	bodyTimeout
+	requestTimeout
+	readHeaderTimeout
+	// maxConnections is met by each client that had to wait for another's connection to end.
+	maxConnections
+	maxConnectionsPerAddress
+	writeTimeout
+	// malformed is what is no HTTP/1.1, also an expectation other than 100-continue, which is answered 417.
+	malformed
+	// overload is met by requests that the node has no room for, see Doorman.
+	overload
+)
+
+// Limit is a bound as people look it up.
+type Limit struct {
+	// Name is also the label of holon_http_refused_total.
+	Name string `json:"name"`
+	// Setting is the key of what changes it, "" for what follows from others or is fixed.
+	Setting string `json:"setting,omitempty"`
+	// Now is its value, sizes in the units of the configuration.
+	Now string `json:"now,omitempty"`
+	// Refusal is what a client meets beyond it: a status and a code, or what becomes of its connection.
+	Refusal string `json:"refusal"`
+}
+
+// Describe lists every limit that is counted.
+func (l Limits) Describe() []Limit {
+	set := func(name, now, refusal string) Limit { return Limit{name, "gateway." + name, now, refusal} }
+	return []Limit{
+		maxURL:                   set("max_url", size(int64(l.MaxURL)), "414 request_uri_too_long"),
+		maxHeaderFields:          set("max_header_fields", strconv.Itoa(l.MaxHeaderFields), "431 request_header_fields_too_large"),
+		maxHeaderSize:            set("max_header_size", size(int64(l.MaxHeaderBytes)), "431 request_header_fields_too_large"),
+		maxBody:                  set("max_body", size(l.MaxBody), "413 too_large"),
+		bodyTimeout:              {Name: "body_timeout", Now: stalled(httpserver.BodyRest), Refusal: "408 request_timeout"},
+		requestTimeout:           set("request_timeout", l.RequestTimeout.String(), "504 deadline_exceeded"),
+		readHeaderTimeout:        set("read_header_timeout", l.ReadHeaderTimeout.String(), "connection closed"),
+		maxConnections:           set("max_connections", orNone(l.MaxConns), "waits"),
+		maxConnectionsPerAddress: set("max_connections_per_address", orNone(l.MaxConnsPerAddress), "connection closed"),
+		writeTimeout:             {Name: "write_timeout", Now: stalled(httpserver.AnswerRest), Refusal: "connection closed"},
+		malformed:                {Name: "malformed", Refusal: "400 malformed"},
+		overload:                 {Name: "overload", Setting: "gateway.shed", Now: "the node's CPU capacity, if set to node or all", Refusal: "503 crowded"},
+	}
+}
+
+// stalled is the limit for who stops or trickles.
+func stalled(rest time.Duration) string {
+	return strconv.Itoa(int(rest.Seconds())) + "s without a byte, or less than " + size(httpserver.PaceStep) + " a second"
+}
+
+func orNone(n int) string {
+	if n == 0 {
+		return "none"
+	}
+	return strconv.Itoa(n)
+}
+
+// size writes a number of bytes as the configuration does: 1MiB, 1500B, 0.
+func size(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB"}
+	i := 0
+	for n != 0 && n%1024 == 0 && i+1 < len(units) {
+		n /= 1024
+		i++
+	}
+	if n == 0 {
+		return "0"
+	}
+	return strconv.FormatInt(n, 10) + units[i]
+}
+
+// serverMetrics count open connections, and what met a limit.
+type serverMetrics struct {
+	refused *prometheus.CounterVec
+	// byLimit has a series for every limit from the start: that nothing was refused is news too.
+	byLimit []prometheus.Counter
+	conns   prometheus.Gauge
+	// server is the one that serves the API, nil before there is one.
+	server atomic.Pointer[Server]
+}
+
+func newServerMetrics() *serverMetrics {
+	m := &serverMetrics{
+		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holon_http_refused_total",
+			Help: "Requests and connections that met a limit, by limit; of max_connections, those that had to wait, " +
+				"and of malformed also those that expect what nobody can do (417).",
+		}, []string{"limit"}),
+		conns: prometheus.NewGauge(prometheus.GaugeOpts{Name: "holon_http_connections", Help: "Connections of clients that are open."}),
+	}
+	for _, l := range (Limits{}).Describe() {
+		m.byLimit = append(m.byLimit, m.refused.WithLabelValues(l.Name))
+	}
+	return m
+}
+
+func (m *serverMetrics) countRefusal(l limit) { m.byLimit[l].Inc() }
+
+func (m *serverMetrics) uses() []capacity.Use {
+	s := m.server.Load()
+	if s == nil {
+		return nil
+	}
+	return []capacity.Use{{Resource: "http_connections", Used: s.Connections(), Limit: s.maxConns}}
 }

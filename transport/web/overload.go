@@ -27,19 +27,46 @@ type Claim struct {
 	Known, Keyed bool
 }
 
-// await waits for a request's turn.
-func (a *API) await(r *http.Request) (turn int64, admitted bool) {
-	return a.doorman.Come(Claim{Known: r.Header["Authorization"] != nil || a.dialect.cookies.sentWith(r), Keyed: r.Header["Idempotency-Key"] != nil}, leaving(r.Context()))
-}
-
 // vital reports whether a request is for what has to answer just when there is too much to do.
-func (a *API) vital(r *http.Request) bool {
-	if p := a.find(r); p != nil {
+func (d *dispatcher) vital(r *http.Request) bool {
+	if p := d.find(r); p != nil {
 		return p.Vital
 	}
-	return slices.ContainsFunc(a.routes, func(one *RouteInfo) bool {
+	return slices.ContainsFunc(d.routes.routes, func(one *RouteInfo) bool {
 		return one.Alone && one.Path == r.URL.Path && (one.Method == r.Method || r.Method == http.MethodHead)
 	})
+}
+
+// await waits for a request's turn.
+func (d *dispatcher) await(r *http.Request) (turn int64, admitted bool) {
+	return d.doorman.Come(Claim{Known: r.Header["Authorization"] != nil || d.dialect.cookies.sentWith(r), Keyed: r.Header["Idempotency-Key"] != nil}, leaving(r.Context()))
+}
+
+// tooMany answers a request that the node has no room for.
+func (d *dispatcher) tooMany(w *answer, r *http.Request) {
+	if _, page := r.Header["Origin"]; page {
+		d.meet(w, r, d.find(r))
+	}
+	if w.answersPage(r) {
+		return // for less than a refusal costs, and the page would not see that
+	}
+	d.metrics.countRefusal(overload)
+	d.overloaded.Do(func() {
+		d.log.Warn("this node is overloaded, and refuses some requests", "metric", "holon_http_refused_total", "hint", "gateway.shed")
+	})
+	h := w.Header()
+	if d.dialect.errors.custom() || isGRPC(r) {
+		h.Set("X-Content-Type-Options", "nosniff")
+		WriteProblem(w, r, errCrowded)
+		return
+	}
+	for name, values := range crowdedHeader {
+		h[name] = slices.Clip(values)
+	}
+	w.WriteHeader(http.StatusServiceUnavailable)
+	if r.Method != http.MethodHead {
+		_, _ = w.Write(crowded) // the client hung up: nobody is left to tell
+	}
 }
 
 var errCrowded = status.New(status.Unavailable, "crowded", "this node is overloaded").
@@ -58,30 +85,3 @@ var crowded, crowdedHeader = func() ([]byte, http.Header) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	return body, h
 }()
-
-// tooMany answers a request that the node has no room for.
-func (a *API) tooMany(w *answer, r *http.Request) {
-	if _, page := r.Header["Origin"]; page {
-		a.meet(w, r, a.find(r))
-	}
-	if w.answersPage(r) {
-		return // for less than a refusal costs, and the page would not see that
-	}
-	a.metrics.refused.count(overload)
-	a.overloaded.Do(func() {
-		a.log.Warn("this node is overloaded, and refuses some requests", "metric", "holon_http_refused_total", "hint", "gateway.shed")
-	})
-	h := w.Header()
-	if a.dialect.errors.body != nil || isGRPC(r) {
-		h.Set("X-Content-Type-Options", "nosniff")
-		WriteProblem(w, r, errCrowded)
-		return
-	}
-	for name, values := range crowdedHeader {
-		h[name] = slices.Clip(values)
-	}
-	w.WriteHeader(http.StatusServiceUnavailable)
-	if r.Method != http.MethodHead {
-		_, _ = w.Write(crowded) // the client hung up: nobody is left to tell
-	}
-}

@@ -1,12 +1,16 @@
 package web
 
 import (
+	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
 )
@@ -132,4 +136,88 @@ func cut(s string, n int) string {
 		s = s[:n]
 	}
 	return strings.Clone(s)
+}
+
+// Await has the next request of a trace told to whoever asks, however it went, beside what is kept anyway. Stop says that nobody waits for
+// it any more.
+func (r *Recorder) Await(traceID string) (came <-chan Request, stop func()) {
+	ch := make(chan Request, 1)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.awaited == nil {
+		r.awaited = make(map[string]chan<- Request)
+	}
+	r.awaited[traceID] = ch
+	r.awaiting.Add(1)
+	return ch, func() { r.taken(traceID) }
+}
+
+// awaits returns who waits for a request, nil for nobody, as is usual.
+func (r *Recorder) awaits(ctx context.Context) chan<- Request {
+	if r.awaiting.Load() == 0 {
+		return nil
+	}
+	return r.taken(trace.SpanContextFromContext(ctx).TraceID().String())
+}
+
+// taken returns who waits for a request of a trace, and forgets it.
+func (r *Recorder) taken(traceID string) chan<- Request {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ch := r.awaited[traceID]
+	if ch != nil {
+		delete(r.awaited, traceID)
+		r.awaiting.Add(-1)
+	}
+	return ch
+}
+
+// ring holds the last requests of one kind; its memory does not grow.
+type ring struct {
+	kept [keptRequests]Request
+	// next is where the next one goes, n how many there are behind it.
+	next, n int
+}
+
+func (r *ring) add(q Request) {
+	r.kept[r.next] = q
+	r.next = (r.next + 1) % len(r.kept)
+	r.n = min(r.n+1, len(r.kept))
+}
+
+// drop forgets those that ended up before a time. They are about in the order of their ends: one that began before and
+// took long stays as long as those that ended before it.
+func (r *ring) drop(before time.Time) {
+	for r.n > 0 {
+		last := (r.next - r.n + len(r.kept)) % len(r.kept)
+		if q := r.kept[last]; !q.Time.Add(q.Took).Before(before) {
+			return
+		}
+		r.kept[last] = Request{}
+		r.n--
+	}
+}
+
+// all returns them, oldest first.
+func (r *ring) all() []Request {
+	out := make([]Request, 0, r.n)
+	for i := range r.n {
+		out = append(out, r.kept[(r.next-r.n+i+len(r.kept))%len(r.kept)])
+	}
+	return out
+}
+
+// choose returns the requests that a filter wants, newest first.
+func (f Filter) choose(kinds ...[]Request) []Request {
+	out := slices.DeleteFunc(slices.Concat(kinds...), func(q Request) bool {
+		return f.Kind != "" && f.Kind != q.Kind || f.Route != "" && f.Route != q.Route || f.TraceID != "" && f.TraceID != q.TraceID
+	})
+	slices.SortStableFunc(out, func(a, b Request) int { return b.Time.Compare(a.Time) })
+	if f.Limit > 0 && len(out) > f.Limit {
+		out = out[:f.Limit]
+	}
+	for i := range out {
+		out[i].Calls = slices.Clone(out[i].Calls)
+	}
+	return out
 }

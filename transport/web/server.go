@@ -6,6 +6,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"holon/transport/internal/httpserver"
 )
@@ -31,11 +35,11 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 		HTTP2OverTLS: l.HTTP2 == HTTP2OverTLS || l.HTTP2 == HTTP2Always, HTTP2InClear: l.HTTP2 == HTTP2Always,
 	}, log)}
 	if public {
-		api := a.self()
-		f.dialect, f.refused, f.conns = api.dialect, api.metrics.refused, api.metrics.conns
-		api.metrics.server.Store(s)
+		d := a.self().dispatcher
+		f.dialect, f.metrics = d.dialect, d.metrics
+		d.metrics.server.Store(s)
 	} else {
-		f.dialect, f.refused, f.conns = &standard, newRefusals(), newConnsGauge()
+		f.dialect, f.metrics = &standard, newServerMetrics()
 	}
 	return s
 }
@@ -78,4 +82,93 @@ func OnLeaving(ctx context.Context, f func()) (stop func() bool) {
 		return func() bool { return true }
 	}
 	return context.AfterFunc(x.Leaving(), f)
+}
+
+// reception stands between a Server's connections and its handler. It makes problems and metrics of what the connections refuse.
+type reception struct {
+	handler http.Handler
+	// public says that the handler is an API, whose limits are settings.
+	public   bool
+	maxConns int
+	dialect  *dialect
+	metrics  *serverMetrics
+	notice   *fullNotice
+	log      *slog.Logger
+	// unwanted warns of HTTP/2 without TLS. Such a client cannot read its refusal.
+	unwanted sync.Once
+}
+
+// limitOf has the limit that each cause is counted under.
+var limitOf = [...]limit{
+	httpserver.SlowHeaders: readHeaderTimeout, httpserver.SlowBody: bodyTimeout, httpserver.SlowReader: writeTimeout,
+	httpserver.LargeHeaders: maxHeaderSize, httpserver.Malformed: malformed, httpserver.UnwantedHTTP2: malformed,
+	httpserver.ManyOfAddress: maxConnectionsPerAddress, httpserver.ManyStreams: maxConnections,
+}
+
+// settingHints are the hints of a public server, where a setting changes what is refused.
+var settingHints = map[httpserver.Cause]string{
+	httpserver.LargeHeaders:  "the limits are gateway.max_header_size and gateway.max_url",
+	httpserver.UnwantedHTTP2: "send HTTP/1.1, or set gateway.http2 to always for HTTP/2 without TLS",
+	httpserver.ManyStreams:   "repeat the request after the time in Retry-After; it had no effect. The limits are gateway.max_connections and gateway.max_connections_per_address",
+}
+
+func (f *reception) Serve(rw http.ResponseWriter, r *http.Request, x *httpserver.Exchange) {
+	w := &answer{ResponseWriter: rw, exchange: x}
+	f.handler.ServeHTTP(w, r)
+	if w.status == 0 {
+		w.begin(http.StatusOK) // net/http is about to write it
+	}
+}
+
+func (f *reception) Refuse(w http.ResponseWriter, r *http.Request, refusal *httpserver.Refusal) {
+	r = f.dialect.attach(r)
+	p := newProblem(r.Context(), refusal.Status, refusal.Detail)
+	p.Hint = refusal.Hint
+	if hint := settingHints[refusal.Cause]; hint != "" && f.public {
+		p.Hint = hint
+	}
+	if refusal.Cause == httpserver.ManyStreams {
+		p.Code = errCrowded.Name()
+		p.GetHeaders().Set("Retry-After", "1")
+	}
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	writeProblem(w, r, p)
+}
+
+func (f *reception) Met(c httpserver.Cause) {
+	f.metrics.countRefusal(limitOf[c])
+	if c == httpserver.UnwantedHTTP2 && f.public {
+		f.unwanted.Do(func() {
+			f.log.Warn("refused a client that began with HTTP/2 without TLS, as gRPC clients do", "hint", "set gateway.http2 to always to allow that")
+		})
+	}
+}
+
+func (f *reception) Waits(at net.Addr) {
+	f.metrics.countRefusal(maxConnections)
+	f.notice.say(at, f.maxConns)
+}
+
+func (f *reception) Opened(change int) { f.metrics.conns.Add(float64(change)) }
+
+// fullNotice is how a server says that clients wait for a connection, a line a minute at the most.
+type fullNotice struct {
+	log *slog.Logger
+	// public servers are those of an API, whose limit is a setting.
+	public bool
+	now    rate.Sometimes
+}
+
+func (f *fullNotice) say(at net.Addr, connections int) {
+	f.now.Do(func() {
+		if f.public {
+			f.log.Warn("all public connections are in use: new ones wait", "connections", connections, "hint", "gateway.max_connections")
+			return
+		}
+		f.log.Warn("all connections are in use: new ones wait", "address", at.String(), "connections", connections)
+	})
+}
+
+func newFullNotice(log *slog.Logger, public bool) *fullNotice {
+	return &fullNotice{log: log, public: public, now: rate.Sometimes{Interval: time.Minute}}
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -76,7 +76,7 @@ func (s *Stream) Wait(news <-chan struct{}, d time.Duration) error {
 // writes the stream, or a status.Error. That function has no deadline, and does not count towards the limits on concurrent requests.
 func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Context, *In) (func(*Stream), error)) {
 	r.streams = mediaType
-	timeout := cmp.Or(r.Timeout, a.limits.RequestTimeout)
+	timeout := cmp.Or(r.Timeout, a.routes.limits.RequestTimeout)
 	Add(a, r, func(ctx context.Context, in *In) (*huma.StreamResponse, error) {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -91,7 +91,7 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 			live, end := context.WithCancel(req.Context())
 			defer end()
 			if who.Subject != "" {
-				defer Confirm(req.Context(), a.still(who, req.Header.Values("Authorization")), func(error) { end() })()
+				defer Confirm(req.Context(), a.routes.chains.still(who, req.Header.Values("Authorization")), func(error) { end() })()
 			}
 			s := &Stream{w: w, control: http.NewResponseController(w), gone: live.Done(), leaving: leaving(req.Context())}
 			streamHeaders(w.Header(), mediaType)
@@ -103,17 +103,6 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 	})
 }
 
-// still returns what tells whether a token speaks for whom it did. One of somebody who has lost a role speaks for somebody else.
-func (a *API) still(who contract.Principal, header []string) func(context.Context) error {
-	return func(ctx context.Context) error {
-		now, err := a.dialect.identify(ctx, a.auth, header)
-		if err == nil && !slices.Equal(now.Roles, who.Roles) {
-			err = status.New(status.PermissionDenied, "", "the caller has lost a role")
-		}
-		return err
-	}
-}
-
 // leaving is closed when the request's server wants to be rid of its clients. It is nil outside of a Server.
 func leaving(ctx context.Context) <-chan struct{} {
 	x := httpserver.Of(ctx)
@@ -121,4 +110,73 @@ func leaving(ctx context.Context) <-chan struct{} {
 		return nil
 	}
 	return x.Leaving().Done()
+}
+
+// confirmEvery is the time between two checks. A gateway learns of a revoked token within a second, so a stream ends within five.
+const confirmEvery = 3 * time.Second
+
+// Confirm asks now and then, while a request goes on, whether its caller still may. It calls no with the error, once, when that is
+// Unauthenticated or PermissionDenied; while nobody can tell, the request goes on. Stop ends it and returns when nobody asks.
+func Confirm(ctx context.Context, may func(context.Context) error, no func(error)) (stop func()) {
+	c := &confirming{ctx: ctx, may: may, no: no}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.asking.Add(1)
+	c.timer = time.AfterFunc(confirmEvery, c.ask)
+	return c.stop
+}
+
+// confirming has no goroutine while it waits: most requests end before it asks at all.
+type confirming struct {
+	ctx context.Context
+	may func(context.Context) error
+	no  func(error)
+	// asking counts a question from when its timer is set.
+	asking sync.WaitGroup
+
+	mu    sync.Mutex
+	timer *time.Timer
+	// cancel ends the question that is being asked.
+	cancel context.CancelFunc
+	over   bool
+}
+
+func (c *confirming) ask() {
+	defer c.asking.Done()
+	ctx, cancel := context.WithTimeout(c.ctx, confirmEvery)
+	defer cancel()
+	if !c.begin(cancel) {
+		return
+	}
+	err := c.may(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch code := status.CodeOf(err); {
+	case c.over:
+	case err != nil && (code == status.Unauthenticated || code == status.PermissionDenied):
+		c.no(err)
+	default:
+		c.asking.Add(1)
+		c.timer.Reset(confirmEvery)
+	}
+}
+
+func (c *confirming) begin(cancel context.CancelFunc) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cancel = cancel
+	return !c.over
+}
+
+func (c *confirming) stop() {
+	c.mu.Lock()
+	c.over = true
+	if c.cancel != nil {
+		c.cancel()
+	}
+	if c.timer.Stop() {
+		c.asking.Done()
+	}
+	c.mu.Unlock()
+	c.asking.Wait()
 }

@@ -29,11 +29,11 @@ type suspended struct {
 type suspendedKey struct{}
 
 // wrapperOf builds the middleware of a surface once for all its routes. It returns nil for a surface without any.
-func (a *API) wrapperOf(s Surface) http.Handler {
+func wrapperOf(s Surface, errs errorWriter) http.Handler {
 	if len(s.Middleware) == 0 {
 		return nil
 	}
-	return httpchain.Wrap(http.HandlerFunc(a.resume), s.Middleware)
+	return httpchain.Wrap(resumeChain{errs}, s.Middleware)
 }
 
 var wildcard = regexp.MustCompile(`\{(\w+)`)
@@ -57,11 +57,14 @@ func through(wrapper http.Handler, route Route) func(huma.Context, func(huma.Con
 
 var errContextReplaced = errors.New("an HTTP middleware replaced the request's context: derive the new context from r.Context()")
 
-// resume goes on with the route, with the request and the writer that the middleware has passed on.
-func (a *API) resume(w http.ResponseWriter, r *http.Request) {
+// resumeChain is the handler at the end of a surface's middleware.
+type resumeChain struct{ errors errorWriter }
+
+// ServeHTTP goes on with the route, with the request and the writer that the middleware has passed on.
+func (h resumeChain) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s, ok := r.Context().Value(suspendedKey{}).(*suspended)
 	if !ok {
-		writeProblem(w, r, a.problem(r.Context(), status.Wrap(errContextReplaced)))
+		writeProblem(w, r, h.errors.problem(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
 	r = r.WithContext(r.Context()) // the rest changes its fields

@@ -8,8 +8,12 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // heldBack is how many bytes of an answer net/http keeps until the handler flushes or has returned.
@@ -205,4 +209,97 @@ func (b *streamBody) Read(p []byte) (int, error) {
 	}
 	s.exchange.body.moved(n*s.mux.sharers(), time.Since(began))
 	return n, err
+}
+
+// alarm is the deadline of one direction of a stream. Unlike net/http's it counts only while a read or a write waits, and it
+// costs no message to the connection's goroutine.
+type alarm struct {
+	// ring ends the wait. Own says that the deadline was the handler's.
+	ring func(own bool)
+
+	mu    sync.Mutex
+	timer *time.Timer
+	// due is when the present wait ends, zero without one. Own replaces it where the handler has set a deadline.
+	due, own time.Time
+	// off says that it has rung, or that the handler has returned, whose ResponseWriter may not be used any more.
+	off bool
+}
+
+// wait begins a wait, and the zero time ends it.
+func (a *alarm) wait(due time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.due = due
+	a.check()
+}
+
+// set takes the handler's deadline, the zero time for none.
+func (a *alarm) set(own time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.own = own
+	a.check()
+}
+
+func (a *alarm) turnOff() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.off = true
+	a.check()
+}
+
+// check rings, or sets the timer. It is called with mu held.
+func (a *alarm) check() {
+	if a.off || a.due.IsZero() {
+		if a.timer != nil {
+			a.timer.Stop()
+		}
+		return
+	}
+	due := a.due
+	if !a.own.IsZero() {
+		due = a.own
+	}
+	switch left := time.Until(due); {
+	case left <= 0:
+		a.off = true
+		a.ring(!a.own.IsZero())
+	case a.timer != nil:
+		a.timer.Reset(left)
+	default:
+		a.timer = time.AfterFunc(left, func() {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.check()
+		})
+	}
+}
+
+// headFault returns what is wrong with the head of a request by HTTP/2, nil for nothing. net/http lets through what its HTTP/1.1
+// parser refuses, and a service that gets such a request by HTTP/1.1 could read another one in it. headFault leaves the Host and
+// Content-Length headers as that parser does.
+func headFault(r *http.Request) *Refusal {
+	hosts, lengths := r.Header["Host"], r.Header["Content-Length"]
+	switch target := r.RequestURI; {
+	case !httpguts.ValidHeaderFieldName(r.Method): // both are tokens
+		return malformed("the request's :method is not a valid method", "")
+	case strings.ContainsAny(target, " \t"):
+		return malformed("the request's :path has a space", "write it as %20")
+	case !strings.HasPrefix(target, "/") && target != "*" && r.Method != http.MethodConnect:
+		return malformed("the request's :path does not begin with /", "")
+	case r.Host == "" || !httpguts.ValidHostHeader(r.Host):
+		return malformed("the request's :authority is missing or not a valid host", "")
+	case len(hosts) > 1 || len(hosts) == 1 && !strings.EqualFold(hosts[0], r.Host):
+		return malformed("the request names more than one host", "send :authority alone")
+	}
+	for _, text := range lengths {
+		if n, err := strconv.ParseUint(text, 10, 63); err != nil || int64(n) != r.ContentLength {
+			return malformed("the request's Content-Length is not the length of its body", "")
+		}
+	}
+	delete(r.Header, "Host")
+	if len(lengths) > 1 {
+		r.Header["Content-Length"] = lengths[:1]
+	}
+	return nil
 }

@@ -1,0 +1,175 @@
+package binding
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// Inspector examines the input and output types of one route while the route is added.
+type Inspector struct {
+	// Route is the route's method and path, for warnings.
+	Route   string
+	Schemas huma.Registry
+	Log     *slog.Logger
+}
+
+// Params returns the parameters of an input type that need checks.
+func (x Inspector) Params(input reflect.Type) Params { return x.paramsOf(input, false) }
+
+// paramsOf returns the parameters of an input, or the fields of a form, that need checkParams. It warns of fields that no request can set.
+func (x Inspector) paramsOf(t reflect.Type, inForm bool) (params []param) {
+	for f := range t.Fields() {
+		switch in, inner := locationOf(f), Deref(f.Type); {
+		case f.Name == "Body" && !inForm, inForm && strings.HasSuffix(f.Type.String(), "huma.FormFile"):
+		case f.Anonymous && f.IsExported() && f.Type.Kind() == reflect.Struct:
+			params = append(params, x.paramsOf(f.Type, inForm)...)
+		case f.Name == "RawBody" && strings.HasPrefix(f.Type.Name(), "MultipartFormFiles"):
+			data, _ := f.Type.FieldByName("data")
+			params = append(params, x.paramsOf(data.Type.Elem(), true)...)
+		case in != "" && f.IsExported() && inForm == (in == "form"):
+			params = append(params, x.paramsOfField(f, in)...)
+		case in != "", inForm && f.IsExported():
+			x.warnOfField(f, "export the field; give it the tag form inside huma.MultipartFormFiles, and path, query, header or cookie outside")
+		case isMember(f):
+			x.warnOfField(f, "the JSON body is the field Body of the input: move the field into a struct there")
+		case f.IsExported() && inner.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(inner), isParam):
+			x.warnOfField(f, "embed a struct with parameters, without a field name and without *")
+		}
+	}
+	return params
+}
+
+// paramsOfField returns one parameter for most fields, one for each member of a deepObject, and none where huma needs no help.
+func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []param) {
+	options, schema := strings.Split(f.Tag.Get(in), ","), cmp.Or(huma.SchemaFromField(x.Schemas, f, ""), new(huma.Schema))
+	p := param{in: in, name: options[0], item: f.Type, exploded: in == "form" || slices.Contains(options[1:], "explode")}
+	if in == "header" {
+		p.name = http.CanonicalHeaderKey(p.name)
+	}
+	if wrapper, ok := reflect.New(f.Type).Interface().(huma.ParamWrapper); ok {
+		p.item = wrapper.Receiver().Type()
+	}
+	if f.Tag.Get("enum") != "" && cmp.Or(schema.Items, schema).Type == huma.TypeInteger {
+		x.warnOfField(f, "an integer parameter with enum refuses every value: use minimum and maximum, or a string")
+	}
+	switch deep := slices.Contains(options[1:], "deepObject"); {
+	case deep && p.item.Kind() == reflect.Struct:
+		for member := range p.item.Fields() {
+			params = append(params, param{in: in, name: p.name + "[" + jsonName(member, strings.ToLower(member.Name)) + "]", item: member.Type})
+		}
+		return params
+	case deep && p.item.Kind() == reflect.Map:
+		p.isMap, p.item = true, p.item.Elem()
+	case !humaParses(p.item, schema):
+		p.unsupported = true
+		x.warnOfField(f, "use a string, a bool, a number, a list of strings or of built-in numbers, or a struct with UnmarshalText")
+	case p.item.Kind() == reflect.Slice && schema.Type == huma.TypeArray:
+		p.isList, p.item = true, p.item.Elem()
+	case in == "path" && !mayOverflow(p.item):
+		return nil
+	}
+	switch items := reflect.ValueOf(schema.Default); {
+	case schema.Default == nil, in == "form" && f.Tag.Get("required") != "false":
+	case p.isList && items.Kind() == reflect.Slice:
+		for _, item := range items.Seq2() {
+			p.defaults = append(p.defaults, textOf(item))
+		}
+	case in == "form":
+		p.defaults = []string{f.Tag.Get("default")}
+	}
+	return []param{p}
+}
+
+// humaParses reports whether huma can parse a parameter of a type and validate it. Otherwise huma panics, or refuses every value.
+func humaParses(t reflect.Type, schema *huma.Schema) bool {
+	switch isSlice := t.Kind() == reflect.Slice; {
+	case isNumber(t), t.Kind() == reflect.Bool, isSlice && t.Elem().Kind() == reflect.String:
+		return schema.Type != huma.TypeString
+	case isSlice && isNumber(t.Elem()):
+		return schema.Type != huma.TypeString && t.Elem().PkgPath() == ""
+	}
+	return t.Kind() == reflect.String || t == reflect.TypeFor[url.URL]() || t == reflect.TypeFor[http.Cookie]() ||
+		reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
+// locationOf returns the name of the tag that makes a field a parameter, "" for other fields.
+func locationOf(f reflect.StructField) string {
+	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
+		if f.Tag.Get(in) != "" {
+			return in
+		}
+	}
+	return ""
+}
+
+func isParam(f reflect.StructField) bool { return locationOf(f) != "" }
+
+// warnOfField names a field that cannot work as it is declared. It is only a warning, since programs with such fields have always started.
+func (x Inspector) warnOfField(f reflect.StructField, hint string) {
+	x.Log.Warn("a field of a route cannot work as it is declared", "route", x.Route, "field", f.Name, "type", f.Type.String(), "hint", hint)
+}
+
+// WarnAboutTypes names the fields, at any depth of a route's input and output, that huma ignores or takes for something else.
+func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
+	for _, f := range reflect.VisibleFields(output) {
+		if isMember(f) && !isParam(f) && f.Name != "Body" && f.Name != "Status" {
+			x.warnOfField(f, "the JSON body is the field Body of the output, and other fields are headers: move the field into a struct there")
+		}
+	}
+	for _, t := range []reflect.Type{input, output} {
+		eachField(t, make(map[reflect.Type]bool), func(owner reflect.Type, f reflect.StructField) bool {
+			switch p := reflect.PointerTo(owner); {
+			case p.Implements(reflect.TypeFor[huma.SchemaProvider]()), p.Implements(reflect.TypeFor[json.Marshaler]()), f.Tag.Get("json") == "-":
+				return false // the type describes or encodes itself, or the field is left out on purpose
+			case !f.IsExported() && f.Anonymous && Deref(f.Type).Kind() == reflect.Struct &&
+				slices.ContainsFunc(reflect.VisibleFields(Deref(f.Type)), reflect.StructField.IsExported):
+				x.Log.Warn("a route ignores the fields of an embedded struct, because its type is not exported",
+					"route", x.Route, "type", f.Type.String(), "hint", "begin the type's name with a capital letter")
+			case strings.Contains(f.Tag.Get("json"), ",string") && (isNumber(Deref(f.Type)) || Deref(f.Type).Kind() == reflect.Bool):
+				x.warnOfField(f, "validation and the OpenAPI document ignore the option string: use a type with MarshalText and UnmarshalText")
+			}
+			return f.IsExported()
+		})
+	}
+}
+
+// IsForm reports whether huma decodes a RawBody of this type as a form.
+func IsForm(t reflect.Type) bool {
+	return t == reflect.TypeFor[multipart.Form]() || strings.HasPrefix(t.Name(), "MultipartFormFiles")
+}
+
+// DescribeForm corrects what huma says of a route's form.
+func DescribeForm(body *huma.RequestBody, t reflect.Type) {
+	form := body.Content[MultipartType]
+	if form == nil {
+		return
+	}
+	if t == reflect.TypeFor[multipart.Form]() {
+		form.Schema = &huma.Schema{Type: huma.TypeObject} // huma invents two fields
+	}
+	body.Required = true
+	if !slices.ContainsFunc(slices.Collect(maps.Values(form.Schema.Properties)), isFile) {
+		body.Content[URLEncodedType] = &huma.MediaType{Schema: form.Schema}
+	}
+}
+
+func isFile(field *huma.Schema) bool {
+	return field.Format == "binary" || field.Items != nil && field.Items.Format == "binary"
+}
+
+// The media types of forms.
+const (
+	MultipartType  = "multipart/form-data"
+	URLEncodedType = "application/x-www-form-urlencoded"
+)

@@ -1,0 +1,129 @@
+package binding
+
+import (
+	"math"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"holon/transport/status"
+)
+
+// Params are the parameters of a route that need checks.
+type Params []param
+
+// param is a parameter of a route, or a text field of its form.
+type param struct {
+	// in is path, query, header, cookie or form.
+	in, name string
+	// item is the type of the value, or of the items of a list or map.
+	item reflect.Type
+	// exploded says that each item of a list is sent as a value of its own. isMap says that the parameter is a deepObject with any keys,
+	// and unsupported that huma cannot parse its type.
+	isList, exploded, isMap, unsupported bool
+	// defaults stand for a list or a form field that is absent. Huma handles the defaults of other parameters.
+	defaults []string
+}
+
+// Check is the step of a route's chain that keeps huma from giving the handler other values than were sent. By itself, huma cuts
+// a number to the size of its field, and reads only one of several values.
+func (params Params) Check(r *http.Request) error {
+	query, _ := url.ParseQuery(r.URL.RawQuery) // serveTyped has checked it
+	rewrite := false
+	for _, p := range params {
+		source := p.source(r, query)
+		// Huma reads a name without "=" as "true", whatever the field's type, and misses it before another parameter.
+		bare := p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
+		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
+			source[p.name], rewrite = values, rewrite || p.in == "query"
+		}
+		if fault := p.check(r, source); fault != "" {
+			return status.New(status.Invalid, "", "validation failed").WithField(p.in+"."+p.name, fault)
+		}
+	}
+	if rewrite {
+		r.URL = new(*r.URL) // middleware keeps the URL that it has seen
+		r.URL.RawQuery = query.Encode()
+	}
+	return nil
+}
+
+// source returns the values in the parameter's part of the request. Changes to them do not reach the path or the cookies.
+func (p param) source(r *http.Request, query url.Values) url.Values {
+	switch p.in {
+	case "query":
+		return query
+	case "header":
+		return url.Values(r.Header)
+	case "form":
+		return r.MultipartForm.Value
+	case "path":
+		return url.Values{p.name: {r.PathValue(p.name)}}
+	}
+	values := make(url.Values)
+	for _, cookie := range r.CookiesNamed(p.name) {
+		values.Add(p.name, cookie.Value)
+	}
+	return values
+}
+
+// normalize rewrites the values of a parameter so that huma reads all of them. bare says that the query has the name without "=".
+func (p param) normalize(values []string, bare bool) []string {
+	isString, isJoined := p.item.Kind() == reflect.String && !p.isList, p.in == "query" && p.isList && !p.exploded
+	if isJoined { // an HTML form also sends the fields that were left blank
+		values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
+	}
+	if len(values) == 0 || p.defaults != nil && !isString && slices.Equal(values, []string{""}) {
+		values = slices.Clone(p.defaults) // the handler may change its list
+	}
+	switch {
+	case bare && p.item.Kind() == reflect.Bool:
+		return []string{"true"}
+	case p.in == "header" && p.isList && len(values) > 0:
+		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}
+	case p.in == "header" && isString && differ(values), isJoined && len(values) > 1:
+		return []string{strings.Join(values, ",")} // for a header, this means the same as several lines (RFC 9110, 5.3)
+	}
+	return values
+}
+
+func differ(values []string) bool {
+	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
+}
+
+// check returns what is wrong with the parameter, "" for nothing. It looks only for the faults that huma would miss.
+func (p param) check(r *http.Request, source url.Values) string {
+	if p.in == "form" && r.MultipartForm.File[p.name] != nil {
+		return "expected text, not a file" // huma would count the field as given, leave it empty and not validate it
+	}
+	for name, values := range source {
+		switch {
+		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
+		case differ(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser sends one for each path and domain
+			return "expected at most one value, but received multiple values"
+		case differ(values) && values[0] == "" && p.exploded:
+			return "expected the first value not to be empty" // huma would drop all values
+		case p.unsupported && source.Get(name) != "":
+			return "the route cannot read this parameter"
+		case mayOverflow(p.item) && slices.ContainsFunc(strings.Split(strings.Join(values, ","), ","), p.overflows):
+			return "expected number in the range of " + p.item.Kind().String()
+		}
+	}
+	return ""
+}
+
+// mayOverflow reports whether huma parses numbers that a type must not get: it parses 64 bits, and takes NaN and Inf for floats.
+func mayOverflow(t reflect.Type) bool {
+	return isNumber(t) && (t.Bits() < 64 || t.Kind() == reflect.Float64)
+}
+
+// overflows reports whether a number is not finite, or beyond the range of the parameter's type.
+func (p param) overflows(text string) bool {
+	n, _ := strconv.ParseFloat(text, 64) // exact for integers of 32 bits; huma refuses text that is no number
+	zero := reflect.Zero(p.item)
+	return math.IsNaN(n) || math.IsInf(n, 0) || p.item.Kind() == reflect.Float32 && math.IsInf(float64(float32(n)), 0) ||
+		zero.CanInt() && zero.OverflowInt(int64(n)) || zero.CanUint() && zero.OverflowUint(uint64(max(n, 0)))
+}

@@ -1,0 +1,172 @@
+package binding
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"sync"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// RouteAPI is the API with which huma registers and serves one route. It takes over the defaults of the JSON body: huma would give a
+// default to every field that is zero after decoding, also to a body's false and a parameter's 0 that the client has sent.
+type RouteAPI struct {
+	huma.API
+	huma.Registry
+	// Body is the type of the JSON body, nil for a route without one.
+	Body reflect.Type
+	// defaults are those of the body's fields, by the field's type and tag. The map is nil before DocumentOperation, and without a body.
+	defaults map[[2]any]any
+}
+
+// OpenAPI makes huma ask the RouteAPI for schemas. Huma uses nothing else of the result, because there is DocumentOperation.
+func (api *RouteAPI) OpenAPI() *huma.OpenAPI {
+	return &huma.OpenAPI{Components: &huma.Components{Schemas: api}}
+}
+
+// DocumentOperation adds the route to the real document, and collects the defaults of its body.
+func (api *RouteAPI) DocumentOperation(op *huma.Operation) {
+	api.API.OpenAPI().AddOperation(op)
+	if api.Body != nil {
+		api.defaults = make(map[[2]any]any)
+		eachField(api.Body, make(map[reflect.Type]bool), func(_ reflect.Type, f reflect.StructField) bool {
+			if f.IsExported() && f.Tag.Get("default") != "" {
+				api.defaults[[2]any{f.Type, f.Tag}] = huma.SchemaFromField(api.Registry, f, "").Default
+			}
+			return f.IsExported()
+		})
+	}
+}
+
+// Schema turns huma's defaults off, for which huma has no option. Once a route with a JSON body is documented, huma asks for schemas only
+// to parse defaults, and it skips a default whose schema it cannot resolve.
+func (api *RouteAPI) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
+	if api.defaults != nil {
+		return &huma.Schema{Ref: "none"}
+	}
+	return api.Registry.Schema(t, allowRef, hint)
+}
+
+// Unmarshal decodes a body. Huma calls it first with *any, to validate the body, and then with the input's field.
+func (api *RouteAPI) Unmarshal(contentType string, data []byte, v any) error {
+	err := api.API.Unmarshal(contentType, data, v)
+	if _, validating := v.(*any); err == nil && !validating && len(api.defaults) > 0 {
+		var sent any
+		err = json.Unmarshal(data, &sent)
+		api.setDefaults(reflect.ValueOf(v), sent)
+	}
+	return err
+}
+
+// setDefaults sets the defaults of the fields that are absent in sent, which is the JSON that v was decoded from. Null counts as absent,
+// unless the field is declared as nullable.
+func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
+	members, _ := sent.(map[string]any)
+	switch items, _ := sent.([]any); v.Kind() {
+	case reflect.Pointer:
+		api.setDefaults(v.Elem(), sent)
+	case reflect.Slice, reflect.Array:
+		for i := range min(v.Len(), len(items)) {
+			api.setDefaults(v.Index(i), items[i])
+		}
+	case reflect.Map:
+		for key, item := range v.Seq2() {
+			settable := reflect.New(item.Type()).Elem()
+			settable.Set(item)
+			api.setDefaults(settable, members[textOf(key)])
+			v.SetMapIndex(key, settable)
+		}
+	case reflect.Struct:
+		for f, field := range v.Fields() {
+			member, present := members[jsonName(f, f.Name)]
+			if f.Anonymous && jsonName(f, "") == "" {
+				member = sent
+			}
+			absent := member == nil && (!present || f.Tag.Get("nullable") != "true")
+			if value := api.defaults[[2]any{f.Type, f.Tag}]; value != nil && absent && f.IsExported() && field.IsZero() {
+				setCopy(field, reflect.ValueOf(value))
+			} else if f.IsExported() {
+				api.setDefaults(field, member)
+			}
+		}
+	}
+}
+
+// Marshal writes a response body, which transform has encoded.
+func (*RouteAPI) Marshal(w io.Writer, _ string, body any) error {
+	defer buffers.Put(body)
+	_, err := body.(*bytes.Buffer).WriteTo(w)
+	return err
+}
+
+// buffers hold response bodies between transform and routeAPI.Marshal.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// Encode encodes a response body into a pooled buffer, for RouteAPI.Marshal.
+func Encode(api huma.API, contentType string, body any) (*bytes.Buffer, error) {
+	encoded := buffers.Get().(*bytes.Buffer)
+	encoded.Reset()
+	return encoded, api.Marshal(encoded, contentType, body)
+}
+
+func Deref(t reflect.Type) reflect.Type {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t
+}
+
+// eachField calls visit for the fields of each struct within a type that is not in seen. visit says whether to look into the field's type.
+func eachField(t reflect.Type, seen map[reflect.Type]bool, visit func(owner reflect.Type, f reflect.StructField) bool) {
+	if seen[t] {
+		return
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		eachField(t.Elem(), seen, visit)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if visit(t, f) {
+				eachField(f.Type, seen, visit)
+			}
+		}
+	}
+}
+
+// jsonName returns the name in a field's json tag, or else the fallback.
+func jsonName(f reflect.StructField, fallback string) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return cmp.Or(name, fallback)
+}
+
+// isMember reports whether a field's tag declares it as a member of a JSON object.
+func isMember(f reflect.StructField) bool { return f.Tag.Get("json") != "" && f.Tag.Get("json") != "-" }
+
+func isNumber(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Float64 }
+
+// setCopy sets a field to a value, without sharing the value's pointer or slice: a handler may change its input.
+func setCopy(field, value reflect.Value) {
+	switch field.Kind() {
+	case reflect.Pointer:
+		field.Set(reflect.New(field.Type().Elem()))
+		setCopy(field.Elem(), reflect.Indirect(value))
+	case reflect.Slice:
+		field.Set(reflect.AppendSlice(value.Slice3(0, 0, 0), value))
+	default:
+		field.Set(value)
+	}
+}
+
+// textOf returns a value as a client writes it. It ignores the String method of a string type.
+func textOf(v reflect.Value) string {
+	if v.Kind() == reflect.String {
+		return v.String()
+	}
+	return fmt.Sprint(v)
+}

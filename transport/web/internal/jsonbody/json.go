@@ -1,0 +1,104 @@
+package jsonbody
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// MediaType is the media type of JSON.
+const MediaType = "application/json"
+
+// Formats is JSON alone. "json" is what huma looks for behind a plus, as in application/problem+json.
+func Formats() map[string]huma.Format {
+	f := huma.Format{Marshal: huma.DefaultJSONFormat.Marshal, Unmarshal: unmarshal}
+	return map[string]huma.Format{MediaType: f, "json": f}
+}
+
+// Marshal encodes as huma does: it leaves <, > and & readable, and ends with a newline.
+func Marshal(v any) ([]byte, error) {
+	var out bytes.Buffer
+	err := huma.DefaultJSONFormat.Marshal(&out, v)
+	return out.Bytes(), err
+}
+
+// unmarshal is json.Unmarshal with errors for whoever wrote the document: they name its fields, not our types, and
+// repeat none of its values.
+func unmarshal(data []byte, v any) error {
+	err := json.Unmarshal(data, v)
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("not JSON at byte %d: %w", e.Offset, e)
+	}
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		kind, _, _ := strings.Cut(e.Value, " ") // "number 1e400"
+		if e.Field == "" {
+			return fmt.Errorf("a %s is out of range", kind)
+		}
+		return fmt.Errorf("the %s of %s is out of range or not whole", kind, e.Field)
+	}
+	return errors.New("a value does not match the schema")
+}
+
+// WithoutUnknown returns a JSON body without the members that its schema would refuse as unknown. Letting them pass the validation would not
+// be safe: the decoder ignores case, and would put an unchecked "Title" into the field of "title".
+func WithoutUnknown(body []byte, schema *huma.Schema, schemas huma.Registry) []byte {
+	if !json.Valid(body) {
+		return body // huma says what is wrong
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber() // as they were written
+	var value any
+	if d.Decode(&value) != nil || !dropUnknown(value, schema, schemas) {
+		return body
+	}
+	known, _ := Marshal(value) // it was decoded above
+	return known
+}
+
+// dropUnknown reports whether it has removed anything.
+func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool) {
+	if s != nil && s.Ref != "" {
+		s = schemas.SchemaFromRef(s.Ref)
+	}
+	if s == nil {
+		return false
+	}
+	switch value := value.(type) {
+	case []any:
+		for _, item := range value {
+			dropped = dropUnknown(item, s.Items, schemas) || dropped
+		}
+	case map[string]any:
+		for name, member := range value {
+			of := s.Properties[name]
+			if of == nil {
+				of, _ = s.AdditionalProperties.(*huma.Schema)
+			}
+			if of == nil && s.AdditionalProperties == false {
+				delete(value, name)
+				dropped = true
+			}
+			dropped = dropUnknown(member, of, schemas) || dropped
+		}
+	}
+	return dropped
+}
+
+// Schema returns the schema by which huma validates an operation's JSON body, nil if there is none.
+func Schema(op *huma.Operation) *huma.Schema {
+	if op.RequestBody != nil {
+		for _, content := range op.RequestBody.Content {
+			if content.Schema != nil && content.Schema.Format != "binary" {
+				return content.Schema
+			}
+		}
+	}
+	return nil
+}

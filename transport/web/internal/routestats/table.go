@@ -1,0 +1,130 @@
+package routestats
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Table are the edge's families. The route is its pattern, never a path, so that their number is bounded.
+type Table struct {
+	requests *prometheus.CounterVec
+	duration *prometheus.HistogramVec
+	inFlight *prometheus.GaugeVec
+
+	mu sync.Mutex
+	// bound are the children of the routes that have had a request.
+	bound map[methodRoute]*Route
+}
+
+// methodRoute is what children are bound by.
+type methodRoute struct{ method, route string }
+
+// NewTable returns a table without routes.
+func NewTable() *Table {
+	return &Table{
+		bound: make(map[methodRoute]*Route),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holon_http_requests_total",
+			Help: "Requests answered, by method, route and status; of no method and route where none took them.",
+		}, []string{"method", "route", "code"}),
+		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "holon_http_request_duration_seconds",
+			Help:    "Time from a request's headers to the end of its answer, by method and route.",
+			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
+		}, []string{"method", "route"}),
+		inFlight: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "holon_http_requests_in_flight",
+			Help: "Requests being answered, by method and route.",
+		}, []string{"method", "route"}),
+	}
+}
+
+// Collectors returns the metric families, for the caller to register.
+func (t *Table) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{t.requests, t.duration, t.inFlight}
+}
+
+// NoRoute stands for the route of a request that no route takes.
+const NoRoute = "none"
+
+// CountUnrouted counts a request that no route took.
+func (t *Table) CountUnrouted(httpStatus int) {
+	t.requests.WithLabelValues(NoRoute, NoRoute, strconv.Itoa(httpStatus)).Inc()
+}
+
+// NewRoute returns the statistics of a route.
+func (t *Table) NewRoute(method, route string, usualStatus int) *Route {
+	return &Route{families: t, key: methodRoute{method, route}, usual: cmp.Or(usualStatus, http.StatusOK)}
+}
+
+// Remove ends the series of a route that is no more.
+func (t *Table) Remove(method, route string) {
+	labels := prometheus.Labels{"method": method, "route": route}
+	t.requests.DeletePartialMatch(labels)
+	t.duration.Delete(labels)
+	t.inFlight.Delete(labels)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.bound, methodRoute{method, route})
+}
+
+// Route are the children of one route, which its first request makes. The common status is bound once; others are looked up.
+type Route struct {
+	families *Table
+	key      methodRoute
+	usual    int
+
+	first     sync.Once
+	requests  *prometheus.CounterVec
+	usually   prometheus.Counter
+	durations prometheus.Histogram
+	inFlight  prometheus.Gauge
+	recent    recent
+	errors    atomic.Uint64
+	// answered and taken are what durations has seen: they can be read often.
+	answered atomic.Uint64
+	taken    atomic.Int64
+	samples  samples
+}
+
+func (m *Route) makeSeries() {
+	f, labels := m.families, prometheus.Labels{"method": m.key.method, "route": m.key.route}
+	m.requests = f.requests.MustCurryWith(labels)
+	m.usually = m.requests.WithLabelValues(strconv.Itoa(m.usual))
+	m.durations, m.inFlight = f.duration.With(labels).(prometheus.Histogram), f.inFlight.With(labels)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.bound[m.key] = m
+}
+
+// Begin counts a request as in flight.
+func (m *Route) Begin() {
+	m.first.Do(m.makeSeries)
+	m.inFlight.Inc()
+}
+
+// End takes the answer's status, 0 for one that a panic kept from beginning, and when the request began.
+func (m *Route) End(code int, began time.Time, took time.Duration) {
+	if code == 0 {
+		code = http.StatusInternalServerError
+	}
+	m.inFlight.Dec()
+	m.durations.Observe(float64(took) * 1e-9)
+	m.answered.Add(1)
+	m.taken.Add(int64(took))
+	m.recent.add(began.Add(took))
+	if code >= http.StatusInternalServerError {
+		m.errors.Add(1)
+	}
+	if code == m.usual {
+		m.usually.Inc()
+		return
+	}
+	m.requests.WithLabelValues(strconv.Itoa(code)).Inc()
+}
