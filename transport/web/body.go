@@ -152,9 +152,8 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 		}
 		return form, checkForm(form)
 	case mediaType != binding.MultipartType:
-		p := newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's content type")
-		p.Hint = "send a form with Content-Type: multipart/form-data (curl: -F name=value -F file=@PATH)"
-		return nil, p
+		return nil, newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's content type").
+			withHint("send a form with Content-Type: multipart/form-data (curl: -F name=value -F file=@PATH)")
 	case params["boundary"] == "":
 		return nil, status.New(status.Malformed, "", "the request's Content-Type has no boundary").
 			With(status.DetailHint, "do not set the header by hand: the client that encodes the form adds it")

@@ -100,7 +100,7 @@ func (d *dispatcher) route(w *answer, r *http.Request) {
 	case p != nil:
 		d.pass(w, r, p) // what its query means, nobody here knows
 	case isGRPC(r):
-		d.turnAway(w, r, noGRPCRoute(r))
+		d.noSuchRoute(w, r, "add one with grpc: true to gateway.routes")
 	case w.answersPage(r):
 		d.stats.CountUnrouted(w.status)
 	default:
@@ -136,9 +136,7 @@ func (d *dispatcher) notText(w http.ResponseWriter, r *http.Request) {
 func (d *dispatcher) tooMuch(r *http.Request) *Problem {
 	over := func(l limit, httpStatus int, format string, most int) *Problem {
 		d.metrics.countRefusal(l)
-		p := newProblem(r.Context(), httpStatus, fmt.Sprintf(format, most))
-		p.Hint = "the limit is " + d.limits.Describe()[l].Setting
-		return p
+		return newProblem(r.Context(), httpStatus, fmt.Sprintf(format, most)).withHint("the limit is " + d.limits.Describe()[l].Setting)
 	}
 	switch fields, bytes := weigh(r); {
 	case len(r.RequestURI) > d.limits.MaxURL:
@@ -183,11 +181,14 @@ func (d *dispatcher) noRoute(w http.ResponseWriter, r *http.Request) {
 		return d.routes.has(probe) || d.outside != nil && d.outside.Find(probe) != nil
 	})
 	if len(allow) == 0 {
-		d.turnAway(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).
-			With(status.DetailHint, "see /docs for the routes")))
+		d.noSuchRoute(w, r, "see /docs for the routes")
 		return
 	}
 	d.turnAway(w, r, wrongMethod(w, r, allow))
+}
+
+func (d *dispatcher) noSuchRoute(w http.ResponseWriter, r *http.Request, hint string) {
+	d.turnAway(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).With(status.DetailHint, hint)))
 }
 
 // wantsPage reports whether a browser asks for a page. Clients of the API name JSON, or take anything.
@@ -210,9 +211,7 @@ func methodsFor(r *http.Request, taken func(probe *http.Request) bool) (allow []
 // wrongMethod is the answer to a request that only other methods are for.
 func wrongMethod(w http.ResponseWriter, r *http.Request, allow []string) *Problem {
 	w.Header().Set("Allow", strings.Join(allow, ", "))
-	p := newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not for this path")
-	p.Hint = "use " + strings.Join(allow, " or ")
-	return p
+	return newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not for this path").withHint("use " + strings.Join(allow, " or "))
 }
 
 // turnAway answers a request that comes to no route, and counts it: of such come the storms.

@@ -37,13 +37,11 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 // writeProblem answers outside of huma.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
-	if v := visitOf(w); v != nil {
-		switch {
-		case p.denial != "":
-			v.denied, v.why = p.Code, p.denial
-		case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
-			v.why = p.Detail // of what clients did wrong, it could be about persons
-		}
+	switch v := visitOf(w); {
+	case p.denial != "":
+		v.denied, v.why = p.Code, p.denial
+	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
+		v.why = p.Detail // of what clients did wrong, it could be about persons
 	}
 	if isGRPC(r) {
 		writeGRPC(w, p)

@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	"google.golang.org/grpc/codes"
-
-	"holon/transport/status"
 )
 
 const grpcType = "application/grpc"
@@ -51,12 +49,11 @@ func NoteGRPC(w http.ResponseWriter, code uint32) (httpStatus int) {
 		code = uint32(codes.Unknown)
 	}
 	known := grpcCodes[code]
-	if v := visitOf(w); v != nil {
-		v.grpc = grpcEnd{known.httpStatus, uint8(code)}
-		if code != uint32(codes.OK) {
-			v.journal.Fail(strings.ToLower(known.name))
-			v.why = "the service ended the call with grpc-status " + known.name // its message could be about persons
-		}
+	v := visitOf(w)
+	v.grpc = grpcEnd{known.httpStatus, uint8(code)}
+	if code != uint32(codes.OK) {
+		v.journal.Fail(strings.ToLower(known.name))
+		v.why = "the service ended the call with grpc-status " + known.name // its message could be about persons
 	}
 	return int(known.httpStatus)
 }
@@ -124,12 +121,6 @@ func percentEncode(text string) string {
 		}
 	}
 	return b.String()
-}
-
-// noGRPCRoute refuses a call that no passage takes. The routes of modules take none.
-func noGRPCRoute(r *http.Request) *Problem {
-	return ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).
-		With(status.DetailHint, "add one with grpc: true to gateway.routes"))
 }
 
 // wrongProtocol refuses a gRPC call to a passage that is not for gRPC, and any other request to one that is. It returns nil for the rest.

@@ -154,9 +154,9 @@ func (o *observer) withTrace(v *visit, r *http.Request) context.Context {
 	}
 	if o.tracer != nil {
 		var span trace.Span
-		if ctx, span = o.tracer.Start(ctx, methodName(r.Method), trace.WithSpanKind(trace.SpanKindServer)); span.IsRecording() {
+		if ctx, span = o.tracer.Start(ctx, knownMethodOr(r.Method, otherMethodInName), trace.WithSpanKind(trace.SpanKindServer)); span.IsRecording() {
 			v.span = span
-			span.SetAttributes(attribute.String("http.request.method", methodAttribute(r.Method)),
+			span.SetAttributes(attribute.String("http.request.method", knownMethodOr(r.Method, otherMethodInAttribute)),
 				attribute.String("url.scheme", schemeOf(r)), attribute.String("url.path", cut(r.URL.EscapedPath(), maxPath)))
 		}
 	}
@@ -206,17 +206,16 @@ func endSpan(v *visit, httpStatus int) {
 var knownMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
 	http.MethodConnect, http.MethodOptions, http.MethodTrace}
 
-// methodName and methodAttribute are as OpenTelemetry's conventions want them.
-func methodName(method string) string {
-	if slices.Contains(knownMethods, method) {
-		return method
-	}
-	return "HTTP"
-}
+// What OpenTelemetry's conventions put in the place of an unknown method.
+const (
+	otherMethodInName      = "HTTP"
+	otherMethodInAttribute = "_OTHER"
+)
 
-func methodAttribute(method string) string {
+// knownMethodOr returns a method that is known, and else the fallback.
+func knownMethodOr(method, fallback string) string {
 	if slices.Contains(knownMethods, method) {
 		return method
 	}
-	return "_OTHER"
+	return fallback
 }

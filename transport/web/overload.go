@@ -39,7 +39,7 @@ func (d *dispatcher) vital(r *http.Request) bool {
 
 // await waits for a request's turn.
 func (d *dispatcher) await(r *http.Request) (turn int64, admitted bool) {
-	return d.doorman.Come(Claim{Known: r.Header["Authorization"] != nil || d.dialect.cookies.sentWith(r), Keyed: r.Header["Idempotency-Key"] != nil}, leaving(r.Context()))
+	return d.doorman.Come(Claim{Known: r.Header["Authorization"] != nil || d.dialect.cookies.sentWith(r), Keyed: r.Header["Idempotency-Key"] != nil}, leaving(r.Context()).Done())
 }
 
 // tooMany answers a request that the node has no room for.

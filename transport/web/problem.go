@@ -135,6 +135,12 @@ func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 	return p
 }
 
+// withHint sets the hint and returns p.
+func (p *Problem) withHint(hint string) *Problem {
+	p.Hint = hint
+	return p
+}
+
 // codeName is the code of a failure that only HTTP knows, such as 415: the closed set's name where it has one, the
 // status in snake_case where not.
 func codeName(httpStatus int) string {

@@ -83,8 +83,8 @@ func (d *dispatcher) find(r *http.Request) *ProxyRoute {
 
 // pass serves a request to somewhere outside.
 func (d *dispatcher) pass(w *answer, r *http.Request, p *ProxyRoute) {
-	w.visit.routed(methodName(r.Method), p.Name)
-	m := p.bound(d.stats, methodAttribute(r.Method))
+	w.visit.routed(knownMethodOr(r.Method, otherMethodInName), p.Name)
+	m := p.bound(d.stats, knownMethodOr(r.Method, otherMethodInAttribute))
 	m.Begin()
 	defer w.measured(m, d.metrics)
 	if p.Module {
@@ -140,30 +140,23 @@ func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module 
 }
 
 // Note says for whom a passage's request is made, for records and logs.
-func Note(w http.ResponseWriter, subject string) {
-	if v := visitOf(w); v != nil {
-		v.subject = subject
-	}
-}
+func Note(w http.ResponseWriter, subject string) { visitOf(w).subject = subject }
 
 // Arrived returns when a passage's request arrived, before it waited for an overloaded node.
 func Arrived(w http.ResponseWriter) time.Time {
-	if v := visitOf(w); v != nil {
-		return v.began.Add(-v.queued)
-	}
-	return time.Now()
+	v := visitOf(w)
+	return v.began.Add(-v.queued)
 }
 
 // Explain gives the reason for a failed request that holon requests shows, unless the request has one already. The client does not get it.
 func Explain(w http.ResponseWriter, why string) {
-	if v := visitOf(w); v != nil && v.why == "" {
+	if v := visitOf(w); v.why == "" {
 		v.why = why
 	}
 }
 
 // Cut says why an answer is about to break off: a code, and a sentence for records.
 func Cut(w http.ResponseWriter, code, why string) {
-	if v := visitOf(w); v != nil {
-		v.broke, v.why = code, why
-	}
+	v := visitOf(w)
+	v.broke, v.why = code, why
 }

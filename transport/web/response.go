@@ -201,12 +201,12 @@ func (v *visit) routed(method, route string) {
 	}
 }
 
-// visitOf finds the visit of an answer, however it is wrapped; nil where there is none.
+// visitOf finds the visit of an answer, however it is wrapped. Outside of an API it returns a new one.
 func visitOf(w http.ResponseWriter) *visit {
 	if a := unwrap[*answer](w); a != nil {
 		return &a.visit
 	}
-	return nil
+	return &visit{began: time.Now()}
 }
 
 // unwrap finds the writer of a type among those that w wraps, the zero W where there is none.

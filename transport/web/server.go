@@ -27,7 +27,7 @@ type serving interface{ self() *API }
 // for nobody.
 func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 	a, public := h.(serving)
-	f := &reception{handler: h, public: public, maxConns: l.MaxConns, log: log, notice: newFullNotice(log, public)}
+	f := &reception{handler: h, public: public, maxConns: l.MaxConns, log: log, notice: rate.Sometimes{Interval: time.Minute}}
 	s := &Server{maxConns: l.MaxConns, conns: httpserver.New(f, httpserver.Limits{
 		ReadHeaderTimeout: l.ReadHeaderTimeout, IdleTimeout: l.IdleTimeout, IdleGrace: l.IdleGrace,
 		MaxHead:  l.MaxHeaderBytes + l.MaxURL, // what is a little too large for an API is refused by the API, which is exact
@@ -77,11 +77,7 @@ func Secured(r *http.Request) bool {
 // OnLeaving has f called, once, when the server of a request wants to be rid of its clients (see Server.Lame), unless stop is
 // called before.
 func OnLeaving(ctx context.Context, f func()) (stop func() bool) {
-	x := httpserver.Of(ctx)
-	if x == nil {
-		return func() bool { return true }
-	}
-	return context.AfterFunc(x.Leaving(), f)
+	return context.AfterFunc(leaving(ctx), f)
 }
 
 // reception stands between a Server's connections and its handler. It makes problems and metrics of what the connections refuse.
@@ -92,7 +88,7 @@ type reception struct {
 	maxConns int
 	dialect  *dialect
 	metrics  *serverMetrics
-	notice   *fullNotice
+	notice   rate.Sometimes
 	log      *slog.Logger
 	// unwanted warns of HTTP/2 without TLS. Such a client cannot read its refusal.
 	unwanted sync.Once
@@ -122,8 +118,7 @@ func (f *reception) Serve(rw http.ResponseWriter, r *http.Request, x *httpserver
 
 func (f *reception) Refuse(w http.ResponseWriter, r *http.Request, refusal *httpserver.Refusal) {
 	r = f.dialect.attach(r)
-	p := newProblem(r.Context(), refusal.Status, refusal.Detail)
-	p.Hint = refusal.Hint
+	p := newProblem(r.Context(), refusal.Status, refusal.Detail).withHint(refusal.Hint)
 	if hint := settingHints[refusal.Cause]; hint != "" && f.public {
 		p.Hint = hint
 	}
@@ -146,29 +141,13 @@ func (f *reception) Met(c httpserver.Cause) {
 
 func (f *reception) Waits(at net.Addr) {
 	f.metrics.countRefusal(maxConnections)
-	f.notice.say(at, f.maxConns)
-}
-
-func (f *reception) Opened(change int) { f.metrics.conns.Add(float64(change)) }
-
-// fullNotice is how a server says that clients wait for a connection, a line a minute at the most.
-type fullNotice struct {
-	log *slog.Logger
-	// public servers are those of an API, whose limit is a setting.
-	public bool
-	now    rate.Sometimes
-}
-
-func (f *fullNotice) say(at net.Addr, connections int) {
-	f.now.Do(func() {
+	f.notice.Do(func() {
 		if f.public {
-			f.log.Warn("all public connections are in use: new ones wait", "connections", connections, "hint", "gateway.max_connections")
+			f.log.Warn("all public connections are in use: new ones wait", "connections", f.maxConns, "hint", "gateway.max_connections")
 			return
 		}
-		f.log.Warn("all connections are in use: new ones wait", "address", at.String(), "connections", connections)
+		f.log.Warn("all connections are in use: new ones wait", "address", at.String(), "connections", f.maxConns)
 	})
 }
 
-func newFullNotice(log *slog.Logger, public bool) *fullNotice {
-	return &fullNotice{log: log, public: public, now: rate.Sometimes{Interval: time.Minute}}
-}
+func (f *reception) Opened(change int) { f.metrics.conns.Add(float64(change)) }

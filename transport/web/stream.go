@@ -26,14 +26,11 @@ type Stream struct {
 
 // OpenStream begins a stream as the response of a plain handler. It ends with the request, or when the server stops.
 func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Stream {
-	streamHeaders(w.Header(), mediaType)
-	return &Stream{w: w, control: http.NewResponseController(w), gone: r.Context().Done(), leaving: leaving(r.Context())}
-}
-
-func streamHeaders(h http.Header, mediaType string) {
+	h := w.Header()
 	h.Set("Content-Type", mediaType)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // nginx would keep the pieces until there are many
+	return &Stream{w: w, control: http.NewResponseController(w), gone: r.Context().Done(), leaving: leaving(r.Context()).Done()}
 }
 
 // streamWrite is how long a client may take to read a piece. Who is slower is cut off, and comes back.
@@ -59,15 +56,13 @@ func (s *Stream) Write(p []byte) (int, error) {
 
 // Wait returns nil when it receives from news or when d has passed, and ErrStreamOver when the stream must end.
 func (s *Stream) Wait(news <-chan struct{}, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-s.gone:
 		return ErrStreamOver
 	case <-s.leaving:
 		return ErrStreamOver
 	case <-news:
-	case <-timer.C:
+	case <-time.After(d):
 	}
 	return nil
 }
@@ -93,23 +88,21 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 			if who.Subject != "" {
 				defer Confirm(req.Context(), a.routes.chains.still(who, req.Header.Values("Authorization")), func(error) { end() })()
 			}
-			s := &Stream{w: w, control: http.NewResponseController(w), gone: live.Done(), leaving: leaving(req.Context())}
-			streamHeaders(w.Header(), mediaType)
 			if req.Method == http.MethodHead {
 				end() // there is nothing to wait for
 			}
-			serve(s)
+			serve(OpenStream(w, req.WithContext(live), mediaType))
 		}}, nil
 	})
 }
 
-// leaving is closed when the request's server wants to be rid of its clients. It is nil outside of a Server.
-func leaving(ctx context.Context) <-chan struct{} {
+// leaving ends when the request's server wants to be rid of its clients. It is nil outside of a Server.
+func leaving(ctx context.Context) context.Context {
 	x := httpserver.Of(ctx)
 	if x == nil {
-		return nil
+		return context.Background()
 	}
-	return x.Leaving().Done()
+	return x.Leaving()
 }
 
 // confirmEvery is the time between two checks. A gateway learns of a revoked token within a second, so a stream ends within five.

@@ -105,7 +105,7 @@ type mux struct {
 
 func newMux(c *conn, early []byte) *mux {
 	m := &mux{Conn: c.Conn, conn: c, line: newLine(c, early), from: clientAddr(c), stay: func() bool { return true }}
-	c.server.muxes.add()
+	c.server.muxes.Begin()
 	if !c.server.lame.Load() { // else the client is told with its first answer: it would come back for ever without one
 		m.stay = context.AfterFunc(c.server.leaving, m.line.goAway)
 	}
@@ -189,7 +189,7 @@ func (m *mux) settle() {
 		m.conn.to(answering)
 	case m.closed:
 		m.conn.gone()
-		m.conn.server.muxes.done()
+		m.conn.server.muxes.End()
 	case m.open:
 		m.conn.to(answering)
 		m.stuck.Reset(AnswerRest)
@@ -225,20 +225,18 @@ const (
 // room counts the requests of HTTP/2 connections beyond the first of each, for all connections together.
 type room struct {
 	// size is how many are admitted, 0 for any number. Share is how many of them one address may count on, 0 for all.
-	size, share int64
-	used        atomic.Int64
-
-	mu sync.Mutex
-	by map[netip.Addr]int64
+	size   int64
+	used   atomic.Int64
+	shares perAddress
 }
 
 func newRoom(l Limits) *room {
-	r := &room{by: make(map[netip.Addr]int64)}
+	r := &room{shares: perAddress{open: make(map[netip.Addr]int)}}
 	if l.MaxConns > 0 {
 		r.size = int64(max(l.MaxConns, l.MaxStreams))
 	}
 	if l.MaxConnsPerAddress > 0 {
-		r.share = int64(max(l.MaxConnsPerAddress, l.MaxStreams))
+		r.shares.max = max(l.MaxConnsPerAddress, l.MaxStreams)
 	}
 	return r
 }
@@ -247,7 +245,7 @@ func newRoom(l Limits) *room {
 // several browsers behind one address do for a moment. With its refusals, it then takes half of the room at most.
 func (r *room) enter(from netip.Addr) verdict {
 	used, size := r.used.Add(1), r.size
-	if r.count(from, 1) > r.share {
+	if !r.shares.add(from, 1, true) {
 		size /= 4
 	}
 	switch {
@@ -261,20 +259,6 @@ func (r *room) enter(from netip.Addr) verdict {
 }
 
 func (r *room) leave(from netip.Addr) {
-	r.count(from, -1)
+	r.shares.add(from, -1, true)
 	r.used.Add(-1)
-}
-
-// count returns how many requests an address has after a change. It returns 0 where addresses are not counted, see perAddress.
-func (r *room) count(from netip.Addr, change int64) int64 {
-	if r.share == 0 || !from.IsValid() {
-		return 0
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n := r.by[from] + change
-	if r.by[from] = n; n == 0 {
-		delete(r.by, from)
-	}
-	return n
 }

@@ -35,7 +35,7 @@ func (g *gate) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		addr := clientAddr(c)
-		if !g.server.shares.take(addr) {
+		if !g.server.shares.add(addr, 1, false) {
 			g.server.front.Met(ManyOfAddress)
 			_ = c.Close() // refused: there is nothing to add to a failure of closing it
 			continue
@@ -47,15 +47,15 @@ func (g *gate) Accept() (net.Conn, error) {
 			c = secure
 		}
 		slot := g.enter()
-		g.server.open.add()
+		g.server.open.Begin()
 		g.server.front.Opened(1)
 		in := &conn{Conn: c, server: g.server, greeting: secure, release: sync.OnceFunc(func() {
-			g.server.shares.give(addr)
+			g.server.shares.add(addr, -1, true)
 			if slot {
 				<-g.server.slots
 			}
 			g.server.front.Opened(-1)
-			g.server.open.done()
+			g.server.open.End()
 		})}
 		in.present.server, in.present.conn = g.server, in
 		if slot {
@@ -86,15 +86,12 @@ func (g *gate) enter() bool {
 			told = true
 			g.server.front.Waits(g.Addr())
 		}
-		again := time.NewTimer(spareIdle / 4)
 		select {
 		case slots <- struct{}{}:
-			again.Stop()
 			return true
 		case <-g.closed:
-			again.Stop()
 			return false
-		case <-again.C: // somebody may have been idle for long enough by now
+		case <-time.After(spareIdle / 4): // somebody may have been idle for long enough by now
 		}
 	}
 }
@@ -108,33 +105,21 @@ type perAddress struct {
 	open map[netip.Addr]int
 }
 
-func newPerAddress(limit int) *perAddress {
-	return &perAddress{max: limit, open: make(map[netip.Addr]int)}
-}
-
-// take reports whether a client may have one more, which is then to be given back.
-func (p *perAddress) take(a netip.Addr) bool {
-	if p == nil || !a.IsValid() {
+// add changes the count of an address, and reports whether the new count is within the limit. A change that exceeds the limit is
+// made only with force.
+func (p *perAddress) add(a netip.Addr, change int, force bool) bool {
+	if p.max <= 0 || !a.IsValid() {
 		return true
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.open[a] >= p.max {
-		return false
-	}
-	p.open[a]++
-	return true
-}
-
-func (p *perAddress) give(a netip.Addr) {
-	if p == nil || !a.IsValid() {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.open[a]--; p.open[a] == 0 {
+	n := p.open[a] + change
+	if n == 0 {
 		delete(p.open, a)
+	} else if n <= p.max || force {
+		p.open[a] = n
 	}
+	return n <= p.max
 }
 
 // clientAddr is the address connections are counted by; a /64 is one client in IPv6.
@@ -166,9 +151,6 @@ func (g *guests) add(c *conn) {
 	c.rests()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.all == nil {
-		g.all = make(map[*conn]struct{})
-	}
 	g.all[c] = struct{}{}
 }
 

@@ -8,9 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holon/transport/wake"
 )
 
 // Limits bound what clients can cost. web.Limits describes the fields.
@@ -36,7 +39,7 @@ type Server struct {
 	gates   []*gate
 	serving sync.WaitGroup
 	// shares is nil without a limit of connections for each client.
-	shares *perAddress
+	shares perAddress
 	// slots has room for every connection that may be open; it is nil without a limit.
 	slots  chan struct{}
 	guests guests
@@ -50,18 +53,16 @@ type Server struct {
 	inFlight atomic.Int64
 	room     *room
 	// open counts all connections, muxes those of HTTP/2.
-	open, muxes tally
+	open, muxes wake.InFlight
 }
 
 // New returns a server that does not serve yet.
 func New(front Front, l Limits, log *slog.Logger) *Server {
-	s := &Server{front: front, limits: l, room: newRoom(l), open: newTally(), muxes: newTally()}
+	s := &Server{front: front, limits: l, room: newRoom(l), shares: perAddress{max: l.MaxConnsPerAddress, open: make(map[netip.Addr]int)}}
+	s.guests.all = make(map[*conn]struct{})
 	s.leaving, s.leave = context.WithCancel(context.Background())
 	if l.MaxConns > 0 {
 		s.slots = make(chan struct{}, l.MaxConns)
-	}
-	if l.MaxConnsPerAddress > 0 {
-		s.shares = newPerAddress(l.MaxConnsPerAddress)
 	}
 	s.http1, s.http2 = newHTTP1(l), newHTTP2(l)
 	for _, h := range []*http.Server{s.http1, s.http2} {
@@ -96,7 +97,7 @@ func (s *Server) Start(ln net.Listener, died func(error)) {
 func (s *Server) InFlight() int { return int(s.inFlight.Load()) }
 
 // Connections returns how many connections are open, used or not.
-func (s *Server) Connections() int { return int(s.open.n.Load()) }
+func (s *Server) Connections() int { return s.open.Count() }
 
 // Full reports whether all connections that there may be are open, so that the next client waits.
 func (s *Server) Full() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
@@ -150,9 +151,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.serving.Wait()
 	grace, cancel := context.WithTimeout(ctx, s.limits.IdleGrace)
 	defer cancel()
-	_ = s.open.wait(grace) // those that have not gone by themselves are dealt with next
+	_ = s.open.Wait(grace) // those that have not gone by themselves are dealt with next
 	var late2 error
-	s.serving.Go(func() { late2 = cmp.Or(s.http2.Shutdown(ctx), s.muxes.wait(ctx)) })
+	s.serving.Go(func() { late2 = cmp.Or(s.http2.Shutdown(ctx), s.muxes.Wait(ctx)) })
 	late1 := s.http1.Shutdown(ctx)
 	s.serving.Wait()
 	if late := cmp.Or(late1, late2); late != nil {

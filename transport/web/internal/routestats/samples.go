@@ -1,11 +1,9 @@
 package routestats
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,17 +46,12 @@ type RouteSamples struct {
 // Samples returns the measured requests of each route that has any, sorted by route and method. An API measures only if it has a Recorder.
 func (t *Table) Samples() []RouteSamples {
 	out := []RouteSamples{}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for key, m := range t.bound {
+	for _, m := range t.sorted() {
 		if r := m.samples.list(); len(r.Good)+len(r.Failed) > 0 {
-			r.Method, r.Route, r.Requests = key.method, key.route, m.answered.Load()
+			r.Method, r.Route, r.Requests = m.key.method, m.key.route, m.answered.Load()
 			out = append(out, r)
 		}
 	}
-	slices.SortFunc(out, func(x, y RouteSamples) int {
-		return cmp.Or(strings.Compare(x.Route, y.Route), strings.Compare(x.Method, y.Method))
-	})
 	return out
 }
 

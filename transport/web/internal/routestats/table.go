@@ -2,8 +2,11 @@ package routestats
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,6 +66,15 @@ func (t *Table) NewRoute(method, route string, usualStatus int) *Route {
 	return &Route{families: t, key: methodRoute{method, route}, usual: cmp.Or(usualStatus, http.StatusOK)}
 }
 
+// sorted returns the routes that have had a request, by route and method.
+func (t *Table) sorted() []*Route {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.bound), func(x, y *Route) int {
+		return cmp.Or(strings.Compare(x.key.route, y.key.route), strings.Compare(x.key.method, y.key.method))
+	})
+}
+
 // Remove ends the series of a route that is no more.
 func (t *Table) Remove(method, route string) {
 	labels := prometheus.Labels{"method": method, "route": route}
@@ -81,7 +93,6 @@ type Route struct {
 	usual    int
 
 	first     sync.Once
-	requests  *prometheus.CounterVec
 	usually   prometheus.Counter
 	durations prometheus.Histogram
 	inFlight  prometheus.Gauge
@@ -95,8 +106,7 @@ type Route struct {
 
 func (m *Route) makeSeries() {
 	f, labels := m.families, prometheus.Labels{"method": m.key.method, "route": m.key.route}
-	m.requests = f.requests.MustCurryWith(labels)
-	m.usually = m.requests.WithLabelValues(strconv.Itoa(m.usual))
+	m.usually = f.requests.WithLabelValues(m.key.method, m.key.route, strconv.Itoa(m.usual))
 	m.durations, m.inFlight = f.duration.With(labels).(prometheus.Histogram), f.inFlight.With(labels)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -126,5 +136,5 @@ func (m *Route) End(code int, began time.Time, took time.Duration) {
 		m.usually.Inc()
 		return
 	}
-	m.requests.WithLabelValues(strconv.Itoa(code)).Inc()
+	m.families.requests.WithLabelValues(m.key.method, m.key.route, strconv.Itoa(code)).Inc()
 }

@@ -1,11 +1,7 @@
 package routestats
 
 import (
-	"cmp"
-	"maps"
 	"math"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -32,10 +28,7 @@ type Traffic struct {
 func (t *Table) Traffic() []Traffic {
 	out := []Traffic{}
 	now := time.Now()
-	t.mu.Lock()
-	all := slices.Collect(maps.Values(t.bound))
-	t.mu.Unlock()
-	for _, m := range all {
+	for _, m := range t.sorted() {
 		var h, g dto.Metric
 		if m.durations.Write(&h) != nil || m.inFlight.Write(&g) != nil {
 			continue // they never fail
@@ -50,9 +43,6 @@ func (t *Table) Traffic() []Traffic {
 			InFlight: flying, P50: quantile(h.GetHistogram(), .5), P99: quantile(h.GetHistogram(), .99),
 		})
 	}
-	slices.SortFunc(out, func(x, y Traffic) int {
-		return cmp.Or(strings.Compare(x.Route, y.Route), strings.Compare(x.Method, y.Method))
-	})
 	return out
 }
 
@@ -65,21 +55,17 @@ type Count struct {
 
 // Counts returns those of the routes that were asked for, each of all its methods. It is made to be asked every second.
 func (t *Table) Counts() []Count {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	var out []Count
-	for key, m := range t.bound {
-		one := Count{Route: key.route, Requests: m.answered.Load(), Errors: m.errors.Load(), Took: time.Duration(m.taken.Load())}
-		if one.Requests == 0 {
+	for _, m := range t.sorted() {
+		requests := m.answered.Load()
+		if requests == 0 {
 			continue
 		}
-		at := slices.IndexFunc(out, func(o Count) bool { return o.Route == one.Route })
-		if at < 0 {
-			out = append(out, one)
-			continue
+		if len(out) == 0 || out[len(out)-1].Route != m.key.route {
+			out = append(out, Count{Route: m.key.route})
 		}
-		sum := &out[at]
-		sum.Requests, sum.Errors, sum.Took = sum.Requests+one.Requests, sum.Errors+one.Errors, sum.Took+one.Took
+		sum := &out[len(out)-1]
+		sum.Requests, sum.Errors, sum.Took = sum.Requests+requests, sum.Errors+m.errors.Load(), sum.Took+time.Duration(m.taken.Load())
 	}
 	return out
 }
