@@ -16,12 +16,12 @@ import (
 func TestRecordingCostsOneAllocation(t *testing.T) {
 	testenv.SkipIfRace(t) // pools forget at random then
 	measure := func(options ...func(*web.Params)) float64 {
-		e := benchEdge(t, options...)
+		e := benchAPI(t, options...)
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "/books", nil)
 		require.NoError(t, err)
 		r.RequestURI = "/books"
 		r.Header.Set("Authorization", "Bearer x")
-		w := nowhere{make(http.Header)}
+		w := discardWriter{make(http.Header)}
 		return testing.AllocsPerRun(1000, func() {
 			clear(w.header)
 			e.ServeHTTP(w, r)

@@ -56,15 +56,15 @@ type Params struct {
 
 // API is the http.Handler of all routes of a node. A module passes it to [Add] and [AddStream]; its methods are for the gateway.
 type API struct {
-	routes     *routeTable
+	table      *routeTable
 	dispatcher *dispatcher
 	stats      *routestats.Table
 }
 
 // New mounts the surfaces. Two routes of one method and path are refused.
 func New(p Params) (*API, error) {
-	useProblems()
-	d, err := newDialect(p)
+	configureHuma()
+	d, err := newConventions(p)
 	if err != nil {
 		return nil, err
 	}
@@ -72,25 +72,25 @@ func New(p Params) (*API, error) {
 		return nil, errors.New("a Middleware of the gateway is nil: leave it out")
 	}
 	stats, metrics := routestats.NewTable(), newServerMetrics()
-	for _, c := range append(stats.Collectors(), metrics.refused, metrics.conns, capacity.Collector(metrics.uses)) {
+	for _, c := range append(stats.Collectors(), metrics.refused, metrics.conns, capacity.Collector(metrics.capacityUses)) {
 		if err := p.Metrics.Register(c); err != nil {
 			return nil, fmt.Errorf("register http metrics: %w", err)
 		}
 	}
-	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, client: p.Client, dialect: d, stats: stats, metrics: metrics})
-	a := &API{routes: routes, stats: stats, dispatcher: &dispatcher{
-		routes: routes, dialect: d, custom: d.custom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
-		front: p.Front, doorman: p.Doorman, overloaded: rate.Sometimes{Interval: time.Minute}, observer: newObserver(p),
+	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics})
+	a := &API{table: routes, stats: stats, dispatcher: &dispatcher{
+		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
+		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newObserver(p),
 	}}
 	// First what is ours: a module that takes a path of it is then told so like any other.
-	routes.mux.HandleFunc("/", a.dispatcher.noRoute)
+	routes.mux.HandleFunc("/", a.dispatcher.serveUnmatched)
 	if err := routes.mount(a, p.Surfaces, p.Prefixes); err != nil {
 		return nil, err
 	}
-	d.signIn = slices.ContainsFunc(routes.routes, func(r *RouteInfo) bool { return r.Method+" "+r.Path == signInRoute })
+	d.hasSignInRoute = slices.ContainsFunc(routes.routes, func(r *RouteInfo) bool { return r.Method+" "+r.Path == signInRoute })
 	routes.huma.OpenAPI().Components.SecuritySchemes = d.securitySchemes()
 	if len(p.Middleware) > 0 {
-		a.dispatcher.middleware = httpchain.Wrap(http.HandlerFunc(a.dispatcher.inside), p.Middleware)
+		a.dispatcher.middleware = httpchain.Wrap(http.HandlerFunc(a.dispatcher.resumeAfterMiddleware), p.Middleware)
 	}
 	return a, nil
 }
@@ -103,32 +103,32 @@ func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
 	a.dispatcher.serveModule(w, r, module)
 }
 
-// GoOutside has the API ask o about every request. It is called once, before the API serves.
-func (a *API) GoOutside(o Outside) { a.dispatcher.outside = o }
+// SetProxyRouter has the API ask o about every request. It is called once, before the API serves.
+func (a *API) SetProxyRouter(o ProxyRouter) { a.dispatcher.proxyRouter = o }
 
-// Forget ends the series of a passage that is no more.
-func (a *API) Forget(p *ProxyRoute) {
+// RemoveProxyRoute ends the series of a passage that is no more.
+func (a *API) RemoveProxyRoute(p *ProxyRoute) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for method := range p.methods {
+	for method := range p.statsByMethod {
 		a.stats.Remove(method, p.Name)
 	}
-	p.methods = nil
+	p.statsByMethod = nil
 }
 
-// LetIn says what pages of other origins may do on the routes of modules, nil for nothing.
-func (a *API) LetIn(c *CORS) { a.dispatcher.pages.Store(c) }
+// SetCORS says what pages of other origins may do on the routes of modules, nil for nothing.
+func (a *API) SetCORS(c *CORS) { a.dispatcher.cors.Store(c) }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.
-func (a *API) Document() []byte { return a.routes.document() }
+func (a *API) Document() []byte { return a.table.document() }
 
 // Scheme returns the scheme that clients send tokens with: the first of Params.Schemes, or Bearer.
-func (a *API) Scheme() string { return a.routes.dialect.schemes[0] }
+func (a *API) Scheme() string { return a.table.conventions.schemes[0] }
 
 // Routes returns every route, sorted by path and method.
 func (a *API) Routes() []RouteInfo {
-	routes := make([]RouteInfo, 0, len(a.routes.routes))
-	for _, r := range a.routes.routes {
+	routes := make([]RouteInfo, 0, len(a.table.routes))
+	for _, r := range a.table.routes {
 		routes = append(routes, *r)
 	}
 	slices.SortFunc(routes, func(x, y RouteInfo) int { return strings.Compare(x.Path+" "+x.Method, y.Path+" "+y.Method) })
@@ -144,8 +144,8 @@ func (a *API) Counts() []Count { return a.stats.Counts() }
 // Samples returns the measured requests of each route that has any.
 func (a *API) Samples() []RouteSamples { return a.stats.Samples() }
 
-// self lets a server find the API also in what embeds it.
-func (a *API) self() *API { return a }
+// unwrapAPI lets a server find the API also in what embeds it.
+func (a *API) unwrapAPI() *API { return a }
 
 // Traffic is what a route has served.
 type Traffic = routestats.Traffic

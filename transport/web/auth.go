@@ -20,8 +20,8 @@ type Authenticator interface {
 
 // The faults of a token, as RFC 6750 calls them.
 const (
-	faultRequest = "invalid_request"
-	faultToken   = "invalid_token"
+	faultInvalidRequest = "invalid_request"
+	faultInvalidToken   = "invalid_token"
 	// FaultScope is that of a token that is good, but not for this.
 	FaultScope = "insufficient_scope"
 )
@@ -36,7 +36,7 @@ func TokenOf(ctx context.Context) string {
 }
 
 // SchemeOf returns the scheme that clients of the context's API send tokens with: the first of its Schemes, or Bearer.
-func SchemeOf(ctx context.Context) string { return dialectOf(ctx).schemes[0] }
+func SchemeOf(ctx context.Context) string { return conventionsOf(ctx).schemes[0] }
 
 // ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken) tells it
 // from a token that is malformed, invalid or expired.
@@ -45,18 +45,18 @@ var ErrNoToken = errors.New("the request has no token")
 // Identify asks who the token in an Authorization header speaks for. Its refusals say what kind of fault the token has. It accepts the
 // schemes of the API that serves the context's request.
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
-	return dialectOf(ctx).identify(ctx, a, header)
+	return conventionsOf(ctx).identify(ctx, a, header)
 }
 
-func (d *dialect) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
-	token, err := d.token(header)
+func (cv *conventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
+	token, err := cv.parseToken(header)
 	if err != nil {
 		return contract.Principal{}, err
 	}
 	p, err := a.Authenticate(ctx, token)
 	if status.CodeOf(err) == status.Unauthenticated {
-		e := status.From(err).With(status.DetailTokenFault, faultToken)
-		if !d.signIn && strings.Contains(e.Details[status.DetailHint], signInRoute) {
+		e := status.From(err).With(status.DetailTokenFault, faultInvalidToken)
+		if !cv.hasSignInRoute && strings.Contains(e.Details[status.DetailHint], signInRoute) {
 			e = e.With(status.DetailHint, "sign in again")
 		}
 		err = e
@@ -65,66 +65,66 @@ func (d *dialect) identify(ctx context.Context, a Authenticator, header []string
 }
 
 // Bearer takes the token out of the Authorization header, or says Unauthenticated and what to send.
-func Bearer(header []string) (string, error) { return standard.token(header) }
+func Bearer(header []string) (string, error) { return defaultConventions.parseToken(header) }
 
-// token is Bearer for the dialect's schemes.
-func (d *dialect) token(header []string) (string, error) {
+// parseToken is Bearer for the dialect's schemes.
+func (cv *conventions) parseToken(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
 		hint := "send it as "
-		if d.signIn {
+		if cv.hasSignInRoute {
 			hint = "get one from " + signInRoute + " and " + hint
 		}
-		return "", status.New(status.Unauthenticated, "", "this route needs a %s", d.noun()).With(status.DetailHint, hint+d.example()).WithCause(ErrNoToken)
+		return "", status.New(status.Unauthenticated, "", "this route needs a %s", cv.tokenNoun()).With(status.DetailHint, hint+cv.exampleHeader()).WithCause(ErrNoToken)
 	}
 	_, token, _ := strings.Cut(header[0], " ")
-	named := d.names(header[0])
-	if len(header) == 1 && named && token != "" && !strings.ContainsAny(token, " ,") {
+	knownScheme := cv.hasKnownScheme(header[0])
+	if len(header) == 1 && knownScheme && token != "" && !strings.ContainsAny(token, " ,") {
 		return token, nil
 	}
-	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", d.noun()).With(status.DetailHint, "send "+d.example())
-	if named || token == "" { // who comes with another scheme has not tried
-		return "", err.With(status.DetailTokenFault, faultRequest)
+	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", cv.tokenNoun()).With(status.DetailHint, "send "+cv.exampleHeader())
+	if knownScheme || token == "" { // who comes with another scheme has not tried
+		return "", err.With(status.DetailTokenFault, faultInvalidRequest)
 	}
 	return "", err.WithCause(ErrNoToken)
 }
 
-// names reports whether an Authorization header has one of the schemes.
-func (d *dialect) names(header string) bool {
+// hasKnownScheme reports whether an Authorization header has one of the schemes.
+func (cv *conventions) hasKnownScheme(header string) bool {
 	scheme, _, _ := strings.Cut(header, " ")
-	return slices.ContainsFunc(d.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
+	return slices.ContainsFunc(cv.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
 }
 
-func (d *dialect) noun() string {
-	if d.schemes[0] == bearer {
+func (cv *conventions) tokenNoun() string {
+	if cv.schemes[0] == bearerScheme {
 		return "bearer token"
 	}
-	return "token with the scheme " + d.schemes[0]
+	return "token with the scheme " + cv.schemes[0]
 }
 
-func (d *dialect) example() string { return "Authorization: " + d.schemes[0] + " TOKEN" }
+func (cv *conventions) exampleHeader() string { return "Authorization: " + cv.schemes[0] + " TOKEN" }
 
 // challenge is the value of WWW-Authenticate.
-func (d *dialect) challenge() string { return d.challengeWith("") }
+func (cv *conventions) challenge() string { return cv.challengeWith("") }
 
-func (d *dialect) challengeWith(fault string) string {
-	all := make([]string, len(d.schemes))
-	for i, scheme := range d.schemes {
-		all[i] = scheme + ` realm="` + d.realm + `"` + fault
+func (cv *conventions) challengeWith(fault string) string {
+	all := make([]string, len(cv.schemes))
+	for i, scheme := range cv.schemes {
+		all[i] = scheme + ` realm="` + cv.realm + `"` + fault
 	}
 	return strings.Join(all, ", ")
 }
 
-// tokenFault is what follows a challenge for who has come with a token that is not good enough.
-func tokenFault(fault string, e *status.Error) string {
-	said := `, error="` + fault + `", error_description="` + strings.Map(plain, e.Message) + `"`
+// challengeParams is what follows a challenge for who has come with a token that is not good enough.
+func challengeParams(fault string, e *status.Error) string {
+	params := `, error="` + fault + `", error_description="` + strings.Map(sanitizeChallengeRune, e.Message) + `"`
 	if scope := e.Details[status.DetailScope]; scope != "" {
-		said += `, scope="` + strings.Map(plain, scope) + `"`
+		params += `, scope="` + strings.Map(sanitizeChallengeRune, scope) + `"`
 	}
-	return said
+	return params
 }
 
-// plain replaces what RFC 6750 keeps out of the texts of a challenge.
-func plain(r rune) rune {
+// sanitizeChallengeRune replaces what RFC 6750 keeps out of the texts of a challenge.
+func sanitizeChallengeRune(r rune) rune {
 	switch {
 	case r == '"':
 		return '\''
@@ -134,39 +134,39 @@ func plain(r rune) rune {
 	return r
 }
 
-// tokenParameter is that of RFC 6750, 2.3.
-const tokenParameter = "access_token"
+// accessTokenName is that of RFC 6750, 2.3.
+const accessTokenName = "access_token"
 
-// TokenOfPage puts an access token that is in the address of a page's stream where others send theirs, and reports whether there was one.
+// MoveStreamToken puts an access token that is in the address of a page's stream where others send theirs, and reports whether there was one.
 // EventSource and WebSocket cannot set an Authorization header. All other requests can, and a token in their address is none.
-func TokenOfPage(r *http.Request) bool {
+func MoveStreamToken(r *http.Request) bool {
 	streams := strings.EqualFold(r.Header.Get("Upgrade"), "websocket") || strings.HasPrefix(r.Header.Get("Accept"), "text/event-stream")
-	return streams && r.Method == http.MethodGet && takeToken(r)
+	return streams && r.Method == http.MethodGet && moveQueryToken(r)
 }
 
-// takeToken takes the token out of the address, so that nobody behind writes it down. Of two, neither is good.
-func takeToken(r *http.Request) bool {
-	if _, sent := r.Header["Authorization"]; sent || !strings.Contains(r.URL.RawQuery, tokenParameter+"=") {
+// moveQueryToken takes the token out of the address, so that nobody behind writes it down. Of two, neither is good.
+func moveQueryToken(r *http.Request) bool {
+	if _, sent := r.Header["Authorization"]; sent || !strings.Contains(r.URL.RawQuery, accessTokenName+"=") {
 		return false
 	}
-	var rest, tokens []string
+	var otherParts, tokens []string
 	for part := range strings.SplitSeq(r.URL.RawQuery, "&") {
-		text, is := strings.CutPrefix(part, tokenParameter+"=")
-		if !is {
-			rest = append(rest, part)
+		text, isToken := strings.CutPrefix(part, accessTokenName+"=")
+		if !isToken {
+			otherParts = append(otherParts, part)
 			continue
 		}
 		token, err := url.QueryUnescape(text)
 		if err != nil {
 			token = ""
 		}
-		tokens = append(tokens, dialectOf(r.Context()).schemes[0]+" "+token)
+		tokens = append(tokens, conventionsOf(r.Context()).schemes[0]+" "+token)
 	}
 	if len(tokens) == 0 {
 		return false
 	}
 	r.Header["Authorization"] = tokens
-	r.URL.RawQuery = strings.Join(rest, "&")
+	r.URL.RawQuery = strings.Join(otherParts, "&")
 	r.RequestURI = r.URL.RequestURI()
 	return true
 }

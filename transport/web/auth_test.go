@@ -16,9 +16,9 @@ import (
 
 var ada = contract.Principal{Subject: "u1", Roles: []string{contract.RoleAdmin}}
 
-// guarded is an edge with one route for whoever is signed in; check stands behind it.
-func guarded(t *testing.T, auth authFunc, check func(context.Context)) *edge {
-	return newEdge(t, func(a *web.API) {
+// signedInAPI is an edge with one route for whoever is signed in; check stands behind it.
+func signedInAPI(t *testing.T, auth authFunc, check func(context.Context)) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		r := public("POST", "/books")
 		r.Access = web.SignedIn
 		web.Add(a, r, func(ctx context.Context, in *struct{ Body struct{ Title string } }) (*struct{}, error) {
@@ -31,19 +31,19 @@ func guarded(t *testing.T, auth authFunc, check func(context.Context)) *edge {
 func TestPrincipalIsTheTokens(t *testing.T) {
 	t.Parallel()
 	var got contract.Principal
-	e := guarded(t, func(_ context.Context, token string) (contract.Principal, error) {
+	e := signedInAPI(t, func(_ context.Context, token string) (contract.Principal, error) {
 		require.Equal(t, "t0k.en", token)
 		return ada, nil
 	}, func(ctx context.Context) { got = contract.PrincipalOf(ctx) })
 	for _, header := range []string{"Bearer t0k.en", "bearer t0k.en", "BEARER t0k.en"} {
 		got = contract.Principal{}
-		require.Equal(t, 204, e.do(t, "POST", "/books", text(`{"Title":"x"}`), "Authorization", header).Code)
+		require.Equal(t, 204, e.do(t, "POST", "/books", textBody(`{"Title":"x"}`), "Authorization", header).Code)
 		require.Equal(t, ada, got)
 	}
 }
 
-// TestWithoutAGoodTokenNothingIsLookedAt sends bodies that are no JSON: who is not known learns nothing about them.
-func TestWithoutAGoodTokenNothingIsLookedAt(t *testing.T) {
+// TestAuthenticationPrecedesValidation sends bodies that are no JSON: who is not known learns nothing about them.
+func TestAuthenticationPrecedesValidation(t *testing.T) {
 	t.Parallel()
 	never := func(context.Context) { t.Error("the handler ran") }
 	for _, row := range []struct {
@@ -62,14 +62,14 @@ func TestWithoutAGoodTokenNothingIsLookedAt(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			e := guarded(t, func(context.Context, string) (contract.Principal, error) {
+			e := signedInAPI(t, func(context.Context, string) (contract.Principal, error) {
 				t.Error("asked about what is no token")
 				return ada, nil
 			}, never)
-			w := e.do(t, "POST", "/books", text("{"), row.headers...)
+			w := e.do(t, "POST", "/books", textBody("{"), row.headers...)
 			require.Equal(t, row.detail, problemOf(t, 401, w).Detail)
 			require.NotEmpty(t, w.Header().Get("WWW-Authenticate"))
-			require.Equal(t, 1, e.answered(t, "POST", "/books", "401"))
+			require.Equal(t, 1, e.requestCount(t, "POST", "/books", "401"))
 		})
 	}
 }
@@ -87,9 +87,9 @@ func TestAuthenticatorRefuses(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			e := guarded(t, func(context.Context, string) (contract.Principal, error) { return ada, row.err },
+			e := signedInAPI(t, func(context.Context, string) (contract.Principal, error) { return ada, row.err },
 				func(context.Context) { t.Error("the handler ran") })
-			w := e.do(t, "POST", "/books", text("{"), "Authorization", "Bearer a")
+			w := e.do(t, "POST", "/books", textBody("{"), "Authorization", "Bearer a")
 			problemOf(t, row.code, w)
 			require.Equal(t, row.code == 503, w.Header().Get("Retry-After") != "")
 			require.NotContains(t, w.Body.String(), "row 17")
@@ -101,18 +101,18 @@ func TestAuthenticatorRefuses(t *testing.T) {
 func TestAuthenticatorIsNotWaitedForWithoutEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := guarded(t, func(ctx context.Context, _ string) (contract.Principal, error) {
+		e := signedInAPI(t, func(ctx context.Context, _ string) (contract.Principal, error) {
 			<-ctx.Done()
 			return ada, ctx.Err()
 		}, func(context.Context) { t.Error("the handler ran") })
 		began := time.Now()
-		e.refused(t, 504, "POST", "/books", text("{"), "Authorization", "Bearer a")
+		e.refused(t, 504, "POST", "/books", textBody("{"), "Authorization", "Bearer a")
 		require.Equal(t, e.limits.RequestTimeout, time.Since(began))
 	})
 }
 
-func TestPublicRouteDoesNotLookAtTokens(t *testing.T) {
+func TestPublicRouteIgnoresTokens(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) })
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) })
 	require.Equal(t, 204, e.do(t, "GET", "/books", nil, "Authorization", "Bearer expired").Code)
 }

@@ -19,16 +19,16 @@ import (
 	"holon/transport/web"
 )
 
-// nowhere is a response nobody reads.
-type nowhere struct{ header http.Header }
+// discardWriter is a response nobody reads.
+type discardWriter struct{ header http.Header }
 
-func (n nowhere) Header() http.Header         { return n.header }
-func (n nowhere) Write(p []byte) (int, error) { return len(p), nil }
-func (n nowhere) WriteHeader(int)             {}
+func (n discardWriter) Header() http.Header         { return n.header }
+func (n discardWriter) Write(p []byte) (int, error) { return len(p), nil }
+func (n discardWriter) WriteHeader(int)             {}
 
-// benchEdge has a route that does nothing, for whoever is signed in.
-func benchEdge(b testing.TB, options ...func(*web.Params)) *edge {
-	return newEdge(b, func(a *web.API) {
+// benchAPI has a route that does nothing, for whoever is signed in.
+func benchAPI(b testing.TB, options ...func(*web.Params)) *testAPI {
+	return newTestAPI(b, func(a *web.API) {
 		r := public("GET", "/books")
 		r.Access = web.SignedIn
 		web.Add(a, r, ok)
@@ -39,35 +39,35 @@ func benchEdge(b testing.TB, options ...func(*web.Params)) *edge {
 	})...)
 }
 
-// BenchmarkDoor prints what the edge itself costs a request, without a network.
-func BenchmarkDoor(b *testing.B) {
-	run := func(b *testing.B, e *edge) {
+// BenchmarkServeHTTP prints what the edge itself costs a request, without a network.
+func BenchmarkServeHTTP(b *testing.B) {
+	run := func(b *testing.B, e *testAPI) {
 		r, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "/books", nil)
 		require.NoError(b, err)
 		r.RequestURI = "/books"
 		r.Header.Set("Authorization", "Bearer x")
-		w := nowhere{make(http.Header)}
+		w := discardWriter{make(http.Header)}
 		b.ReportAllocs()
 		for b.Loop() {
 			clear(w.header)
 			e.ServeHTTP(w, r)
 		}
 	}
-	b.Run("plain", func(b *testing.B) { run(b, benchEdge(b)) })
+	b.Run("plain", func(b *testing.B) { run(b, benchAPI(b)) })
 	b.Run("recorded", func(b *testing.B) {
-		run(b, benchEdge(b, func(p *web.Params) { p.Recorder = web.NewRecorder(time.Second) }))
+		run(b, benchAPI(b, func(p *web.Params) { p.Recorder = web.NewRecorder(time.Second) }))
 	})
 	b.Run("sampled out", func(b *testing.B) {
-		run(b, benchEdge(b, func(p *web.Params) { p.Tracer = sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())) }))
+		run(b, benchAPI(b, func(p *web.Params) { p.Tracer = sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())) }))
 	})
 	b.Run("traced", func(b *testing.B) {
-		run(b, benchEdge(b, func(p *web.Params) { p.Tracer = sdk.NewTracerProvider() }))
+		run(b, benchAPI(b, func(p *web.Params) { p.Tracer = sdk.NewTracerProvider() }))
 	})
 }
 
 // BenchmarkConnection prints what a request costs on a kept connection, both ends together.
 func BenchmarkConnection(b *testing.B) {
-	e := benchEdge(b)
+	e := benchAPI(b)
 	s := web.NewServer(e, e.limits, slog.New(slog.DiscardHandler))
 	ln, err := new(net.ListenConfig).Listen(b.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(b, err)
@@ -106,7 +106,7 @@ func BenchmarkTypedRoute(b *testing.B) {
 		Cursor string `query:"cursor"`
 	}
 	page := &struct{ Body []book }{slices.Repeat([]book{{"Emma", []string{"novel", "classic"}}}, 20)}
-	e := newEdge(b, func(a *web.API) {
+	e := newTestAPI(b, func(a *web.API) {
 		web.Add(a, public("GET", "/shelves/{shelf}"), func(context.Context, *listIn) (*struct{ Body []book }, error) { return page, nil })
 		web.Add(a, public("POST", "/books"), func(_ context.Context, in *struct{ Body book }) (*struct{ Body book }, error) { return in, nil })
 	})
@@ -117,7 +117,7 @@ func BenchmarkTypedRoute(b *testing.B) {
 	} {
 		b.Run(row.name, func(b *testing.B) {
 			body := strings.NewReader(row.body)
-			r, w := httptest.NewRequestWithContext(b.Context(), row.method, row.target, body), nowhere{make(http.Header)}
+			r, w := httptest.NewRequestWithContext(b.Context(), row.method, row.target, body), discardWriter{make(http.Header)}
 			b.ReportAllocs()
 			for b.Loop() {
 				clear(w.header)

@@ -37,42 +37,42 @@ type bodyReader struct {
 // rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
 type rawBodyKey struct{}
 
-// takeBytes returns the body as it was sent, and leaves in the request what huma is to read.
-func (b *bodyReader) takeBytes(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
-	body, err := b.readBody(r, route.MaxBody)
-	meant := body
+// readAndNormalize returns the body as it was sent, and leaves in the request what huma is to read.
+func (b *bodyReader) readAndNormalize(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
+	body, err := b.readAll(r, route.MaxBody)
+	normalized := body
 	if err == nil && route.takesJSON {
-		meant, err = jsonbody.Normalize(body)
+		normalized, err = jsonbody.Normalize(body)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if route.takesJSON && route.Lenient {
-		meant = jsonbody.WithoutUnknown(meant, jsonbody.Schema(op), b.schemas)
+		normalized = jsonbody.WithoutUnknown(normalized, jsonbody.Schema(op), b.schemas)
 	}
-	r.Body = io.NopCloser(bytes.NewReader(meant))
-	plainMediaType(r.Header)
+	r.Body = io.NopCloser(bytes.NewReader(normalized))
+	normalizeContentType(r.Header)
 	return body, nil
 }
 
-// readBody reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
-func (b *bodyReader) readBody(r *http.Request, limit int64) ([]byte, error) {
+// readAll reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
+func (b *bodyReader) readAll(r *http.Request, limit int64) ([]byte, error) {
 	if r.ContentLength > limit {
-		return nil, b.tooLarge(limit) // unread, and a client that waits for 100 Continue does not even send it
+		return nil, b.tooLargeError(limit) // unread, and a client that waits for 100 Continue does not even send it
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
 	if err != nil {
-		return nil, b.unreadable(err, limit)
+		return nil, b.readError(err, limit)
 	}
 	return body, nil
 }
 
-// unreadable explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
-func (b *bodyReader) unreadable(err error, limit int64) error {
-	if over, ok := errors.AsType[*http.MaxBytesError](err); ok && over.Limit == limit {
-		return b.tooLarge(limit)
+// readError explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
+func (b *bodyReader) readError(err error, limit int64) error {
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok && tooLarge.Limit == limit {
+		return b.tooLargeError(limit)
 	} else if ok { // the limit of a middleware
-		return status.New(status.TooLarge, "", "the request body is over %d bytes", over.Limit)
+		return status.New(status.TooLarge, "", "the request body is over %d bytes", tooLarge.Limit)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
@@ -80,8 +80,8 @@ func (b *bodyReader) unreadable(err error, limit int64) error {
 	return status.New(status.Malformed, "", "the request body could not be read")
 }
 
-func (b *bodyReader) tooLarge(limit int64) error {
-	b.metrics.countRefusal(maxBody)
+func (b *bodyReader) tooLargeError(limit int64) error {
+	b.metrics.countRefusal(limitBody)
 	setting := "gateway.max_body"
 	if limit != b.defaultLimit {
 		setting = "the MaxBody of this route"
@@ -101,8 +101,8 @@ func explainEncoding(r *http.Request, err error) error {
 	return p
 }
 
-// plainMediaType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.
-func plainMediaType(h http.Header) {
+// normalizeContentType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.
+func normalizeContentType(h http.Header) {
 	given := h.Get("Content-Type")
 	if given == "" || given == jsonbody.MediaType {
 		return
@@ -112,25 +112,25 @@ func plainMediaType(h http.Header) {
 	}
 }
 
-// LateBody reports whether a request has ended because its body stopped, or only trickled. Its context has ended too, and reading
+// BodyTimedOut reports whether a request has ended because its body stopped, or only trickled. Its context has ended too, and reading
 // fails with os.ErrDeadlineExceeded.
-func LateBody(r *http.Request) bool {
+func BodyTimedOut(r *http.Request) bool {
 	x := httpserver.Of(r.Context())
-	return x != nil && x.Ended(httpserver.SlowBody)
+	return x != nil && x.EndedBy(httpserver.SlowBody)
 }
 
-// WriteLateBody answers such a request.
-func WriteLateBody(w http.ResponseWriter, r *http.Request) {
-	may := "it may rest for " + httpserver.BodyRest.String() + " and has to come at " + size(httpserver.PaceStep) + " a second"
-	if x := httpserver.Of(r.Context()); x != nil && x.Streams() {
-		may = "each piece may take " + httpserver.StreamPiece.String()
+// WriteBodyTimeout answers such a request.
+func WriteBodyTimeout(w http.ResponseWriter, r *http.Request) {
+	rule := "it may rest for " + httpserver.MaxBodyStall.String() + " and has to come at " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
+	if x := httpserver.Of(r.Context()); x != nil && x.IsStreaming() {
+		rule = "each piece may take " + httpserver.StreamChunkTimeout.String()
 	}
-	WriteRefusal(w, r, http.StatusRequestTimeout, "request_timeout", "the request body did not arrive in time: "+may)
+	WriteRefusal(w, r, http.StatusRequestTimeout, "request_timeout", "the request body did not arrive in time: "+rule)
 }
 
 const (
-	// formMemory is how many bytes of a form's files stay in memory; the others go to a temporary file.
-	formMemory = 1 << 20
+	// maxFormMemory is how many bytes of a form's files stay in memory; the others go to a temporary file.
+	maxFormMemory = 1 << 20
 	// maxFormText is what multipart.Reader.ReadForm allows for the fields that are not files.
 	maxFormText = 10 << 20
 	// maxFormFiles limits the files of a form, since each takes file descriptors.
@@ -142,7 +142,7 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
 	case mediaType == binding.URLEncodedType:
-		body, err := b.readBody(r, min(limit, maxFormText))
+		body, err := b.readAll(r, min(limit, maxFormText))
 		if err != nil {
 			return nil, err
 		}
@@ -150,7 +150,7 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 		if form.Value, err = url.ParseQuery(escapeSemicolons(string(body))); err != nil {
 			return nil, status.New(status.Malformed, "", "the request body is not a URL-encoded form")
 		}
-		return form, checkForm(form)
+		return form, validateForm(form)
 	case mediaType != binding.MultipartType:
 		return nil, newProblem(r.Context(), http.StatusUnsupportedMediaType, "this route does not accept the request's content type").
 			withHint("send a form with Content-Type: multipart/form-data (curl: -F name=value -F file=@PATH)")
@@ -158,17 +158,17 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 		return nil, status.New(status.Malformed, "", "the request's Content-Type has no boundary").
 			With(status.DetailHint, "do not set the header by hand: the client that encodes the form adds it")
 	case r.ContentLength > limit:
-		return nil, b.tooLarge(limit)
+		return nil, b.tooLargeError(limit)
 	}
 	body := http.MaxBytesReader(nil, r.Body, limit)
-	form, err := multipart.NewReader(body, params["boundary"]).ReadForm(formMemory)
+	form, err := multipart.NewReader(body, params["boundary"]).ReadForm(maxFormMemory)
 	if err != nil {
 		return nil, b.formError(err, body, limit)
 	}
 	if _, err = io.Copy(io.Discard, body); err != nil { // the epilogue
-		err = b.unreadable(err, limit)
+		err = b.readError(err, limit)
 	} else {
-		err = checkForm(form)
+		err = validateForm(form)
 	}
 	if err != nil {
 		removeForm(form)
@@ -183,9 +183,9 @@ func (b *bodyReader) formError(err error, body io.Reader, limit int64) error {
 	_, onDisk := errors.AsType[*fs.PathError](err)
 	switch _, ended := body.Read(nil); {
 	case ended != nil && ended != io.EOF:
-		return b.unreadable(ended, limit)
+		return b.readError(ended, limit)
 	case errors.Is(err, multipart.ErrMessageTooLarge):
-		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", size(maxFormText))
+		return status.New(status.TooLarge, "", "the form has over 1000 parts, or over %s in fields that are not files", formatBytes(maxFormText))
 	case errors.Is(err, syscall.ENOSPC):
 		return status.New(status.StorageFull, "", "the gateway has no disk space for the upload").WithCause(err)
 	case onDisk:
@@ -194,7 +194,7 @@ func (b *bodyReader) formError(err error, body io.Reader, limit int64) error {
 	return status.New(status.Malformed, "", "the request body is not a complete multipart form")
 }
 
-func checkForm(form *multipart.Form) error {
+func validateForm(form *multipart.Form) error {
 	files := 0
 	for name, list := range form.File {
 		files += len(list)
@@ -238,8 +238,8 @@ func removeForm(form *multipart.Form) {
 	_ = form.RemoveAll() // the system's cleaning of its temporary directory is all that is left
 }
 
-// digestOf stands for a form in the fingerprint of a request. The bytes of the body would not do: each attempt has a new boundary.
-func digestOf(form *multipart.Form) ([]byte, error) {
+// formDigest stands for a form in the fingerprint of a request. The bytes of the body would not do: each attempt has a new boundary.
+func formDigest(form *multipart.Form) ([]byte, error) {
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, url.Values(form.Value).Encode()) // a hash does not fail
 	for _, name := range slices.Sorted(maps.Keys(form.File)) {

@@ -17,13 +17,13 @@ type titleIn struct {
 	}
 }
 
-// written is an edge that takes a title, on a route that takes keys and on one that does not.
-func written(t *testing.T, maxBody int64) *edge {
+// titleAPI is an edge that takes a title, on a route that takes keys and on one that does not.
+func titleAPI(t *testing.T, maxBody int64) *testAPI {
 	take := func(ctx context.Context, _ *titleIn) (*struct{}, error) {
 		web.OnceOf(ctx)
 		return nil, nil
 	}
-	return newEdge(t, func(a *web.API) {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/books"), take)
 		keyed := public("POST", "/orders")
 		keyed.Keyed = true
@@ -48,15 +48,15 @@ func TestBodyLimit(t *testing.T) {
 		body func(string) io.Reader
 		key  []string
 	}{
-		{"announced", "/books", text, nil},
+		{"announced", "/books", textBody, nil},
 		{"not announced", "/books", unsized, nil},
-		{"announced, with a key", "/orders", text, []string{"Idempotency-Key", "k"}},
+		{"announced, with a key", "/orders", textBody, []string{"Idempotency-Key", "k"}},
 		{"not announced, with a key", "/orders", unsized, []string{"Idempotency-Key", "k"}},
 		{"keyed route without a key", "/orders", unsized, nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			e := written(t, limit)
+			e := titleAPI(t, limit)
 			require.Equal(t, 204, e.do(t, "POST", row.path, row.body(sized(limit)), row.key...).Code, "the limit itself passes")
 			p := e.refused(t, 413, "POST", row.path, row.body(sized(limit+1)), row.key...)
 			require.Equal(t, "too_large", p.Code)
@@ -67,8 +67,8 @@ func TestBodyLimit(t *testing.T) {
 
 func TestBodyOfARouteThatWantsNone(t *testing.T) {
 	t.Parallel()
-	e := written(t, 1000)
-	require.Equal(t, 204, e.do(t, "PUT", "/books/cover", text("anything")).Code)
-	require.Equal(t, 413, e.do(t, "PUT", "/books/cover", text(sized(1001))).Code)
-	require.Equal(t, 204, e.do(t, "DELETE", "/books", text(sized(1001))).Code, "not even looked at")
+	e := titleAPI(t, 1000)
+	require.Equal(t, 204, e.do(t, "PUT", "/books/cover", textBody("anything")).Code)
+	require.Equal(t, 413, e.do(t, "PUT", "/books/cover", textBody(sized(1001))).Code)
+	require.Equal(t, 204, e.do(t, "DELETE", "/books", textBody(sized(1001))).Code, "not even looked at")
 }

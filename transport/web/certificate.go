@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// lookAgain is how often the files of a certificate are looked at, at most.
-const lookAgain = time.Second
+// certCheckInterval is how often the files of a certificate are looked at, at most.
+const certCheckInterval = time.Second
 
 // Certificate is a certificate and its key in two PEM files. New ones are taken up by themselves; a pair that cannot be used
 // leaves the old one in place.
@@ -19,16 +19,16 @@ type Certificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
 
-	mu     sync.Mutex
-	pair   *tls.Certificate
-	stamps [2]time.Time
-	looked time.Time
+	mu        sync.Mutex
+	pair      *tls.Certificate
+	modTimes  [2]time.Time
+	checkedAt time.Time
 }
 
 // LoadCertificate reads the files. log is told of later pairs that are no good.
 func LoadCertificate(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
-	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log, looked: time.Now()}
-	c.stamps = c.stampsNow()
+	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log, checkedAt: time.Now()}
+	c.modTimes = c.readModTimes()
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate %s with the key %s: %w", certFile, keyFile, err)
@@ -51,15 +51,15 @@ func (c *Certificate) Leaf() *x509.Certificate {
 func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.looked) < lookAgain {
+	if time.Since(c.checkedAt) < certCheckInterval {
 		return c.pair, nil
 	}
-	c.looked = time.Now()
-	stamps := c.stampsNow()
-	if stamps == c.stamps {
+	c.checkedAt = time.Now()
+	modTimes := c.readModTimes()
+	if modTimes == c.modTimes {
 		return c.pair, nil
 	}
-	c.stamps = stamps
+	c.modTimes = modTimes
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil { // perhaps only one of the two has been written yet
 		c.log.Warn("cannot use the new certificate, continuing with the old one", "file", c.certFile, "err", err)
@@ -70,12 +70,12 @@ func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.pair, nil
 }
 
-// stampsNow are when the files were written, the zero time for one that is not there.
-func (c *Certificate) stampsNow() (stamps [2]time.Time) {
+// readModTimes are when the files were written, the zero time for one that is not there.
+func (c *Certificate) readModTimes() (modTimes [2]time.Time) {
 	for i, path := range [...]string{c.certFile, c.keyFile} {
 		if info, err := os.Stat(path); err == nil {
-			stamps[i] = info.ModTime()
+			modTimes[i] = info.ModTime()
 		}
 	}
-	return stamps
+	return modTimes
 }

@@ -33,13 +33,13 @@ type Guard interface {
 
 // chainConfig is what the chains of all routes share.
 type chainConfig struct {
-	auth    Authenticator
-	guard   Guard
-	client  func(*http.Request) netip.Addr
-	dialect *dialect
-	body    bodyReader
-	stats   *routestats.Table
-	metrics *serverMetrics
+	auth        Authenticator
+	guard       Guard
+	clientAddr  func(*http.Request) netip.Addr
+	conventions *conventions
+	body        bodyReader
+	stats       *routestats.Table
+	metrics     *serverMetrics
 }
 
 // routeChain has the steps that a request to one route takes before huma reads it.
@@ -49,48 +49,48 @@ type routeChain struct {
 	info       *RouteInfo
 	routeStats *routestats.Route
 	params     binding.Params
-	wrapper    http.Handler
+	middleware http.Handler
 }
 
-// middlewares are a route's own, outermost first. They run before huma reads anything of the request. Where a body is
+// steps are a route's own, outermost first. They run before huma reads anything of the request. Where a body is
 // to arrive, the clock of the work starts after it: a slow line is not slow work.
-func (ch *routeChain) middlewares() huma.Middlewares {
+func (ch *routeChain) steps() huma.Middlewares {
 	r, chain := ch.route, huma.Middlewares{ch.measure}
-	if !r.takesBody && r.streams == "" {
-		chain = append(chain, ch.bound)
+	if !r.takesBody && r.streamType == "" {
+		chain = append(chain, ch.setDeadline)
 	}
-	if r.streams != "" {
-		chain = append(chain, tokenOfStream)
+	if r.streamType != "" {
+		chain = append(chain, acceptQueryToken)
 	}
 	if r.Access == SignedIn {
 		chain = append(chain, ch.authenticate)
 	}
 	if ch.guard != nil {
-		chain = append(chain, ch.admitted)
+		chain = append(chain, ch.guardAdmit)
 	}
 	if len(r.Roles) > 0 {
-		chain = append(chain, ch.require)
+		chain = append(chain, ch.requireRole)
 	}
 	if r.NeedsToken {
-		chain = append(chain, ch.tellToken)
+		chain = append(chain, ch.provideToken)
 	}
-	if ch.wrapper != nil {
-		chain = append(chain, through(ch.wrapper, r))
+	if ch.middleware != nil {
+		chain = append(chain, middlewareStep(ch.middleware, r))
 	}
 	if r.takesBody {
-		chain = append(chain, ch.take, ch.bound)
+		chain = append(chain, ch.readBody, ch.setDeadline)
 	}
-	if ch.guard != nil && r.streams == "" {
-		chain = append(chain, ch.entered)
+	if ch.guard != nil && r.streamType == "" {
+		chain = append(chain, ch.guardEnter)
 	}
-	if r.NeedsClient && ch.client != nil {
-		chain = append(chain, ch.tellClient)
+	if r.NeedsClient && ch.clientAddr != nil {
+		chain = append(chain, ch.provideClientAddr)
 	}
-	if ch.dialect.cookies != nil {
-		chain = append(chain, openJar)
+	if ch.conventions.cookies != nil {
+		chain = append(chain, provideCookieJar)
 	}
 	if r.Knows { // last: to the guard it is a public route, whatever an API key is for
-		chain = append(chain, ch.recognise)
+		chain = append(chain, ch.authenticateOptionally)
 	}
 	if len(ch.params) > 0 {
 		chain = append(chain, ch.checkParams)
@@ -101,11 +101,11 @@ func (ch *routeChain) middlewares() huma.Middlewares {
 // measure counts and times the requests of a route. A panic, which the door will answer, has no status yet.
 func (ch *routeChain) measure(c huma.Context, next func(huma.Context)) {
 	_, rw := humago.Unwrap(c)
-	w := rw.(*answer)
-	w.visit.routed(ch.route.Method, ch.route.Path)
+	w := rw.(*response)
+	w.state.setRoute(ch.route.Method, ch.route.Path)
 	ch.routeStats.Begin()
-	defer w.measured(ch.routeStats, ch.metrics)
-	s := w.sample(c.Context(), ch.routeStats, ch.info.Module, false)
+	defer w.recordStats(ch.routeStats, ch.metrics)
+	s := w.startSample(c.Context(), ch.routeStats, ch.info.Module, false)
 	defer w.endSample(s)
 	if s.IsBrief() {
 		c = huma.WithContext(c, calltree.Brief(c.Context()))
@@ -113,20 +113,20 @@ func (ch *routeChain) measure(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// bound sets the deadline that travels with every call the route makes.
-func (ch *routeChain) bound(c huma.Context, next func(huma.Context)) {
+// setDeadline sets the deadline that travels with every call the route makes.
+func (ch *routeChain) setDeadline(c huma.Context, next func(huma.Context)) {
 	ctx, cancel := context.WithTimeout(c.Context(), ch.route.Timeout)
 	defer cancel()
 	next(huma.WithContext(c, ctx))
-	if _, w := humago.Unwrap(c); ctx.Err() != nil && w.(*answer).status == http.StatusGatewayTimeout {
-		w.(*answer).visit.why = "the work was not done within " + ch.route.Timeout.String() + " (gateway.request_timeout, or the route's own Timeout)"
+	if _, w := humago.Unwrap(c); ctx.Err() != nil && w.(*response).status == http.StatusGatewayTimeout {
+		w.(*response).state.reason = "the work was not done within " + ch.route.Timeout.String() + " (gateway.request_timeout, or the route's own Timeout)"
 	}
 }
 
-// tokenOfStream does it for a module's stream, which nobody else asks for.
-func tokenOfStream(c huma.Context, next func(huma.Context)) {
+// acceptQueryToken does it for a module's stream, which nobody else asks for.
+func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	takeToken(r)
+	moveQueryToken(r)
 	next(c)
 }
 
@@ -135,65 +135,65 @@ func (ch *routeChain) authenticate(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	p, err := ch.identify(c.Context(), r.Header.Values("Authorization"))
 	if err != nil && ch.guard != nil { // whoever guesses is counted too, by the address
-		if over := ch.guard.Admit(w.Header(), r, ch.info, contract.Principal{}); over != nil {
-			err = over
+		if limitErr := ch.guard.Admit(w.Header(), r, ch.info, contract.Principal{}); limitErr != nil {
+			err = limitErr
 		}
 	}
 	if err != nil {
-		ch.dialect.errors.refuse(c, err)
+		ch.conventions.errors.reject(c, err)
 		return
 	}
-	w.(*answer).visit.subject = p.Subject
+	w.(*response).state.subject = p.Subject
 	next(huma.WithContext(c, contract.WithPrincipal(c.Context(), p)))
 }
 
 // identify checks a token, within the route's timeout.
 func (ch *routeChain) identify(ctx context.Context, header []string) (contract.Principal, error) {
-	if _, bounded := ctx.Deadline(); !bounded {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, ch.route.Timeout)
 		defer cancel()
 	}
-	return ch.dialect.identify(ctx, ch.auth, header)
+	return ch.conventions.identify(ctx, ch.auth, header)
 }
 
-// admitted asks the guard whether a client may ask.
-func (ch *routeChain) admitted(c huma.Context, next func(huma.Context)) {
+// guardAdmit asks the guard whether a client may ask.
+func (ch *routeChain) guardAdmit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	if err := ch.guard.Admit(w.Header(), r, ch.info, contract.PrincipalOf(c.Context())); err != nil {
-		ch.dialect.errors.refuse(c, err)
+		ch.conventions.errors.reject(c, err)
 		return
 	}
 	next(c)
 }
 
-// require answers 403 to callers who have none of the roles.
-func (ch *routeChain) require(c huma.Context, next func(huma.Context)) {
-	has := contract.PrincipalOf(c.Context()).Roles
-	if !slices.ContainsFunc(ch.route.Roles, func(role string) bool { return slices.Contains(has, role) }) {
-		ch.dialect.errors.refuse(c, status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(ch.route.Roles, ", ")).
+// requireRole answers 403 to callers who have none of the roles.
+func (ch *routeChain) requireRole(c huma.Context, next func(huma.Context)) {
+	roles := contract.PrincipalOf(c.Context()).Roles
+	if !slices.ContainsFunc(ch.route.Roles, func(role string) bool { return slices.Contains(roles, role) }) {
+		ch.conventions.errors.reject(c, status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(ch.route.Roles, ", ")).
 			With(status.DetailTokenFault, FaultScope))
 		return
 	}
 	next(c)
 }
 
-// tellToken puts the request's token into the context, for TokenOf.
-func (ch *routeChain) tellToken(c huma.Context, next func(huma.Context)) {
+// provideToken puts the request's token into the context, for TokenOf.
+func (ch *routeChain) provideToken(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	if token, err := ch.dialect.token(r.Header["Authorization"]); err == nil {
+	if token, err := ch.conventions.parseToken(r.Header["Authorization"]); err == nil {
 		c = huma.WithValue(c, tokenKey{}, token)
 	}
 	next(c)
 }
 
-// take reads the whole body, and with it the Idempotency-Key of a route that has one, before anything looks inside.
-func (ch *routeChain) take(c huma.Context, next func(huma.Context)) {
+// readBody reads the whole body, and with it the Idempotency-Key of a route that has one, before anything looks inside.
+func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	var once contract.Once
 	var err error
 	if ch.route.Keyed {
-		once.Key, err = keyOf(r.Header)
+		once.Key, err = parseIdempotencyKey(r.Header)
 	}
 	var body []byte
 	switch {
@@ -206,63 +206,63 @@ func (ch *routeChain) take(c huma.Context, next func(huma.Context)) {
 		defer removeForm(form)
 		r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
 		if once.Key != "" {
-			body, err = digestOf(form)
+			body, err = formDigest(form)
 		}
 	default:
-		body, err = ch.body.takeBytes(r, ch.route, c.Operation())
+		body, err = ch.body.readAndNormalize(r, ch.route, c.Operation())
 		if ch.route.takesJSON && ch.route.takesRaw {
 			c = huma.WithValue(c, rawBodyKey{}, body)
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		WriteLateBody(w, r)
+		WriteBodyTimeout(w, r)
 		return
 	}
 	if err != nil {
-		ch.dialect.errors.refuse(c, explainEncoding(r, err))
+		ch.conventions.errors.reject(c, explainEncoding(r, err))
 		return
 	}
 	if once.Key != "" {
 		once.Fingerprint = fingerprint(r.URL, body)
-		c = huma.WithValue(c, onceKey{}, &asked{once: once})
+		c = huma.WithValue(c, onceKey{}, &requestOnce{once: once})
 	}
 	next(c)
 }
 
-// entered asks the guard whether there is room.
-func (ch *routeChain) entered(c huma.Context, next func(huma.Context)) {
+// guardEnter asks the guard whether there is room.
+func (ch *routeChain) guardEnter(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	done, err := ch.guard.Enter(c.Context(), r, ch.info, contract.PrincipalOf(c.Context()))
 	if err != nil {
-		ch.dialect.errors.refuse(c, err)
+		ch.conventions.errors.reject(c, err)
 		return
 	}
-	answer := w.(*answer)
-	defer func() { done(answer.status) }()
+	resp := w.(*response)
+	defer func() { done(resp.status) }()
 	next(c)
 }
 
-// tellClient puts the client's address into the context.
-func (ch *routeChain) tellClient(c huma.Context, next func(huma.Context)) {
+// provideClientAddr puts the client's address into the context.
+func (ch *routeChain) provideClientAddr(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	next(huma.WithValue(c, clientKey{}, ch.client(r)))
+	next(huma.WithValue(c, clientKey{}, ch.clientAddr(r)))
 }
 
-// recogniseTimeout is how long a public route waits to learn who asks.
-const recogniseTimeout = time.Second
+// optionalAuthTimeout is how long a public route waits to learn who asks.
+const optionalAuthTimeout = time.Second
 
-// recognise puts the principal of a good token into the context.
-func (ch *routeChain) recognise(c huma.Context, next func(huma.Context)) {
+// authenticateOptionally puts the principal of a good token into the context.
+func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	if _, sent := r.Header["Authorization"]; !sent {
 		next(c)
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), recogniseTimeout)
-	p, err := ch.dialect.identify(ctx, ch.auth, r.Header["Authorization"])
+	ctx, cancel := context.WithTimeout(c.Context(), optionalAuthTimeout)
+	p, err := ch.conventions.identify(ctx, ch.auth, r.Header["Authorization"])
 	cancel()
 	if err == nil {
-		w.(*answer).visit.subject = p.Subject
+		w.(*response).state.subject = p.Subject
 		c = huma.WithContext(c, contract.WithPrincipal(c.Context(), p))
 	}
 	next(c)
@@ -272,17 +272,17 @@ func (ch *routeChain) recognise(c huma.Context, next func(huma.Context)) {
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	if err := ch.params.Check(r); err != nil {
-		ch.dialect.errors.refuse(c, err)
+		ch.conventions.errors.reject(c, err)
 		return
 	}
 	next(c)
 }
 
-// still returns what tells whether a token speaks for whom it did. One of somebody who has lost a role speaks for somebody else.
-func (c *chainConfig) still(who contract.Principal, header []string) func(context.Context) error {
+// accessCheck returns what tells whether a token speaks for whom it did. One of somebody who has lost a role speaks for somebody else.
+func (c *chainConfig) accessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		now, err := c.dialect.identify(ctx, c.auth, header)
-		if err == nil && !slices.Equal(now.Roles, who.Roles) {
+		current, err := c.conventions.identify(ctx, c.auth, header)
+		if err == nil && !slices.Equal(current.Roles, principal.Roles) {
 			err = status.New(status.PermissionDenied, "", "the caller has lost a role")
 		}
 		return err

@@ -40,23 +40,23 @@ func TestConnectionsPerAddress(t *testing.T) {
 					open = append(open, p.dialFrom(t, addr))
 				}
 				if c := p.dialFrom(t, row.another); row.refused {
-					c.gone()
+					c.requireClosed()
 				} else {
-					ask(c)
+					requestOK(c)
 				}
 				for _, c := range open {
-					ask(c)
+					requestOK(c)
 					require.NoError(t, c.Close())
 				}
 				synctest.Wait()
-				ask(p.dialFrom(t, row.open[0]))
+				requestOK(p.dialFrom(t, row.open[0]))
 			})
 		})
 	}
 }
 
-// ask makes a request that is answered.
-func ask(c *client) {
+// requestOK makes a request that is answered.
+func requestOK(c *client) {
 	c.t.Helper()
 	c.send("GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 	r, _ := c.receive()
@@ -79,20 +79,20 @@ func TestConnectionsPerAddressOfARealListener(t *testing.T) {
 		return c
 	}
 	// answered reports whether a new connection is served; a refused one is closed or reset.
-	answered := func(c net.Conn) bool {
+	responded := func(c net.Conn) bool {
 		_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		_, err := c.Read(make([]byte, 1))
 		return err == nil
 	}
 	first := dial()
-	require.True(t, answered(first))
+	require.True(t, responded(first))
 	second := dial()
-	require.False(t, answered(second))
+	require.False(t, responded(second))
 	require.NoError(t, second.Close())
 	require.NoError(t, first.Close())
 	require.Eventually(t, func() bool {
 		c := dial()
 		defer c.Close()
-		return answered(c)
+		return responded(c)
 	}, 10*time.Second, time.Millisecond)
 }

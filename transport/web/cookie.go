@@ -41,7 +41,7 @@ type Tokens struct {
 // SetTokens has the response of a typed route set the cookies. It does nothing if the gateway has no Cookie, or if the request came from
 // an origin that is not trusted.
 func SetTokens(ctx context.Context, t Tokens) {
-	if j := jarOf(ctx); j.header != nil {
+	if j := cookieJarOf(ctx); j.header != nil {
 		j.set(j.Name, t.Access, t.AccessTTL)
 		j.set(j.refreshName(), t.Refresh, t.RefreshTTL) // without one, that of an earlier user must go
 	}
@@ -52,15 +52,15 @@ func ClearTokens(ctx context.Context) { SetTokens(ctx, Tokens{}) }
 
 // RefreshTokenOf returns the refresh token in the request's cookie, "" if there is none. A route that uses it should keep the new tokens
 // out of its response body, where scripts could read them.
-func RefreshTokenOf(ctx context.Context) string { return jarOf(ctx).refresh }
+func RefreshTokenOf(ctx context.Context) string { return cookieJarOf(ctx).refresh }
 
-// cookies is a Cookie that has been checked.
-type cookies struct {
+// cookieConfig is a Cookie that has been checked.
+type cookieConfig struct {
 	Cookie
 	origins *http.CrossOriginProtection
 }
 
-func newCookies(c Cookie) (*cookies, error) {
+func newCookieConfig(c Cookie) (*cookieConfig, error) {
 	if c.Name == "" && c.Domain == "" && c.SameSite == 0 && len(c.TrustedOrigins) == 0 {
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func newCookies(c Cookie) (*cookies, error) {
 		return nil, fmt.Errorf("browsers ignore the cookie %s if it has a Domain: remove the Domain of the gateway's Cookie", c.Name)
 	}
 	c.SameSite = cmp.Or(c.SameSite, http.SameSiteLaxMode)
-	out := &cookies{Cookie: c, origins: http.NewCrossOriginProtection()}
+	out := &cookieConfig{Cookie: c, origins: http.NewCrossOriginProtection()}
 	for _, origin := range c.TrustedOrigins {
 		if err := out.origins.AddTrustedOrigin(origin); err != nil {
 			return nil, fmt.Errorf("the TrustedOrigins of the gateway's Cookie must be like https://app.example.com: %w", err)
@@ -80,18 +80,18 @@ func newCookies(c Cookie) (*cookies, error) {
 	return out, nil
 }
 
-func (c *cookies) refreshName() string { return c.Name + "_refresh" }
+func (c *cookieConfig) refreshName() string { return c.Name + "_refresh" }
 
-// sentWith reports whether a request seems to have the cookie, without parsing anything.
-func (c *cookies) sentWith(r *http.Request) bool {
-	return c != nil && slices.ContainsFunc(r.Header["Cookie"], func(line string) bool { return strings.Contains(line, c.Name+"=") })
+// presentIn reports whether a request seems to have the cookie, without parsing anything.
+func (c *cookieConfig) presentIn(r *http.Request) bool {
+	return c != nil && slices.ContainsFunc(r.Header["Cookie"], func(field string) bool { return strings.Contains(field, c.Name+"=") })
 }
 
-// take removes both cookies from a request and returns their values. The other cookies stay as they were written.
-func (c *cookies) take(h http.Header) (access, refresh []string) {
-	var rest []string
-	for _, line := range h["Cookie"] {
-		for pair := range strings.SplitSeq(line, ";") {
+// extract removes both cookies from a request and returns their values. The other cookies stay as they were written.
+func (c *cookieConfig) extract(h http.Header) (access, refresh []string) {
+	var others []string
+	for _, field := range h["Cookie"] {
+		for pair := range strings.SplitSeq(field, ";") {
 			name, value, _ := strings.Cut(pair, "=")
 			switch textproto.TrimString(name) { // not Unicode spaces: a name that begins with one is another cookie
 			case c.Name:
@@ -99,30 +99,30 @@ func (c *cookies) take(h http.Header) (access, refresh []string) {
 			case c.refreshName():
 				refresh = append(refresh, value)
 			default:
-				rest = append(rest, textproto.TrimString(pair))
+				others = append(others, textproto.TrimString(pair))
 			}
 		}
 	}
 	if access == nil && refresh == nil {
 		return nil, nil
 	}
-	if delete(h, "Cookie"); len(rest) > 0 {
-		h.Set("Cookie", strings.Join(rest, "; "))
+	if delete(h, "Cookie"); len(others) > 0 {
+		h.Set("Cookie", strings.Join(others, "; "))
 	}
 	return access, refresh
 }
 
-// withhold removes both cookies from a response, whoever has set them.
-func (c *cookies) withhold(h http.Header) {
-	h["Set-Cookie"] = slices.DeleteFunc(slices.Clone(h["Set-Cookie"]), func(line string) bool {
-		name, _, _ := strings.Cut(line, "=")
+// removeSetCookie removes both cookies from a response, whoever has set them.
+func (c *cookieConfig) removeSetCookie(h http.Header) {
+	h["Set-Cookie"] = slices.DeleteFunc(slices.Clone(h["Set-Cookie"]), func(field string) bool {
+		name, _, _ := strings.Cut(field, "=")
 		name = textproto.TrimString(name)
 		return name == c.Name || name == c.refreshName()
 	})
 }
 
-// only returns the value of a cookie that came once. Of two, one may have been planted by a sibling domain, so neither counts.
-func only(values []string) string {
+// singleCookieValue returns the value of a cookie that came once. Of two, one may have been planted by a sibling domain, so neither counts.
+func singleCookieValue(values []string) string {
 	if len(values) != 1 {
 		return ""
 	}
@@ -133,93 +133,93 @@ func only(values []string) string {
 	return value
 }
 
-// foreign reports whether a request may change something and comes from a page that is not trusted.
-func (c *cookies) foreign(r *http.Request, pages *CORS) bool {
+// isUntrustedOrigin reports whether a request may change something and comes from a page that is not trusted.
+func (c *cookieConfig) isUntrustedOrigin(r *http.Request, cors *CORS) bool {
 	if r.Header.Get("Upgrade") != "" { // a WebSocket begins as GET, and CORS does not protect it
 		r = r.WithContext(r.Context())
 		r.Method = http.MethodPost
 	}
-	return c.origins.Check(r) != nil && (pages == nil || !pages.Credentials || !slices.Contains(pages.Origins, r.Header.Get("Origin")))
+	return c.origins.Check(r) != nil && (cors == nil || !cors.Credentials || !slices.Contains(cors.Origins, r.Header.Get("Origin")))
 }
 
-// takeCookies moves the token of a request's cookie into its Authorization header, where everything behind looks for it. It returns a
+// authenticateByCookie moves the token of a request's cookie into its Authorization header, where everything behind looks for it. It returns a
 // problem for a request that another site has forged. The passage is nil for the routes of modules.
-func (d *dialect) takeCookies(w *answer, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
-	c := d.cookies
-	access, refresh := c.take(r.Header)
+func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
+	c := cv.cookies
+	access, refresh := c.extract(r.Header)
 	if p != nil && !p.Token && !p.Module {
 		return r, nil
 	}
-	inHeader := d.names(r.Header.Get("Authorization"))
-	inQuery := strings.Contains("&"+r.URL.RawQuery, "&"+tokenParameter+"=")
-	if c.foreign(r, w.pages) {
-		if inHeader || inQuery && r.Method == http.MethodGet || w.pages != nil && w.pages.allows(w.origin) {
-			w.withheld = c // it goes on without cookies, and cannot set any
+	inHeader := cv.hasKnownScheme(r.Header.Get("Authorization"))
+	inQuery := strings.Contains("&"+r.URL.RawQuery, "&"+accessTokenName+"=")
+	if c.isUntrustedOrigin(r, w.cors) {
+		if inHeader || inQuery && r.Method == http.MethodGet || w.cors != nil && w.cors.allows(w.origin) {
+			w.blockedCookies = c // it goes on without cookies, and cannot set any
 			return r, nil
 		}
 		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
-		refusal.Code, refusal.denial = "cross_origin", fmt.Sprintf("a page of %.100q sent it", w.origin)
+		refusal.Code, refusal.denialReason = "cross_origin", fmt.Sprintf("a page of %.100q sent it", w.origin)
 		refusal.Hint = "add the origin to gateway.cors.origins and set gateway.cors.credentials, or send the token in the Authorization header"
 		return r, refusal
 	}
-	if token := only(access); token != "" && !inHeader && !inQuery && (p == nil || p.Token) {
-		r.Header["Authorization"] = []string{d.schemes[0] + " " + token}
-		w.private = true
+	if token := singleCookieValue(access); token != "" && !inHeader && !inQuery && (p == nil || p.Token) {
+		r.Header["Authorization"] = []string{cv.schemes[0] + " " + token}
+		w.signedInByCookie = true
 	}
-	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !plainLoopback(w, r) // browsers insist for the first two
-	return r.WithContext(context.WithValue(r.Context(), jarKey{}, jar{cookies: c, refresh: only(refresh), secure: secure})), nil
+	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isPlainLoopback(w, r) // browsers insist for the first two
+	return r.WithContext(context.WithValue(r.Context(), cookieJarKey{}, cookieJar{cookieConfig: c, refresh: singleCookieValue(refresh), secure: secure})), nil
 }
 
-// keepPrivate keeps a response out of shared caches, unless it says itself who may store it.
-func keepPrivate(h http.Header) {
-	said := strings.ToLower(strings.Join(h["Cache-Control"], ","))
-	if !slices.ContainsFunc([]string{"public", "s-maxage", "private", "no-store"}, func(word string) bool { return strings.Contains(said, word) }) {
+// markPrivate keeps a response out of shared caches, unless it says itself who may store it.
+func markPrivate(h http.Header) {
+	cacheControl := strings.ToLower(strings.Join(h["Cache-Control"], ","))
+	if !slices.ContainsFunc([]string{"public", "s-maxage", "private", "no-store"}, func(directive string) bool { return strings.Contains(cacheControl, directive) }) {
 		h.Add("Cache-Control", "private")
 	}
 }
 
-// plainLoopback reports whether the client uses http://localhost or the like, where not all clients keep a Secure cookie.
-func plainLoopback(w *answer, r *http.Request) bool {
+// isPlainLoopback reports whether the client uses http://localhost or the like, where not all clients keep a Secure cookie.
+func isPlainLoopback(w *response, r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	addr, _ := netip.ParseAddr(host)
-	encrypted := Secured(r) || strings.HasPrefix(w.origin, "https:")
+	encrypted := IsTLS(r) || strings.HasPrefix(w.origin, "https:")
 	proxied := r.Header["X-Forwarded-For"] != nil || r.Header["X-Forwarded-Proto"] != nil || r.Header["Forwarded"] != nil
 	return (host == "localhost" || strings.HasSuffix(host, ".localhost") || addr.IsLoopback()) && !encrypted && !proxied
 }
 
-// jar gives a route the cookies of a request from a trusted origin.
-type jar struct {
-	*cookies
+// cookieJar gives a route the cookies of a request from a trusted origin.
+type cookieJar struct {
+	*cookieConfig
 	refresh string
 	secure  bool
 	// header is the response's, nil outside of a typed route.
 	header http.Header
 }
 
-type jarKey struct{}
+type cookieJarKey struct{}
 
-func jarOf(ctx context.Context) jar {
-	j, _ := ctx.Value(jarKey{}).(jar)
+func cookieJarOf(ctx context.Context) cookieJar {
+	j, _ := ctx.Value(cookieJarKey{}).(cookieJar)
 	return j
 }
 
-// openJar is the step of a route's chain that lets the route set cookies.
-func openJar(c huma.Context, next func(huma.Context)) {
-	if j := jarOf(c.Context()); j.cookies != nil {
+// provideCookieJar is the step of a route's chain that lets the route set cookies.
+func provideCookieJar(c huma.Context, next func(huma.Context)) {
+	if j := cookieJarOf(c.Context()); j.cookieConfig != nil {
 		_, w := humago.Unwrap(c)
 		j.header = w.Header()
-		c = addingCookies{huma.WithValue(c, jarKey{}, j)}
+		c = appendCookiesContext{huma.WithValue(c, cookieJarKey{}, j)}
 	}
 	next(c)
 }
 
-// addingCookies keeps the Set-Cookie field of a route's output from replacing the cookies of SetTokens.
-type addingCookies struct{ humaContext }
+// appendCookiesContext keeps the Set-Cookie field of a route's output from replacing the cookies of SetTokens.
+type appendCookiesContext struct{ humaContext }
 
 // humaContext is a name under which huma.Context can be embedded, although it has the method Context.
 type humaContext = huma.Context
 
-func (c addingCookies) SetHeader(name, value string) {
+func (c appendCookiesContext) SetHeader(name, value string) {
 	if strings.EqualFold(name, "Set-Cookie") {
 		c.AppendHeader(name, value)
 		return
@@ -228,10 +228,10 @@ func (c addingCookies) SetHeader(name, value string) {
 }
 
 // Unwrap is for humago.Unwrap.
-func (c addingCookies) Unwrap() huma.Context { return c.humaContext }
+func (c appendCookiesContext) Unwrap() huma.Context { return c.humaContext }
 
 // set deletes the cookie if the value is empty.
-func (j jar) set(name, value string, ttl time.Duration) {
+func (j cookieJar) set(name, value string, ttl time.Duration) {
 	c := http.Cookie{Name: name, Value: url.PathEscape(value), Path: "/", Domain: j.Domain, HttpOnly: true, Secure: j.secure, SameSite: j.SameSite,
 		MaxAge: int((ttl + time.Second - 1) / time.Second)}
 	if value == "" || ttl < 0 {

@@ -18,13 +18,13 @@ type withCookie struct {
 	Cookie http.Cookie `header:"Set-Cookie"`
 }
 
-func cookieEdge(t testing.TB) *edge {
-	return newEdge(t, func(a *web.API) {
-		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, whoAsks)
-		web.Add(a, web.Route{Method: "POST", Path: "/me", ID: "change"}, whoAsks)
-		web.Add(a, public("POST", "/in"), func(ctx context.Context, _ *struct{}) (*said, error) {
+func cookieAPI(t testing.TB) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
+		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, echoCaller)
+		web.Add(a, web.Route{Method: "POST", Path: "/me", ID: "change"}, echoCaller)
+		web.Add(a, public("POST", "/in"), func(ctx context.Context, _ *struct{}) (*textOut, error) {
 			web.SetTokens(ctx, web.Tokens{Access: "ada", AccessTTL: time.Hour, Refresh: "a;b"})
-			return &said{web.RefreshTokenOf(ctx)}, nil
+			return &textOut{web.RefreshTokenOf(ctx)}, nil
 		})
 		web.Add(a, public("POST", "/own"), func(ctx context.Context, _ *struct{}) (*withCookie, error) {
 			web.SetTokens(ctx, web.Tokens{Access: "ada"})
@@ -38,7 +38,7 @@ func cookieEdge(t testing.TB) *edge {
 
 func TestCookieIsSet(t *testing.T) {
 	t.Parallel()
-	e := cookieEdge(t)
+	e := cookieAPI(t)
 	w := e.do(t, "POST", "/in", nil, "Cookie", "s_refresh=a%3Bb")
 	require.Equal(t, []string{"s=ada; Path=/; Max-Age=3600; HttpOnly; Secure; SameSite=Lax", "s_refresh=a%3Bb; Path=/; HttpOnly; Secure; SameSite=Lax"},
 		w.Header()["Set-Cookie"])
@@ -64,7 +64,7 @@ func TestCookieIsSet(t *testing.T) {
 
 func TestCookieSignsIn(t *testing.T) {
 	t.Parallel()
-	e := cookieEdge(t)
+	e := cookieAPI(t)
 	w := e.do(t, "GET", "/me", nil, "Cookie", "a=1; s=ada")
 	require.JSONEq(t, `"ada:"`, w.Body.String())
 	require.Equal(t, "private", w.Header().Get("Cache-Control"))
@@ -77,7 +77,7 @@ func TestCookieSignsIn(t *testing.T) {
 
 func TestRequestsOfOtherSites(t *testing.T) {
 	t.Parallel()
-	e := cookieEdge(t)
+	e := cookieAPI(t)
 	const other = "https://other.test"
 	from := func(origin, site string, more ...string) []string {
 		return append([]string{"Cookie", "s=ada", "Origin", origin, "Sec-Fetch-Site", site}, more...)
@@ -103,7 +103,7 @@ func TestRequestsOfOtherSites(t *testing.T) {
 		"CORS alone":           {&web.CORS{Origins: []string{other}}, "POST", from(other, "cross-site"), 401, false},
 		"CORS for all":         {&web.CORS{Origins: []string{"*"}, Credentials: true}, "POST", from(other, "cross-site"), 401, false},
 	} {
-		e.LetIn(c.pages)
+		e.SetCORS(c.pages)
 		require.Equal(t, c.status, e.do(t, c.method, "/me", nil, c.headers...).Code, name)
 		if c.method == "POST" {
 			in := e.do(t, "POST", "/in", nil, c.headers...)
@@ -120,7 +120,7 @@ func FuzzCookies(f *testing.F) {
 	for _, seed := range []string{"s=ada", "a=1;s=x; s_refresh=y ; ss=2", " s =1;;\ts=\"q\"", "s", "\u00a0a=1; s=2"} {
 		f.Add(seed)
 	}
-	e := cookieEdge(f)
+	e := cookieAPI(f)
 	f.Fuzz(func(t *testing.T, line string) {
 		r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/me"}, Header: http.Header{"Cookie": {line}}}
 		var want, got []string
@@ -129,7 +129,7 @@ func FuzzCookies(f *testing.F) {
 				want = append(want, c.Name+"="+c.Value)
 			}
 		}
-		e.ServeHTTP(nowhere{make(http.Header)}, r)
+		e.ServeHTTP(discardWriter{make(http.Header)}, r)
 		for _, c := range r.Cookies() {
 			got = append(got, c.Name+"="+c.Value)
 		}

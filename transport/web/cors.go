@@ -20,26 +20,26 @@ type CORS struct {
 
 // What a page may that was told nothing else: all that the routes of modules take and say.
 var (
-	pageMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
-	pageSends   = []string{"Authorization", "Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", "Last-Event-ID", "Traceparent", "Tracestate"}
-	pageReads   = []string{"ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
+	defaultCORSMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+	defaultCORSHeaders = []string{"Authorization", "Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", "Last-Event-ID", "Traceparent", "Tracestate"}
+	defaultCORSExpose  = []string{"ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
 )
 
-// Preflight reports whether a request is a browser's question what a page of another origin may send. There is nothing else in it.
-func Preflight(r *http.Request) bool {
+// IsPreflight reports whether a request is a browser's question what a page of another origin may send. There is nothing else in it.
+func IsPreflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.ContentLength == 0 && r.Header.Get("Upgrade") == "" &&
 		r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
 }
 
-func (c *CORS) everybody() bool { return slices.Contains(c.Origins, "*") }
+func (c *CORS) allowsAll() bool { return slices.Contains(c.Origins, "*") }
 
 func (c *CORS) allows(origin string) bool {
-	return c.everybody() || origin != "" && slices.Contains(c.Origins, origin)
+	return c.allowsAll() || origin != "" && slices.Contains(c.Origins, origin)
 }
 
-// tell lets the page read an answer, also one that is an error.
-func (c *CORS) tell(h http.Header, origin string) {
-	if c.everybody() {
+// setHeaders lets the page read an answer, also one that is an error.
+func (c *CORS) setHeaders(h http.Header, origin string) {
+	if c.allowsAll() {
 		origin = "*" // the same for all, so that a cache may give it to all
 	} else if !slices.Contains(h["Vary"], "Origin") {
 		h.Add("Vary", "Origin")
@@ -48,15 +48,15 @@ func (c *CORS) tell(h http.Header, origin string) {
 		return
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Expose-Headers", orElse(c.Expose, pageReads))
+	h.Set("Access-Control-Expose-Headers", joinOrDefault(c.Expose, defaultCORSExpose))
 	if c.Credentials {
 		h.Set("Access-Control-Allow-Credentials", "true")
 	}
 }
 
-func orElse(said, otherwise []string) string {
-	if len(said) == 0 {
-		said = otherwise
+func joinOrDefault(values, defaults []string) string {
+	if len(values) == 0 {
+		values = defaults
 	}
-	return strings.Join(said, ", ")
+	return strings.Join(values, ", ")
 }

@@ -25,7 +25,7 @@ func TestDeadlineReachesTheHandler(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := newEdge(t, func(a *web.API) {
+				e := newTestAPI(t, func(a *web.API) {
 					r := public("GET", "/books")
 					r.Timeout = row.timeout
 					web.Add(a, r, func(ctx context.Context, _ *struct{}) (*struct{}, error) {
@@ -37,7 +37,7 @@ func TestDeadlineReachesTheHandler(t *testing.T) {
 				p := e.refused(t, 504, "GET", "/books", nil)
 				require.Equal(t, row.want, time.Since(began))
 				require.Equal(t, "deadline_exceeded", p.Code)
-				require.Equal(t, 1, e.answered(t, "GET", "/books", "504"))
+				require.Equal(t, 1, e.requestCount(t, "GET", "/books", "504"))
 				require.Empty(t, e.log.String())
 			})
 		})

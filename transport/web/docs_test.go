@@ -12,7 +12,7 @@ var asset = regexp.MustCompile(`(?:src|href)="([^"]+)"`)
 
 func TestDocsPageComesWholeFromTheBinary(t *testing.T) {
 	t.Parallel()
-	e := library(t)
+	e := documentedAPI(t)
 	w := e.do(t, "GET", "/docs/", nil)
 	require.Equal(t, 200, w.Code)
 	page := w.Body.String()
@@ -29,7 +29,7 @@ func TestDocsPageComesWholeFromTheBinary(t *testing.T) {
 
 func TestDocsWithoutSlash(t *testing.T) {
 	t.Parallel()
-	w := library(t).do(t, "GET", "/docs", nil)
+	w := documentedAPI(t).do(t, "GET", "/docs", nil)
 	require.Equal(t, 308, w.Code)
 	require.Equal(t, "/docs/", w.Header().Get("Location"))
 }

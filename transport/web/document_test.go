@@ -19,9 +19,9 @@ type bookOut struct {
 	}
 }
 
-// library is an edge with a route of every kind.
-func library(t *testing.T) *edge {
-	return newEdge(t, func(a *web.API) {
+// documentedAPI is an edge with a route of every kind.
+func documentedAPI(t *testing.T) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		read := func(context.Context, *struct{}) (*bookOut, error) { return &bookOut{}, nil }
 		write := func(context.Context, *titleIn) (*bookOut, error) { return &bookOut{}, nil }
 		web.Add(a, web.Route{Method: "GET", Path: "/health", ID: "get-health", Access: web.Public, Alone: true}, read)
@@ -54,7 +54,7 @@ type document struct {
 	}
 }
 
-func documentOf(t *testing.T, e *edge) document {
+func documentOf(t *testing.T, e *testAPI) document {
 	t.Helper()
 	var d document
 	require.NoError(t, json.Unmarshal(e.Document(), &d))
@@ -63,7 +63,7 @@ func documentOf(t *testing.T, e *edge) document {
 
 func TestDocumentListsExactlyTheDeclaredCodes(t *testing.T) {
 	t.Parallel()
-	d := documentOf(t, library(t))
+	d := documentOf(t, documentedAPI(t))
 	require.Equal(t, "3.1.0", d.OpenAPI)
 	for _, row := range []struct {
 		method, path string
@@ -88,7 +88,7 @@ func TestDocumentListsExactlyTheDeclaredCodes(t *testing.T) {
 
 func TestDocumentDescribesARoute(t *testing.T) {
 	t.Parallel()
-	d := documentOf(t, library(t))
+	d := documentOf(t, documentedAPI(t))
 	require.Equal(t, "test", d.Info.Title)
 	require.Equal(t, "bearer", d.Components.SecuritySchemes["bearer"].Scheme)
 	require.Contains(t, d.Components.Schemas, "Problem")
@@ -103,9 +103,9 @@ func TestDocumentDescribesARoute(t *testing.T) {
 	require.Empty(t, d.Paths["/books"]["put"].Parameters)
 }
 
-func TestAnswersCarryNoSchemaLinks(t *testing.T) {
+func TestResponsesCarryNoSchemaLinks(t *testing.T) {
 	t.Parallel()
-	e := library(t)
+	e := documentedAPI(t)
 	require.NotContains(t, string(e.Document()), "$schema")
 	w := e.do(t, "GET", "/health", nil)
 	require.JSONEq(t, `{"title":""}`, w.Body.String())
@@ -114,7 +114,7 @@ func TestAnswersCarryNoSchemaLinks(t *testing.T) {
 
 func TestDocumentIsServed(t *testing.T) {
 	t.Parallel()
-	e := library(t)
+	e := documentedAPI(t)
 	w := e.do(t, "GET", "/openapi.json", nil)
 	require.Equal(t, 200, w.Code)
 	require.Equal(t, "application/openapi+json", w.Header().Get("Content-Type"))
@@ -138,7 +138,7 @@ func TestDocumentAsToolsReadIt(t *testing.T) {
 			Authors            []Author `json:"authors"`
 		}
 	}
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, web.Route{Method: "POST", Path: "/authors", ID: "add-author"}, func(context.Context, *patterned) (*shelf, error) { return &shelf{}, nil })
 		web.AddStream(a, web.Route{Method: "GET", Path: "/feed", ID: "feed", Access: web.Public}, "text/event-stream",
 			func(context.Context, *struct{}) (func(*web.Stream), error) { return func(*web.Stream) {}, nil })

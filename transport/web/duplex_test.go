@@ -13,17 +13,17 @@ import (
 	"holon/transport/web"
 )
 
-// only is a way out that takes every request.
-type only struct{ passage *web.ProxyRoute }
+// singleRouteRouter is a way out that takes every request.
+type singleRouteRouter struct{ route *web.ProxyRoute }
 
-func (o only) Find(*http.Request) *web.ProxyRoute { return o.passage }
+func (o singleRouteRouter) Find(*http.Request) *web.ProxyRoute { return o.route }
 
 // TestFullDuplexStreamKeepsItsTimeLimit holds that each piece of a stream has a minute, also after the response has begun.
 func TestFullDuplexStreamKeepsItsTimeLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEdge(t, func(*web.API) {})
-		e.GoOutside(only{&web.ProxyRoute{Name: "out", Streams: true, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		e := newTestAPI(t, func(*web.API) {})
+		e.SetProxyRouter(singleRouteRouter{&web.ProxyRoute{Name: "out", Streams: true, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			control := http.NewResponseController(w)
 			_, _ = control.EnableFullDuplex(), control.Flush()
 			n, err := io.Copy(io.Discard, r.Body)

@@ -61,13 +61,13 @@ type signUpIn struct {
 
 func TestEveryErrorHasTheProgramsBody(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		signUp := public("POST", "/users")
 		signUp.MaxBody = 200
 		web.Add(a, signUp, func(context.Context, *signUpIn) (*struct{}, error) {
 			return nil, status.New(status.Conflict, "", "no").WithField("email", "is taken").WithField("email", "is odd")
 		})
-		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, whoAsks)
+		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, echoCaller)
 		web.Add(a, public("GET", "/panic"), func(context.Context, *struct{}) (*struct{}, error) { panic("oh") })
 		web.Add(a, public("GET", "/moved"), fails(status.New(status.NotFound, "moved", "gone").With("to", "/there")))
 		web.Add(a, public("GET", "/fatal"), fails(status.New(status.NotFound, "fatal", "gone")))
@@ -97,7 +97,7 @@ func TestEveryErrorHasTheProgramsBody(t *testing.T) {
 		{"GET /huma", "", "", 402, `{"code":["payment_required"]}`},
 	} {
 		method, target, _ := strings.Cut(c.request, " ")
-		w := e.do(t, method, target, text(c.body), "Authorization", c.token)
+		w := e.do(t, method, target, textBody(c.body), "Authorization", c.token)
 		require.Equal(t, c.status, w.Code, c.request)
 		require.Equal(t, []string{"application/json"}, w.Header()["Content-Type"], c.request)
 		require.JSONEq(t, `{"errors":`+c.want+`}`, w.Body.String(), c.request)
@@ -110,7 +110,7 @@ func TestEveryErrorHasTheProgramsBody(t *testing.T) {
 
 func TestErrorsBeforeRoutingHaveTheProgramsBody(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(*web.API) {}, asFaults, func(p *web.Params) { p.Doorman = new(doorman) })
+	e := newTestAPI(t, func(*web.API) {}, asFaults, func(p *web.Params) { p.Doorman = new(fakeAdmission) })
 	s, p := serve(t, e, e.limits)
 	defer func() { require.NoError(t, s.Shutdown(context.WithoutCancel(t.Context()))) }()
 	for request, code := range map[string]string{
@@ -141,7 +141,7 @@ func TestErrorsOfHuma(t *testing.T) {
 	t.Parallel()
 	var err error
 	recorder := web.NewRecorder(time.Hour)
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/x"), func(context.Context, *struct{}) (*struct{}, error) { return nil, err })
 	}, func(p *web.Params) { p.Recorder, p.Schemes = recorder, []string{"Token"} })
 	secret := &huma.ErrorDetail{Location: "body.pin", Message: "is wrong", Value: "s3cret"}
@@ -174,8 +174,8 @@ func TestErrorsOfHuma(t *testing.T) {
 		for _, name := range []string{"type", "title", "status", "trace_id"} {
 			delete(got, name)
 		}
-		rest, _ := json.Marshal(got)
-		require.JSONEq(t, c.want, string(rest))
+		remainder, _ := json.Marshal(got)
+		require.JSONEq(t, c.want, string(remainder))
 		name, value, _ := strings.Cut(c.header, ": ")
 		require.Equal(t, value, strings.Join(w.Header().Values(name), "|"))
 	}
@@ -195,13 +195,13 @@ func TestErrorsOfHuma(t *testing.T) {
 func TestSchemes(t *testing.T) {
 	t.Parallel()
 	routes := func(a *web.API) {
-		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me", NeedsToken: true}, whoAsks)
-		web.Add(a, web.Route{Method: "GET", Path: "/feed", ID: "feed", Access: web.Public, Knows: true}, whoAsks)
+		web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me", NeedsToken: true}, echoCaller)
+		web.Add(a, web.Route{Method: "GET", Path: "/feed", ID: "feed", Access: web.Public, Knows: true}, echoCaller)
 		web.AddStream(a, web.Route{Method: "GET", Path: "/live", ID: "live"}, "text/event-stream", func(context.Context, *struct{}) (func(*web.Stream), error) {
 			return func(s *web.Stream) { _, _ = io.WriteString(s, "data: 1\n\n") }, nil
 		})
 	}
-	e := newEdge(t, routes, withPeople, func(p *web.Params) { p.Schemes = []string{"Token", "Key"} })
+	e := newTestAPI(t, routes, withPeople, func(p *web.Params) { p.Schemes = []string{"Token", "Key"} })
 	require.JSONEq(t, `"ada:ada"`, e.do(t, "GET", "/me", nil, "Authorization", "token ada").Body.String())
 	require.JSONEq(t, `"ada:"`, e.do(t, "GET", "/feed", nil, "Authorization", "Key ada").Body.String())
 	require.Equal(t, "data: 1\n\n", e.do(t, "GET", "/live?access_token=ada", nil).Body.String())
@@ -213,7 +213,7 @@ func TestSchemes(t *testing.T) {
 	require.Equal(t, "send it as Authorization: Token TOKEN", e.refused(t, 401, "GET", "/me", nil).Hint)
 	require.Equal(t, "sign in again", e.refused(t, 401, "GET", "/me", nil, "Authorization", "Token old").Hint)
 	require.NotContains(t, string(e.Document()), "/sessions")
-	e = newEdge(t, func(a *web.API) { routes(a); web.Add(a, public("POST", "/sessions"), ok) }, withPeople)
+	e = newTestAPI(t, func(a *web.API) { routes(a); web.Add(a, public("POST", "/sessions"), ok) }, withPeople)
 	require.Equal(t, "get one from POST /sessions and send it as Authorization: Bearer TOKEN", e.refused(t, 401, "GET", "/me", nil).Hint)
 
 	require.ErrorContains(t, refusedParams(t, web.Params{Schemes: []string{"Token "}}), "single words")
@@ -233,18 +233,18 @@ func TestLenientRoutes(t *testing.T) {
 	}
 	var got in
 	keep := func(_ context.Context, i *in) (*struct{}, error) { got = *i; return nil, nil }
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		r := public("POST", "/hook")
 		r.Lenient = true
 		web.Add(a, r, keep)
 		web.Add(a, public("POST", "/strict"), keep)
 	})
 	const body = `{"title":"ok", "Title":"far too long", "x":{}, "parts":[{"n":9007199254740993,"y":1}], "notes":{"a":"<"}}`
-	w := e.do(t, "POST", "/hook?utm=1", text(body), "Content-Type", "application/json")
+	w := e.do(t, "POST", "/hook?utm=1", textBody(body), "Content-Type", "application/json")
 	require.Equal(t, http.StatusNoContent, w.Code, "%s", w.Body)
 	require.Equal(t, "{ok [{9007199254740993}] map[a:<]}", fmt.Sprint(got.Body), "an unknown member reaches no field")
 	require.Equal(t, body, string(got.RawBody), "as it was signed") //nolint:testifylint // the bytes count
-	e.refused(t, 422, "POST", "/hook", text(`{"title":"far too long","x":1}`))
-	e.refused(t, 400, "POST", "/hook", text(`{"title":"ok","x":1} {}`))
-	e.refused(t, 422, "POST", "/strict", text(body))
+	e.refused(t, 422, "POST", "/hook", textBody(`{"title":"far too long","x":1}`))
+	e.refused(t, 400, "POST", "/hook", textBody(`{"title":"ok","x":1} {}`))
+	e.refused(t, 422, "POST", "/strict", textBody(body))
 }

@@ -37,20 +37,20 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 // writeProblem answers outside of huma.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
-	switch v := visitOf(w); {
-	case p.denial != "":
-		v.denied, v.why = p.Code, p.denial
+	switch v := stateOf(w); {
+	case p.denialReason != "":
+		v.denialCode, v.reason = p.Code, p.denialReason
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
-		v.why = p.Detail // of what clients did wrong, it could be about persons
+		v.reason = p.Detail // of what clients did wrong, it could be about persons
 	}
 	if isGRPC(r) {
 		writeGRPC(w, p)
 		return
 	}
-	d := dialectOf(r.Context())
-	if d.errors.custom() {
-		if s := unwrap[*restater](w); s != nil {
-			s.own = true
+	d := conventionsOf(r.Context())
+	if d.errors.isCustom() {
+		if s := findWriter[*problemConverter](w); s != nil {
+			s.passThrough = true
 		}
 	}
 	body := d.errors.prepare(w.Header(), r, p)
@@ -66,27 +66,27 @@ type errorWriter struct {
 	log    *slog.Logger
 }
 
-// custom reports whether the program has chosen the format.
-func (ew errorWriter) custom() bool { return ew.format.body != nil }
+// isCustom reports whether the program has chosen the format.
+func (ew errorWriter) isCustom() bool { return ew.format.body != nil }
 
-// problem turns an owner's error into the answer. A cause that is still there has not been logged by a call's guard.
-func (ew errorWriter) problem(ctx context.Context, err error) *Problem {
+// logAndConvert turns an owner's error into the answer. A cause that is still there has not been logged by a call's guard.
+func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
-	if e, closed := errors.AsType[*status.Error](p.cause); p.hidden != nil {
-		ew.log.ErrorContext(ctx, "request failed", "err", fmt.Errorf("%w: %w", p.cause, p.hidden))
-	} else if p.Status == http.StatusInternalServerError && (!closed || e.Unwrap() != nil) {
+	if e, isStatus := errors.AsType[*status.Error](p.cause); p.hiddenCauses != nil {
+		ew.log.ErrorContext(ctx, "request failed", "err", fmt.Errorf("%w: %w", p.cause, p.hiddenCauses))
+	} else if p.Status == http.StatusInternalServerError && (!isStatus || e.Unwrap() != nil) {
 		ew.log.ErrorContext(ctx, "request failed", "err", p.cause)
 	}
-	if isFailure(p.Status) {
+	if isErrorStatus(p.Status) {
 		contract.JournalOf(ctx).Fail(p.Code) // huma writes it, and does not say so
 	}
 	return p
 }
 
-// refuse answers before huma had a chance to.
-func (ew errorWriter) refuse(c huma.Context, err error) {
+// reject answers before huma had a chance to.
+func (ew errorWriter) reject(c huma.Context, err error) {
 	r, w := humago.Unwrap(c)
-	writeProblem(w, r, ew.problem(c.Context(), err))
+	writeProblem(w, r, ew.logAndConvert(c.Context(), err))
 }
 
 // prepare sets the headers of an error response and returns its body. Every error that the edge sends goes through it.
@@ -105,12 +105,12 @@ func (ew errorWriter) prepare(h http.Header, r *http.Request, p *Problem) []byte
 	return body
 }
 
-// failure carries a route's problem through huma to transform. It has no headers, which huma would write a second time.
-type failure struct{ problem *Problem }
+// routeError carries a route's problem through huma to transform. It has no headers, which huma would write a second time.
+type routeError struct{ problem *Problem }
 
-func (f failure) Error() string { return f.problem.Detail }
+func (f routeError) Error() string { return f.problem.Detail }
 
-func (f failure) GetStatus() int { return f.problem.Status }
+func (f routeError) GetStatus() int { return f.problem.Status }
 
 // ErrorFormat is the body of an API's error responses. The zero value is Problem, as application/problem+json. ErrorsAs makes others.
 type ErrorFormat struct {
@@ -132,17 +132,17 @@ func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat {
 	return f
 }
 
-func (f ErrorFormat) check() error {
+func (f ErrorFormat) validate() error {
 	if f.body != nil && !strings.Contains(f.mediaType, "json") {
 		return fmt.Errorf("the gateway's Errors are written as JSON, but %s has the ContentType %q: use a JSON media type", f.bodyType, f.mediaType)
 	}
 	return nil
 }
 
-// content describes the body in the document.
-func (f ErrorFormat) content(schemas huma.Registry) map[string]*huma.MediaType {
+// openAPIContent describes the body in the document.
+func (f ErrorFormat) openAPIContent(schemas huma.Registry) map[string]*huma.MediaType {
 	if f.body == nil {
-		return map[string]*huma.MediaType{problemType: {Schema: schemas.Schema(reflect.TypeFor[Problem](), true, "Problem")}}
+		return map[string]*huma.MediaType{problemMediaType: {Schema: schemas.Schema(reflect.TypeFor[Problem](), true, "Problem")}}
 	}
 	return map[string]*huma.MediaType{f.mediaType: {Schema: schemas.Schema(f.bodyType, true, "Error")}}
 }
@@ -151,102 +151,102 @@ func (f ErrorFormat) content(schemas huma.Registry) map[string]*huma.MediaType {
 // the client still gets a response, also while a panic is being answered.
 func (f ErrorFormat) encode(r *http.Request, p *Problem) (mediaType string, body []byte, err error) {
 	if f.body != nil {
-		if body, err = f.encodeOwn(r, p); err == nil {
+		if body, err = f.encodeCustom(r, p); err == nil {
 			return f.mediaType, body, nil
 		}
 	}
 	body, _ = jsonbody.Marshal(p) // strings and numbers cannot fail
-	if len(p.members) > 0 {
-		all := maps.Clone(p.members)
+	if len(p.extensions) > 0 {
+		all := maps.Clone(p.extensions)
 		_ = json.Unmarshal(body, &all) // the problem's own members win
 		body, _ = jsonbody.Marshal(all)
 	}
-	return problemType, body, err
+	return problemMediaType, body, err
 }
 
-func (f ErrorFormat) encodeOwn(r *http.Request, p *Problem) (body []byte, err error) {
+func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err error) {
 	httpStatus := p.Status
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("it panicked: %v", v)
 		}
-		if !isFailure(p.Status) {
+		if !isErrorStatus(p.Status) {
 			p.Status = httpStatus
 		}
 	}()
 	for i := range p.Errors {
-		p.Errors[i].original = p.Errors[i].Message
+		p.Errors[i].originalMessage = p.Errors[i].Message
 	}
 	return jsonbody.Marshal(f.body(r, p))
 }
 
-func isFailure(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }
+func isErrorStatus(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }
 
-// maxRestated is the size of the largest problem document that is converted.
-const maxRestated = 64 << 10
+// maxConvertedProblem is the size of the largest problem document that is converted.
+const maxConvertedProblem = 64 << 10
 
-// restater converts the problem documents of a module's plain handler to the API's ErrorFormat. The handler may run on another node,
+// problemConverter converts the problem documents of a module's plain handler to the API's ErrorFormat. The handler may run on another node,
 // which does not know the format.
-type restater struct {
+type problemConverter struct {
 	http.ResponseWriter
 	// status is that of the problem that is held back, 0 while there is none.
 	status int
-	held   bytes.Buffer
-	// own says that the gateway answers itself, in the right format, which may have the media type of problems too.
-	own bool
+	buffer bytes.Buffer
+	// passThrough says that the gateway answers itself, in the right format, which may have the media type of problems too.
+	passThrough bool
 }
 
-func (s *restater) WriteHeader(code int) {
-	if h := s.Header(); !s.own && isFailure(code) && h.Get("Content-Type") == problemType && h.Get("Content-Encoding") == "" {
-		s.status = code
+func (pc *problemConverter) WriteHeader(code int) {
+	if h := pc.Header(); !pc.passThrough && isErrorStatus(code) && h.Get("Content-Type") == problemMediaType && h.Get("Content-Encoding") == "" {
+		pc.status = code
 		return
 	}
-	s.ResponseWriter.WriteHeader(code)
+	pc.ResponseWriter.WriteHeader(code)
 }
 
-func (s *restater) Write(p []byte) (int, error) {
-	if s.status != 0 && s.held.Len()+len(p) > maxRestated {
-		s.release()
+func (pc *problemConverter) Write(p []byte) (int, error) {
+	if pc.status != 0 && pc.buffer.Len()+len(p) > maxConvertedProblem {
+		pc.sendBuffer()
 	}
-	if s.status != 0 {
-		return s.held.Write(p)
+	if pc.status != 0 {
+		return pc.buffer.Write(p)
 	}
-	return s.ResponseWriter.Write(p)
+	return pc.ResponseWriter.Write(p)
 }
 
 // FlushError sends nothing of a problem that is held back.
-func (s *restater) FlushError() error {
-	if s.status != 0 {
+func (pc *problemConverter) FlushError() error {
+	if pc.status != 0 {
 		return nil
 	}
-	return http.NewResponseController(s.ResponseWriter).Flush()
+	return http.NewResponseController(pc.ResponseWriter).Flush()
 }
 
 // Unwrap lets http.ResponseController find the connection.
-func (s *restater) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+func (pc *problemConverter) Unwrap() http.ResponseWriter { return pc.ResponseWriter }
 
-// release sends what is held back as it is.
-func (s *restater) release() {
-	s.ResponseWriter.WriteHeader(s.status)
-	_, _ = s.ResponseWriter.Write(s.held.Bytes()) // the client hung up: nobody is left to tell
-	s.status = 0
+// sendBuffer sends what is held back as it is.
+func (pc *problemConverter) sendBuffer() {
+	pc.ResponseWriter.WriteHeader(pc.status)
+	_, _ = pc.ResponseWriter.Write(pc.buffer.Bytes()) // the client hung up: nobody is left to tell
+	pc.status = 0
 }
 
 // finish is called when the handler has returned.
-func (s *restater) finish(r *http.Request, d *dialect) {
-	if s.status == 0 {
+func (pc *problemConverter) finish(r *http.Request, d *conventions) {
+	if pc.status == 0 {
 		return
 	}
 	var p Problem
-	if json.Unmarshal(s.held.Bytes(), &p) == nil && p.Type == blankType && p.Code != "" { // else it is not one of WriteProblem's
-		p.Status = s.status
-		if p.Status == http.StatusUnauthorized && s.Header().Get("WWW-Authenticate") == standard.challenge() {
+	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // else it is not one of WriteProblem's
+		p.Status = pc.status
+		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.challenge() {
 			p.GetHeaders().Set("WWW-Authenticate", d.challenge())
 		}
-		s.Header().Del("Content-Length")
-		s.held.Reset()
-		s.held.Write(d.errors.prepare(s.Header(), r, &p))
-		s.status = p.Status
+		pc.Header().Del("Content-Length")
+		pc.buffer.Reset()
+		pc.buffer.Write(d.errors.prepare(pc.Header(), r, &p))
+		pc.status = p.Status
 	}
-	s.release()
+	pc.sendBuffer()
 }

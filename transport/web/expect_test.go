@@ -33,7 +33,7 @@ func TestBodiesThatNeverCome(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := patient(t, 0)
+				e := slowAPI(t, 0)
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c, began := p.dial(t), time.Now()
@@ -43,14 +43,14 @@ func TestBodiesThatNeverCome(t *testing.T) {
 					r, body = c.receive()
 				}
 				require.GreaterOrEqual(t, r.StatusCode, 400, body)
-				c.gone()
+				c.requireClosed()
 				require.InDelta(t, row.took, time.Since(began), float64(time.Second))
 				for _, l := range e.limits.Describe() {
 					want := 0
 					if l.Name == row.limit {
 						want = 1
 					}
-					require.Equal(t, want, e.met(t, l.Name), l.Name)
+					require.Equal(t, want, e.refusalCount(t, l.Name), l.Name)
 				}
 			})
 		})

@@ -17,16 +17,16 @@ type FieldError struct {
 	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
 	Message  string `json:"message" doc:"What is wrong with it."`
 
-	// original is the Message before the function of ErrorsAs could reword it.
-	original string
+	// originalMessage is the Message before the function of ErrorsAs could reword it.
+	originalMessage string
 }
 
 // Field returns the name of the field or parameter: "email" for the location body.user.email, and also when body.user lacks its required
 // email. It returns "body" for a fault of the whole body.
 func (f FieldError) Field() string {
 	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
-	if rest, ok := strings.CutPrefix(cmp.Or(f.original, f.Message), before); ok {
-		return strings.TrimSuffix(rest, after)
+	if property, ok := strings.CutPrefix(cmp.Or(f.originalMessage, f.Message), before); ok {
+		return strings.TrimSuffix(property, after)
 	}
 	name, _, _ := strings.Cut(f.Location[strings.LastIndex(f.Location, ".")+1:], "[")
 	return name
@@ -35,10 +35,10 @@ func (f FieldError) Field() string {
 // Rule returns the JSON Schema keyword that the field violates, such as required, minLength, maximum, pattern, format, enum or type. An
 // unknown field or query parameter violates additionalProperties. Rule returns "" for other faults, such as those that a module reports.
 func (f FieldError) Rule() string {
-	said := cmp.Or(f.original, f.Message)
-	for _, r := range rules {
+	text := cmp.Or(f.originalMessage, f.Message)
+	for _, r := range validationRules {
 		for _, message := range r.messages {
-			if start, _, open := strings.Cut(message, "%"); said == start || open && strings.HasPrefix(said, start) {
+			if start, _, hasVerb := strings.Cut(message, "%"); text == start || hasVerb && strings.HasPrefix(text, start) {
 				return r.keyword
 			}
 		}
@@ -46,8 +46,8 @@ func (f FieldError) Rule() string {
 	return ""
 }
 
-// rules are huma's messages by keyword, the more specific first. Huma reports nothing but the message.
-var rules = []struct {
+// validationRules are huma's messages by keyword, the more specific first. Huma reports nothing but the message.
+var validationRules = []struct {
 	keyword  string
 	messages []string
 }{
@@ -75,7 +75,7 @@ var rules = []struct {
 		validation.MsgExpectedArray, validation.MsgExpectedObject, "invalid integer", "invalid float", "invalid boolean", "expected number in the range of %s"}},
 }
 
-func fieldErrorOf(d huma.ErrorDetailer) FieldError {
+func newFieldError(d huma.ErrorDetailer) FieldError {
 	return FieldError{Location: d.ErrorDetail().Location, Message: d.ErrorDetail().Message}
 }
 

@@ -21,7 +21,7 @@ import (
 func TestSlowloris(t *testing.T) {
 	testenv.SkipIfShort(t)
 	const drips = 500
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	l := e.limits
 	l.ReadHeaderTimeout = time.Second
 	s := listen(t, e, l)
@@ -47,31 +47,31 @@ func TestSlowloris(t *testing.T) {
 			}
 		}
 	})
-	good, answered := s.dial(t), 0
+	good, responded := s.dial(t), 0
 	defer good.Close()
 	in := bufio.NewReader(good)
-	for s.Connections() > 1 || answered == 0 {
+	for s.Connections() > 1 || responded == 0 {
 		_, err := io.WriteString(good, "GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
 		r, err := http.ReadResponse(in, nil)
 		require.NoError(t, err)
 		_, err = io.Copy(io.Discard, r.Body)
 		require.NoError(t, err)
-		answered++
+		responded++
 	}
 	clients.Wait()
-	require.Equal(t, drips, e.met(t, "read_header_timeout"))
-	require.Greater(t, answered, 10)
+	require.Equal(t, drips, e.refusalCount(t, "read_header_timeout"))
+	require.Greater(t, responded, 10)
 }
 
-// endless is a body or a header that never ends.
-type endless struct {
+// endlessRequest is a body or a header that never ends.
+type endlessRequest struct {
 	head string
 	more []byte
 }
 
 // send writes until the server has enough, and returns how much that was and what it answered.
-func (e endless) send(t *testing.T, s *listening) (int64, *http.Response) {
+func (e endlessRequest) send(t *testing.T, s *socketServer) (int64, *http.Response) {
 	t.Helper()
 	c := s.dial(t)
 	defer c.Close()
@@ -97,29 +97,29 @@ func TestFloods(t *testing.T) {
 	t.Parallel()
 	const get, post = "GET /books HTTP/1.1\r\nHost: x\r\n", "POST /books HTTP/1.1\r\nHost: x\r\n"
 	for name, row := range map[string]struct {
-		flood  endless
+		flood  endlessRequest
 		status int
 		limit  string
 	}{
-		"body of a length":         {endless{post + "Content-Length: 1000000000000\r\n\r\n", []byte(strings.Repeat("x", 1<<16))}, 413, "max_body"},
-		"body of an unsaid length": {endless{post + "Transfer-Encoding: chunked\r\n\r\n", []byte("10000\r\n" + strings.Repeat("x", 1<<16) + "\r\n")}, 413, "max_body"},
-		"body of one-byte chunks":  {endless{post + "Transfer-Encoding: chunked\r\n\r\n", []byte(strings.Repeat("1\r\nx\r\n", 1000))}, 413, "max_body"},
-		"chunk extensions":         {endless{post + "Transfer-Encoding: chunked\r\n\r\n1;", []byte(strings.Repeat("x", 1<<16))}, 400, ""},
-		"one header":               {endless{get + "X: ", []byte(strings.Repeat("x", 1<<16))}, 431, "max_header_size"},
-		"many headers":             {endless{get, []byte(strings.Repeat("X: y\r\n", 10_000))}, 431, "max_header_size"},
-		"one target":               {endless{"GET /", []byte(strings.Repeat("x", 1<<16))}, 431, "max_header_size"},
-		"nothing but line ends":    {endless{"", []byte(strings.Repeat("\r\n", 1<<15))}, 400, "malformed"},
+		"body of a length":         {endlessRequest{post + "Content-Length: 1000000000000\r\n\r\n", []byte(strings.Repeat("x", 1<<16))}, 413, "max_body"},
+		"body of an unsaid length": {endlessRequest{post + "Transfer-Encoding: chunked\r\n\r\n", []byte("10000\r\n" + strings.Repeat("x", 1<<16) + "\r\n")}, 413, "max_body"},
+		"body of one-byte chunks":  {endlessRequest{post + "Transfer-Encoding: chunked\r\n\r\n", []byte(strings.Repeat("1\r\nx\r\n", 1000))}, 413, "max_body"},
+		"chunk extensions":         {endlessRequest{post + "Transfer-Encoding: chunked\r\n\r\n1;", []byte(strings.Repeat("x", 1<<16))}, 400, ""},
+		"one header":               {endlessRequest{get + "X: ", []byte(strings.Repeat("x", 1<<16))}, 431, "max_header_size"},
+		"many headers":             {endlessRequest{get, []byte(strings.Repeat("X: y\r\n", 10_000))}, 431, "max_header_size"},
+		"one target":               {endlessRequest{"GET /", []byte(strings.Repeat("x", 1<<16))}, 431, "max_header_size"},
+		"nothing but line ends":    {endlessRequest{"", []byte(strings.Repeat("\r\n", 1<<15))}, 400, "malformed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := patient(t, 0)
+			e := slowAPI(t, 0)
 			s := listen(t, e, e.limits)
 			sent, r := row.flood.send(t, s)
 			require.Equal(t, row.status, r.StatusCode)
 			require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"))
 			require.Less(t, sent, int64(64<<20), "of bytes without end")
 			if row.limit != "" {
-				require.Equal(t, 1, e.met(t, row.limit))
+				require.Equal(t, 1, e.refusalCount(t, row.limit))
 			}
 			require.Eventually(t, func() bool { return s.Connections() == 0 }, tolerance, time.Millisecond)
 		})
@@ -129,7 +129,7 @@ func TestFloods(t *testing.T) {
 // TestLargeHeaders are refused whole: one of a mebibyte, ten thousand, and as many as are just too many.
 func TestLargeHeaders(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
 	var many strings.Builder
 	for i := range 10_000 {
@@ -142,29 +142,29 @@ func TestLargeHeaders(t *testing.T) {
 		require.Len(t, answers, 1)
 		require.Equal(t, 431, answers[0].StatusCode)
 	}
-	require.Equal(t, 3, e.met(t, "max_header_size"))
-	require.Equal(t, 1, e.met(t, "max_header_fields"))
+	require.Equal(t, 3, e.refusalCount(t, "max_header_size"))
+	require.Equal(t, 1, e.refusalCount(t, "max_header_fields"))
 }
 
 // TestPipelinedGarbage: what was good is answered, what comes behind it is refused, and that is the end.
 func TestPipelinedGarbage(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
-	answers := s.say(t, []byte("POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"title\":\"x\"}"+
+	answers := s.send(t, []byte("POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"title\":\"x\"}"+
 		"GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n\x00\x01\x02\r\n\r\nGET /nothing HTTP/1.1\r\nHost: x\r\n\r\n"), false)
 	statuses := make([]int, 0, 3)
 	for _, r := range answers {
 		statuses = append(statuses, r.StatusCode)
 	}
 	require.Equal(t, []int{200, 404, 400}, statuses)
-	require.Equal(t, 1, e.met(t, "malformed"))
+	require.Equal(t, 1, e.refusalCount(t, "malformed"))
 }
 
-// TestPipelinedRequestsGetTheirOwnAnswers, also when one arrives in the moment in which the one before is taken up.
-func TestPipelinedRequestsGetTheirOwnAnswers(t *testing.T) {
+// TestPipelinedRequestsGetTheirOwnResponses, also when one arrives in the moment in which the one before is taken up.
+func TestPipelinedRequestsGetTheirOwnResponses(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
 	c := s.dial(t)
 	defer c.Close()
@@ -185,14 +185,14 @@ func TestPipelinedRequestsGetTheirOwnAnswers(t *testing.T) {
 		require.Contains(t, string(body), `"code":"no_route"`)
 		require.NotEmpty(t, r.Header.Get(web.RequestIDHeader))
 	}
-	require.Zero(t, e.met(t, "malformed"))
+	require.Zero(t, e.refusalCount(t, "malformed"))
 }
 
 // TestSlowReaders fetch nothing of a large answer, and hold no connection for longer than they may.
 func TestSlowReaders(t *testing.T) {
-	testenv.LongProof(t) // real sockets need a real minute; TestSlowReadersGetTheirAnswer checks the same limit on a fake clock
+	testenv.LongProof(t) // real sockets need a real minute; TestSlowReadersGetTheirResponse checks the same limit on a fake clock
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/large"), large) },
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/large"), largeResponse) },
 		func(p *web.Params) { p.Limits.RequestTimeout = 10 * time.Millisecond })
 	s := listen(t, e, e.limits)
 	const readers = 20
@@ -203,6 +203,6 @@ func TestSlowReaders(t *testing.T) {
 		_, err := io.WriteString(c, strings.Repeat("GET /large HTTP/1.1\r\nHost: x\r\n\r\n", 10))
 		require.NoError(t, err)
 	}
-	require.Eventually(t, func() bool { return e.met(t, "write_timeout") == readers && s.Connections() == 0 }, 2*time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return e.refusalCount(t, "write_timeout") == readers && s.Connections() == 0 }, 2*time.Minute, 10*time.Millisecond)
 	require.Empty(t, e.log.String())
 }

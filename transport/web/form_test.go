@@ -28,31 +28,31 @@ type uploadIn struct {
 	}]
 }
 
-func formEdge(t testing.TB) *edge {
-	return newEdge(t, func(a *web.API) {
+func formAPI(t testing.TB) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		upload := public("POST", "/files")
 		upload.MaxBody, upload.Keyed = 3<<20, true
-		web.Add(a, upload, func(ctx context.Context, in *uploadIn) (*said, error) {
+		web.Add(a, upload, func(ctx context.Context, in *uploadIn) (*textOut, error) {
 			if once := web.OnceOf(ctx); once.Key != "" {
-				return &said{fmt.Sprintf("%x", once.Fingerprint)}, nil
+				return &textOut{fmt.Sprintf("%x", once.Fingerprint)}, nil
 			}
 			content, err := io.ReadAll(in.RawBody.Data().File)
-			return &said{fmt.Sprintf("%s %x", in.RawBody.Data().Title, sha256.Sum256(content))}, err
+			return &textOut{fmt.Sprintf("%s %x", in.RawBody.Data().Title, sha256.Sum256(content))}, err
 		})
 		web.Add(a, public("POST", "/form"), func(_ context.Context, in *struct {
 			RawBody huma.MultipartFormFiles[struct {
 				Age int `form:"age" minimum:"1"`
 			}]
-		}) (*said, error) {
-			return &said{fmt.Sprint(in.RawBody.Data().Age)}, nil
+		}) (*textOut, error) {
+			return &textOut{fmt.Sprint(in.RawBody.Data().Age)}, nil
 		})
-		web.Add(a, public("POST", "/any"), func(_ context.Context, in *struct{ RawBody multipart.Form }) (*said, error) {
-			return &said{fmt.Sprint(len(in.RawBody.File["file"]))}, nil
+		web.Add(a, public("POST", "/any"), func(_ context.Context, in *struct{ RawBody multipart.Form }) (*textOut, error) {
+			return &textOut{fmt.Sprint(len(in.RawBody.File["file"]))}, nil
 		})
 		raw := public("PUT", "/raw")
 		raw.MaxBody = 2 << 20
-		web.Add(a, raw, func(_ context.Context, in *struct{ RawBody []byte }) (*said, error) {
-			return &said{fmt.Sprint(len(in.RawBody))}, nil
+		web.Add(a, raw, func(_ context.Context, in *struct{ RawBody []byte }) (*textOut, error) {
+			return &textOut{fmt.Sprint(len(in.RawBody))}, nil
 		})
 	})
 }
@@ -75,11 +75,11 @@ func formOf(t testing.TB, title string, files ...string) (body, contentType stri
 func TestUploads(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	e := formEdge(t)
+	e := formAPI(t)
 	large := strings.Repeat("\xff", 2<<20)
 	send := func(path, title string, files ...string) (int, string) {
 		body, contentType := formOf(t, title, files...)
-		w := e.do(t, "POST", path, io.MultiReader(text(body)), "Content-Type", contentType) // of unknown length
+		w := e.do(t, "POST", path, io.MultiReader(textBody(body)), "Content-Type", contentType) // of unknown length
 		left, err := os.ReadDir(dir)
 		require.NoError(t, err)
 		require.Empty(t, left, "temporary files")
@@ -114,26 +114,26 @@ func TestUploads(t *testing.T) {
 
 func TestFormsAndRawBodies(t *testing.T) {
 	t.Parallel()
-	e := formEdge(t)
+	e := formAPI(t)
 	const urlencoded = "application/x-www-form-urlencoded"
-	require.JSONEq(t, `"36"`, e.do(t, "POST", "/form", text("age=36"), "Content-Type", urlencoded).Body.String())
-	e.refused(t, 422, "POST", "/form", text("age=0"), "Content-Type", urlencoded)
-	e.refused(t, 400, "POST", "/form", text("age=%zz"), "Content-Type", urlencoded)
-	require.Contains(t, e.refused(t, 415, "POST", "/files", text("{}"), "Content-Type", "application/json").Hint, "-F")
+	require.JSONEq(t, `"36"`, e.do(t, "POST", "/form", textBody("age=36"), "Content-Type", urlencoded).Body.String())
+	e.refused(t, 422, "POST", "/form", textBody("age=0"), "Content-Type", urlencoded)
+	e.refused(t, 400, "POST", "/form", textBody("age=%zz"), "Content-Type", urlencoded)
+	require.Contains(t, e.refused(t, 415, "POST", "/files", textBody("{}"), "Content-Type", "application/json").Hint, "-F")
 	e.refused(t, 415, "POST", "/files", nil)
 	body, contentType := formOf(t, "a", "content")
-	e.refused(t, 400, "POST", "/files", text(body), "Content-Type", "multipart/form-data")
-	e.refused(t, 400, "POST", "/files", text(body[:len(body)-20]), "Content-Type", contentType)
-	require.Equal(t, "not_utf8", e.refused(t, 400, "POST", "/files", text(strings.Replace(body, "a.bin", "\xe4.bin", 1)), "Content-Type", contentType).Code)
+	e.refused(t, 400, "POST", "/files", textBody(body), "Content-Type", "multipart/form-data")
+	e.refused(t, 400, "POST", "/files", textBody(body[:len(body)-20]), "Content-Type", contentType)
+	require.Equal(t, "not_utf8", e.refused(t, 400, "POST", "/files", textBody(strings.Replace(body, "a.bin", "\xe4.bin", 1)), "Content-Type", contentType).Code)
 	asFile := strings.Replace(body, `name="title"`, `name="title"; filename="t"`, 1)
-	require.Equal(t, "form.title", e.refused(t, 422, "POST", "/files", text(asFile), "Content-Type", contentType).Errors[0].Location)
+	require.Equal(t, "form.title", e.refused(t, 422, "POST", "/files", textBody(asFile), "Content-Type", contentType).Errors[0].Location)
 
 	require.JSONEq(t, `"2097152"`, e.do(t, "PUT", "/raw", bytes.NewReader(make([]byte, 2<<20))).Body.String())
 	e.refused(t, 413, "PUT", "/raw", bytes.NewReader(make([]byte, 2<<20+1)))
 
 	fingerprint := func(title, content string) string {
 		body, contentType := formOf(t, title, content)
-		return e.do(t, "POST", "/files", text(body), "Content-Type", contentType, "Idempotency-Key", "k").Body.String()
+		return e.do(t, "POST", "/files", textBody(body), "Content-Type", contentType, "Idempotency-Key", "k").Body.String()
 	}
 	first := fingerprint("a", "x")
 	require.Equal(t, first, fingerprint("a", "x"), "a retry has another boundary")
@@ -145,16 +145,16 @@ func TestFormsAndRawBodies(t *testing.T) {
 func TestSlowUploads(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := formEdge(t)
+		e := formAPI(t)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		body, contentType := formOf(t, "a", strings.Repeat("x", 400<<10))
 		head := fmt.Sprintf("POST /files HTTP/1.1\r\nHost: x\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", contentType, len(body))
 		c := p.dial(t)
 		c.send(head)
-		for rest := body; rest != ""; rest = rest[min(8<<10, len(rest)):] {
+		for remainder := body; remainder != ""; remainder = remainder[min(8<<10, len(remainder)):] {
 			<-time.After(time.Second)
-			c.send(rest[:min(8<<10, len(rest))])
+			c.send(remainder[:min(8<<10, len(remainder))])
 		}
 		r, _ := c.receive()
 		require.Equal(t, http.StatusOK, r.StatusCode)

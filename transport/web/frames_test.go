@@ -14,16 +14,16 @@ import (
 	"holon/transport/web"
 )
 
-// framed is a client of HTTP/2 that sends the frames a test wants, and no others.
-type framed struct {
+// frameClient is a client of HTTP/2 that sends the frames a test wants, and no others.
+type frameClient struct {
 	*client
 	*http2.Framer
-	next  uint32
-	heard chan heard
+	next   uint32
+	events chan frameEvent
 }
 
-// heard is what a frame has said.
-type heard struct {
+// frameEvent is what a frame has said.
+type frameEvent struct {
 	stream uint32
 	status int
 	header http.Header
@@ -36,14 +36,14 @@ type heard struct {
 func clearHTTP2(p *web.Params) { p.Limits.HTTP2 = web.HTTP2Always }
 
 // dial2 connects by HTTP/2 within a bubble.
-func (p *pipes) dial2(t *testing.T, settings ...http2.Setting) *framed {
+func (p *pipes) dial2(t *testing.T, settings ...http2.Setting) *frameClient {
 	t.Helper()
-	return framedOn(t, p.dial(t), settings...)
+	return newFrameClient(t, p.dial(t), settings...)
 }
 
-func framedOn(t *testing.T, c *client, settings ...http2.Setting) *framed {
+func newFrameClient(t *testing.T, c *client, settings ...http2.Setting) *frameClient {
 	t.Helper()
-	f := &framed{client: c, Framer: http2.NewFramer(c, c.in), next: 1, heard: make(chan heard, 1000)}
+	f := &frameClient{client: c, Framer: http2.NewFramer(c, c.in), next: 1, events: make(chan frameEvent, 1000)}
 	f.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	go f.listen() // the bubble waits for it
 	c.send(http2.ClientPreface)
@@ -52,14 +52,14 @@ func framedOn(t *testing.T, c *client, settings ...http2.Setting) *framed {
 	return f
 }
 
-func (f *framed) listen() {
-	defer close(f.heard)
+func (f *frameClient) listen() {
+	defer close(f.events)
 	for {
 		frame, err := f.ReadFrame()
 		if err != nil {
 			return
 		}
-		h := heard{stream: frame.Header().StreamID}
+		h := frameEvent{stream: frame.Header().StreamID}
 		switch frame := frame.(type) {
 		case *http2.MetaHeadersFrame:
 			h.status, _ = strconv.Atoi(frame.PseudoValue("status"))
@@ -78,12 +78,12 @@ func (f *framed) listen() {
 		default:
 			continue
 		}
-		f.heard <- h
+		f.events <- h
 	}
 }
 
 // begin sends the head of a request. Headers are names and values in turn; a POST has a body to come.
-func (f *framed) begin(method, path string, headers ...string) uint32 {
+func (f *frameClient) begin(method, path string, headers ...string) uint32 {
 	f.t.Helper()
 	if len(headers) == 0 || headers[0] != ":authority" {
 		headers = append([]string{":authority", "x"}, headers...)
@@ -105,10 +105,10 @@ func (f *framed) begin(method, path string, headers ...string) uint32 {
 	return id
 }
 
-// answer returns all that comes until a stream has ended. Nothing may come for another one meanwhile.
-func (f *framed) answer(id uint32) (all heard) {
+// readResponse returns all that comes until a stream has ended. Nothing may come for another one meanwhile.
+func (f *frameClient) readResponse(id uint32) (all frameEvent) {
 	f.t.Helper()
-	for h := range f.heard {
+	for h := range f.events {
 		if h.goneAway != nil {
 			all.goneAway = h.goneAway
 			continue
@@ -126,13 +126,13 @@ func (f *framed) answer(id uint32) (all heard) {
 	return all
 }
 
-func (f *framed) ask(method, path string, headers ...string) heard {
+func (f *frameClient) roundTrip(method, path string, headers ...string) frameEvent {
 	f.t.Helper()
-	return f.answer(f.begin(method, path, headers...))
+	return f.readResponse(f.begin(method, path, headers...))
 }
 
-// closed waits for the end of the connection.
-func (f *framed) closed() {
-	for range f.heard { //nolint:revive // what comes before does not matter
+// awaitClose waits for the end of the connection.
+func (f *frameClient) awaitClose() {
+	for range f.events { //nolint:revive // what comes before does not matter
 	}
 }

@@ -20,9 +20,9 @@ var (
 	encoded  = regexp.MustCompile(`(?i)\ntransfer-encoding:`)
 )
 
-// sound returns how many requests net/http reads from the bytes before the first one that says in two ways where its
+// countUnambiguous returns how many requests net/http reads from the bytes before the first one that says in two ways where its
 // body ends, or in one that its version does not have. It is -1 where there is none such.
-func sound(raw []byte) int {
+func countUnambiguous(raw []byte) int {
 	source := bytes.NewReader(raw)
 	in := bufio.NewReader(source)
 	at := func() int { return len(raw) - source.Len() - in.Buffered() }
@@ -65,7 +65,7 @@ func FuzzFraming(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, raw []byte, piece uint16) {
-		want := sound(raw)
+		want := countUnambiguous(raw)
 		if want < 0 {
 			return
 		}
@@ -78,16 +78,16 @@ func FuzzFraming(f *testing.F) {
 			defer stop(t, s)
 			c := p.dial(t)
 			go func() {
-				for rest := raw; len(rest) > 0; {
-					n := len(rest)
+				for remainder := raw; len(remainder) > 0; {
+					n := len(remainder)
 					if piece > 0 {
 						n = min(n, int(piece))
 					}
-					if _, err := c.Write(rest[:n]); err != nil {
+					if _, err := c.Write(remainder[:n]); err != nil {
 						return // the server has enough
 					}
 					synctest.Wait()
-					rest = rest[n:]
+					remainder = remainder[n:]
 				}
 			}()
 			_, _ = io.Copy(io.Discard, c.in) // a closed pipe, in whatever way

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBodyThatEndsTwice is refused, in whatever pieces it arrives: behind it would be a request of somebody else's.
-func TestBodyThatEndsTwice(t *testing.T) {
+// TestAmbiguousFramingIsRefused is refused, in whatever pieces it arrives: behind it would be a request of somebody else's.
+func TestAmbiguousFramingIsRefused(t *testing.T) {
 	t.Parallel()
 	const both = "Content-Length: 4\r\ntransfer-encoding:chunked\r\n"
 	for name, request := range map[string]string{
@@ -25,7 +25,7 @@ func TestBodyThatEndsTwice(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					e := patient(t, 0)
+					e := slowAPI(t, 0)
 					s, p := serve(t, e, e.limits)
 					defer stop(t, s)
 					c := p.dial(t)
@@ -34,30 +34,30 @@ func TestBodyThatEndsTwice(t *testing.T) {
 					r, _ := c.receive()
 					require.Equal(t, 200, r.StatusCode)
 					go func() {
-						for rest := request; rest != ""; {
-							n := min(piece, len(rest))
-							if _, err := c.Write([]byte(rest[:n])); err != nil {
+						for remainder := request; remainder != ""; {
+							n := min(piece, len(remainder))
+							if _, err := c.Write([]byte(remainder[:n])); err != nil {
 								return
 							}
-							rest = rest[n:]
+							remainder = remainder[n:]
 						}
 					}()
 					r, body := c.receive()
 					require.Equal(t, 400, r.StatusCode, body)
 					require.Contains(t, body, "both Content-Length and Transfer-Encoding")
-					c.gone()
-					require.Equal(t, 1, e.met(t, "malformed"))
-					require.Zero(t, e.answered(t, "POST", "/books", "400"), "no route has seen it")
+					c.requireClosed()
+					require.Equal(t, 1, e.refusalCount(t, "malformed"))
+					require.Zero(t, e.requestCount(t, "POST", "/books", "400"), "no route has seen it")
 				})
 			})
 		}
 	}
 }
 
-func TestBodiesThatEndOnce(t *testing.T) {
+func TestUnambiguousFramingIsAccepted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
@@ -79,7 +79,7 @@ func TestBodiesThatEndOnce(t *testing.T) {
 func TestChunksOfHTTP10(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
@@ -90,8 +90,8 @@ func TestChunksOfHTTP10(t *testing.T) {
 		r, body := c.receive()
 		require.Equal(t, 400, r.StatusCode)
 		require.Contains(t, body, "an HTTP/1.0 request cannot have Transfer-Encoding")
-		c.gone()
-		require.Equal(t, 1, e.met(t, "malformed"))
+		c.requireClosed()
+		require.Equal(t, 1, e.refusalCount(t, "malformed"))
 	})
 }
 
@@ -113,7 +113,7 @@ func TestChunkedBehindAnother(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					e := patient(t, 0)
+					e := slowAPI(t, 0)
 					s, p := serve(t, e, e.limits)
 					defer stop(t, s)
 					for cut := range len(head) + 1 {
@@ -128,7 +128,7 @@ func TestChunkedBehindAnother(t *testing.T) {
 						r, text := c.receive()
 						require.Equal(t, 400, r.StatusCode, "cut at %d: %s", cut, text)
 						require.True(t, r.Close)
-						c.gone()
+						c.requireClosed()
 					}
 				})
 			})
@@ -140,7 +140,7 @@ func TestChunkedBehindAnother(t *testing.T) {
 func TestPlainRequestsBehindAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)

@@ -48,7 +48,7 @@ func FuzzConnection(f *testing.F) {
 	} {
 		f.Add([]byte(raw))
 	}
-	e := patient(f, 0)
+	e := slowAPI(f, 0)
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			s, p := serve(t, e, e.limits)

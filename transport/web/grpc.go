@@ -18,12 +18,12 @@ func isGRPC(r *http.Request) bool {
 
 // hasGRPCType is false for gRPC-Web, which is plain HTTP.
 func hasGRPCType(r *http.Request) bool {
-	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), grpcType)
-	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
+	suffix, ok := strings.CutPrefix(r.Header.Get("Content-Type"), grpcType)
+	return ok && (suffix == "" || suffix[0] == '+' || suffix[0] == ';')
 }
 
-// grpcEnd is how a gRPC call has ended. Its response has status 200 in any case.
-type grpcEnd struct {
+// grpcResult is how a gRPC call has ended. Its response has status 200 in any case.
+type grpcResult struct {
 	// httpStatus stands for the code in metrics and records. It is 0 for other requests.
 	httpStatus int16
 	code       uint8
@@ -42,24 +42,24 @@ var grpcCodes = [...]struct {
 	codes.DataLoss: {"DATA_LOSS", 500}, codes.Unauthenticated: {"UNAUTHENTICATED", 401},
 }
 
-// NoteGRPC says with which grpc-status a service has ended the call of a passage. Metrics, traces and records then show the HTTP status
-// that stands for the code, which NoteGRPC returns.
-func NoteGRPC(w http.ResponseWriter, code uint32) (httpStatus int) {
+// SetGRPCStatus says with which grpc-status a service has ended the call of a passage. Metrics, traces and records then show the HTTP status
+// that stands for the code, which SetGRPCStatus returns.
+func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 	if code >= uint32(len(grpcCodes)) {
 		code = uint32(codes.Unknown)
 	}
 	known := grpcCodes[code]
-	v := visitOf(w)
-	v.grpc = grpcEnd{known.httpStatus, uint8(code)}
+	v := stateOf(w)
+	v.grpc = grpcResult{known.httpStatus, uint8(code)}
 	if code != uint32(codes.OK) {
 		v.journal.Fail(strings.ToLower(known.name))
-		v.why = "the service ended the call with grpc-status " + known.name // its message could be about persons
+		v.reason = "the service ended the call with grpc-status " + known.name // its message could be about persons
 	}
 	return int(known.httpStatus)
 }
 
-// grpcCodeOf is the code of a refusal. Clients retry only Unavailable by default, so a limit that a retry would meet again is not that.
-func grpcCodeOf(httpStatus int) codes.Code {
+// grpcCodeFor is the code of a refusal. Clients retry only Unavailable by default, so a limit that a retry would meet again is not that.
+func grpcCodeFor(httpStatus int) codes.Code {
 	switch httpStatus {
 	case http.StatusUnauthorized:
 		return codes.Unauthenticated
@@ -82,9 +82,9 @@ func grpcCodeOf(httpStatus int) codes.Code {
 
 // writeGRPC ends a call with a problem: in the headers if the response has not begun, else in the trailers.
 func writeGRPC(w http.ResponseWriter, p *Problem) {
-	code, prefix := grpcCodeOf(p.Status), ""
-	if a := unwrap[*answer](w); a != nil {
-		a.visit.grpc = grpcEnd{int16(p.Status), uint8(code)}
+	code, prefix := grpcCodeFor(p.Status), ""
+	if a := findWriter[*response](w); a != nil {
+		a.state.grpc = grpcResult{int16(p.Status), uint8(code)}
 		if a.status >= http.StatusOK {
 			prefix = http.TrailerPrefix
 		}
@@ -123,8 +123,8 @@ func percentEncode(text string) string {
 	return b.String()
 }
 
-// wrongProtocol refuses a gRPC call to a passage that is not for gRPC, and any other request to one that is. It returns nil for the rest.
-func (p *ProxyRoute) wrongProtocol(r *http.Request) *Problem {
+// checkProtocol refuses a gRPC call to a passage that is not for gRPC, and any other request to one that is. It returns nil for the rest.
+func (p *ProxyRoute) checkProtocol(r *http.Request) *Problem {
 	refusal := func(httpStatus int, code, detail, hint string) *Problem {
 		problem := newProblem(r.Context(), httpStatus, "route "+p.Name+" "+detail)
 		problem.Code, problem.Hint = code, hint

@@ -91,7 +91,7 @@ func TestHandover(t *testing.T) {
 	}
 	s := start()
 	var clients sync.WaitGroup
-	var asked, lost, fresh atomic.Int64
+	var checks, lost, fresh atomic.Int64
 	over := make(chan struct{})
 	for i := range 16 {
 		clients.Go(func() {
@@ -111,7 +111,7 @@ func TestHandover(t *testing.T) {
 				if c.conn == nil {
 					fresh.Add(1)
 				}
-				if err := c.post(t, asked.Add(1)); err != nil {
+				if err := c.post(t, checks.Add(1)); err != nil {
 					lost.Add(1)
 					t.Errorf("lost: %v", err)
 					c.conn = nil
@@ -120,43 +120,43 @@ func TestHandover(t *testing.T) {
 		})
 	}
 	for range 5 {
-		before := asked.Load()
-		require.Eventually(t, func() bool { return asked.Load() > before+200 }, tolerance, time.Millisecond)
-		s.Lame()
+		before := checks.Load()
+		require.Eventually(t, func() bool { return checks.Load() > before+200 }, tolerance, time.Millisecond)
+		s.StartDrain()
 		after := start() // both for a moment, or one after the other: the socket waits
 		require.NoError(t, s.Shutdown(t.Context()))
 		require.Zero(t, s.Connections())
 		s = after
-		before = asked.Load()
-		require.Eventually(t, func() bool { return asked.Load() > before+50 }, tolerance, time.Millisecond)
+		before = checks.Load()
+		require.Eventually(t, func() bool { return checks.Load() > before+50 }, tolerance, time.Millisecond)
 		require.NoError(t, s.Shutdown(t.Context()))
 		s = start()
 	}
 	close(over)
 	clients.Wait()
 	require.NoError(t, s.Shutdown(t.Context()))
-	require.Zero(t, lost.Load(), "of %d", asked.Load())
+	require.Zero(t, lost.Load(), "of %d", checks.Load())
 	require.Greater(t, fresh.Load(), int64(16*5), "connections were really left")
-	t.Logf("%d requests over %d connections", asked.Load(), fresh.Load())
+	t.Logf("%d requests over %d connections", checks.Load(), fresh.Load())
 }
 
 // TestHandoverOfTransport is the same for the client of the standard library, which must not repeat what it sends.
 func TestHandoverOfTransport(t *testing.T) {
-	t.Run("HTTP/1.1", func(t *testing.T) { handOver(t, &http.Transport{MaxIdleConnsPerHost: 8}) })
+	t.Run("HTTP/1.1", func(t *testing.T) { testHandover(t, &http.Transport{MaxIdleConnsPerHost: 8}) })
 	t.Run("HTTP/2", func(t *testing.T) {
 		testenv.SkipIfShort(t) // a client that was idle at the GOAWAY keeps its connection for 2 s
 		t.Parallel()
 		transport := &http.Transport{Protocols: new(http.Protocols)}
 		transport.Protocols.SetUnencryptedHTTP2(true)
-		handOver(t, transport)
+		testHandover(t, transport)
 	})
 }
 
-func handOver(t *testing.T, transport *http.Transport) {
+func testHandover(t *testing.T, transport *http.Transport) {
 	t.Helper()
 	addr, next := socket(t)
 	start := func() *web.Server {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		e.limits.HTTP2 = web.HTTP2Always
 		s := web.NewServer(e, e.limits, slog.New(slog.DiscardHandler))
 		s.Start(next(), func(err error) { t.Errorf("the server died: %v", err) })
@@ -165,7 +165,7 @@ func handOver(t *testing.T, transport *http.Transport) {
 	s := start()
 	defer transport.CloseIdleConnections()
 	var clients sync.WaitGroup
-	var asked atomic.Int64
+	var checks atomic.Int64
 	over := make(chan struct{})
 	for range 8 {
 		clients.Go(func() {
@@ -194,13 +194,13 @@ func handOver(t *testing.T, transport *http.Transport) {
 				if err != nil && !neverSent(err, body) {
 					t.Errorf("lost: %v", err)
 				}
-				asked.Add(1)
+				checks.Add(1)
 			}
 		})
 	}
 	for range 3 {
-		before := asked.Load()
-		require.Eventually(t, func() bool { return asked.Load() > before+100 }, tolerance, time.Millisecond)
+		before := checks.Load()
+		require.Eventually(t, func() bool { return checks.Load() > before+100 }, tolerance, time.Millisecond)
 		require.NoError(t, s.Shutdown(t.Context()))
 		s = start()
 	}

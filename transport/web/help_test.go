@@ -19,33 +19,33 @@ import (
 	"holon/transport/web"
 )
 
-// edge is an API with all that it logs and counts.
-type edge struct {
+// testAPI is an API with all that it logs and counts.
+type testAPI struct {
 	*web.API
 	metrics *prometheus.Registry
-	log     *record
+	log     *logBuffer
 	limits  web.Limits
 }
 
-// record keeps a log.
-type record struct {
+// logBuffer keeps a log.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (r *record) Write(p []byte) (int, error) {
+func (r *logBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.Write(p)
 }
 
-func (r *record) String() string {
+func (r *logBuffer) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.String()
 }
 
-func (r *record) logger() *slog.Logger { return slog.New(slog.NewTextHandler(r, nil)) }
+func (r *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(r, nil)) }
 
 // authFunc is an Authenticator.
 type authFunc func(context.Context, string) (contract.Principal, error)
@@ -54,10 +54,10 @@ func (f authFunc) Authenticate(ctx context.Context, token string) (contract.Prin
 	return f(ctx, token)
 }
 
-// newEdge mounts the routes of a module called books.
-func newEdge(t testing.TB, routes func(*web.API), options ...func(*web.Params)) *edge {
+// newTestAPI mounts the routes of a module called books.
+func newTestAPI(t testing.TB, routes func(*web.API), options ...func(*web.Params)) *testAPI {
 	t.Helper()
-	e := &edge{metrics: prometheus.NewRegistry(), log: &record{}}
+	e := &testAPI{metrics: prometheus.NewRegistry(), log: &logBuffer{}}
 	p := web.Params{
 		Title: "test", Version: "1", Limits: web.DefaultLimits(), Log: e.log.logger(), Metrics: e.metrics,
 		Surfaces: []web.Surface{{Module: "books", Routes: routes}},
@@ -73,7 +73,7 @@ func newEdge(t testing.TB, routes func(*web.API), options ...func(*web.Params)) 
 }
 
 // do sends a request; headers are names and values in turn.
-func (e *edge) do(t testing.TB, method, target string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
+func (e *testAPI) do(t testing.TB, method, target string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, target, body)
 	for i := 0; i < len(headers); i += 2 {
@@ -85,7 +85,7 @@ func (e *edge) do(t testing.TB, method, target string, body io.Reader, headers .
 }
 
 // refused sends a request that must be answered with a problem of the given status and returns it.
-func (e *edge) refused(t testing.TB, httpStatus int, method, target string, body io.Reader, headers ...string) web.Problem {
+func (e *testAPI) refused(t testing.TB, httpStatus int, method, target string, body io.Reader, headers ...string) web.Problem {
 	t.Helper()
 	return problemOf(t, httpStatus, e.do(t, method, target, body, headers...))
 }
@@ -107,8 +107,8 @@ func problemOf(t testing.TB, httpStatus int, w *httptest.ResponseRecorder) web.P
 	return p
 }
 
-// text is a request body.
-func text(s string) io.Reader { return strings.NewReader(s) }
+// textBody is a request body.
+func textBody(s string) io.Reader { return strings.NewReader(s) }
 
 // Routes of one line.
 func public(method, path string) web.Route {
@@ -123,4 +123,4 @@ func fails(err error) func(context.Context, *struct{}) (*struct{}, error) {
 	return func(context.Context, *struct{}) (*struct{}, error) { return nil, err }
 }
 
-var _ http.Handler = (*edge)(nil)
+var _ http.Handler = (*testAPI)(nil)

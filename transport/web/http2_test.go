@@ -17,14 +17,14 @@ import (
 	"holon/transport/web"
 )
 
-// outside finds passages by their paths.
-type outside map[string]*web.ProxyRoute
+// pathRouter finds passages by their paths.
+type pathRouter map[string]*web.ProxyRoute
 
-func (o outside) Find(r *http.Request) *web.ProxyRoute { return o[r.URL.Path] }
+func (o pathRouter) Find(r *http.Request) *web.ProxyRoute { return o[r.URL.Path] }
 
-// two is an API that is served by HTTP/2 in a bubble.
-type two struct {
-	*edge
+// http2Fixture is an API that is served by HTTP/2 in a bubble.
+type http2Fixture struct {
+	*testAPI
 	*pipes
 	server   *web.Server
 	recorder *web.Recorder
@@ -32,15 +32,15 @@ type two struct {
 	release chan struct{}
 }
 
-func withHTTP2(t *testing.T, test func(*testing.T, *two), options ...func(*web.Params)) {
+func withHTTP2(t *testing.T, test func(*testing.T, *http2Fixture), options ...func(*web.Params)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &two{recorder: web.NewRecorder(time.Second), release: make(chan struct{})}
-		w.edge = newEdge(t, func(a *web.API) {
+		w := &http2Fixture{recorder: web.NewRecorder(time.Second), release: make(chan struct{})}
+		w.testAPI = newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("POST", "/books"), ok)
 			web.Add(a, public("GET", "/books"), ok)
-			web.Add(a, public("GET", "/large"), large)
+			web.Add(a, public("GET", "/large"), largeResponse)
 			web.AddStream(a, public("GET", "/events"), "text/event-stream", func(context.Context, *struct{}) (func(*web.Stream), error) {
 				return func(s *web.Stream) {
 					for err := error(nil); err == nil; err = s.Wait(nil, time.Hour) {
@@ -54,13 +54,13 @@ func withHTTP2(t *testing.T, test func(*testing.T, *two), options ...func(*web.P
 			w.Header().Set("Connection", "close")
 			fmt.Fprint(w, n, err)
 		})
-		w.GoOutside(outside{
+		w.SetProxyRouter(pathRouter{
 			"/count":  {Name: "count", Handler: count},
 			"/pieces": {Name: "pieces", Handler: count, Streams: true},
 			"/call":   {Name: "call", Handler: count, GRPC: true},
 			"/deaf":   {Name: "deaf", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-w.release })},
 		})
-		w.server, w.pipes = serve(t, w.edge, w.limits)
+		w.server, w.pipes = serve(t, w.testAPI, w.limits)
 		defer stop(t, w.server)
 		defer close(w.release)
 		test(t, w)
@@ -68,7 +68,7 @@ func withHTTP2(t *testing.T, test func(*testing.T, *two), options ...func(*web.P
 }
 
 func TestHTTP2RefusalsEndOnlyTheirStream(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
 		for _, row := range []struct {
 			request []string
@@ -88,26 +88,26 @@ func TestHTTP2RefusalsEndOnlyTheirStream(t *testing.T) {
 			{[]string{"POST", "/count", "content-length", "five"}, 400, "Content-Length"},
 			{[]string{"POST", "/count", "content-length", "5", "content-length", "6"}, 400, "Content-Length"},
 		} {
-			got := c.ask(row.request[0], row.request[1], row.request[2:]...)
+			got := c.roundTrip(row.request[0], row.request[1], row.request[2:]...)
 			require.Equal(t, row.status, got.status, row.says)
 			require.Equal(t, "application/problem+json", got.header.Get("Content-Type"))
 			require.Contains(t, got.body, row.says)
 		}
-		require.Equal(t, 8, w.met(t, "malformed"))
-		require.Equal(t, "0 <nil>", c.ask("GET", "/count", "host", "x").body)
-		require.Nil(t, c.ask("GET", "/books").goneAway, "a handler has said Connection: close")
+		require.Equal(t, 8, w.refusalCount(t, "malformed"))
+		require.Equal(t, "0 <nil>", c.roundTrip("GET", "/count", "host", "x").body)
+		require.Nil(t, c.roundTrip("GET", "/books").goneAway, "a handler has said Connection: close")
 	})
 }
 
-// TestHTTP2EarlyAnswerIsAheadOfItsReset, or curl would drop it.
-func TestHTTP2EarlyAnswerIsAheadOfItsReset(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+// TestHTTP2EarlyResponseIsAheadOfItsReset, or curl would drop it.
+func TestHTTP2EarlyResponseIsAheadOfItsReset(t *testing.T) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c, began := w.dial2(t), time.Now()
 		id := c.begin("POST", "/books", "content-length", "2000000")
-		require.Equal(t, 413, (<-c.heard).status)
-		require.Contains(t, (<-c.heard).body, "too_large")
+		require.Equal(t, 413, (<-c.events).status)
+		require.Contains(t, (<-c.events).body, "too_large")
 		require.Zero(t, time.Since(began))
-		require.True(t, c.answer(id).ended)
+		require.True(t, c.readResponse(id).ended)
 		require.Equal(t, 100*time.Millisecond, time.Since(began))
 	})
 }
@@ -127,16 +127,16 @@ func TestHTTP2SlowBodies(t *testing.T) {
 		"a gRPC call rests": {"/call", []string{"content-type", "application/grpc"}, burst{1, 24 * time.Hour}, 2, "2 <nil>"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHTTP2(t, func(t *testing.T, w *two) {
+			withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 				c := w.dial2(t)
 				id := c.begin("POST", row.path, row.headers...)
 				for range row.times {
 					require.NoError(t, c.WriteData(id, false, make([]byte, row.bytes)))
-					<-time.After(row.rest)
+					<-time.After(row.pause)
 				}
 				require.NoError(t, c.WriteData(id, true, nil))
-				require.Equal(t, row.want, c.answer(id).body)
-				require.Equal(t, strings.Count(row.want, "timeout"), w.met(t, "body_timeout"))
+				require.Equal(t, row.want, c.readResponse(id).body)
+				require.Equal(t, strings.Count(row.want, "timeout"), w.refusalCount(t, "body_timeout"))
 			})
 		})
 	}
@@ -144,7 +144,7 @@ func TestHTTP2SlowBodies(t *testing.T) {
 
 // TestHTTP2UploadsShareThePace of their connection: a browser sends all its files at once.
 func TestHTTP2UploadsShareThePace(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
 		var ids []uint32
 		for range 10 {
@@ -158,18 +158,18 @@ func TestHTTP2UploadsShareThePace(t *testing.T) {
 		}
 		for _, id := range ids {
 			require.NoError(t, c.WriteData(id, true, nil))
-			require.Equal(t, "50000 <nil>", c.answer(id).body)
+			require.Equal(t, "50000 <nil>", c.readResponse(id).body)
 		}
 	})
 }
 
 func TestHTTP2LateBodyIsRecorded(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
 		late := c.begin("POST", "/books")
-		require.Equal(t, 204, c.ask("GET", "/books").status)
-		require.Contains(t, c.answer(late).body, `"code":"request_timeout"`)
-		require.Equal(t, 204, c.ask("GET", "/books").status)
+		require.Equal(t, 204, c.roundTrip("GET", "/books").status)
+		require.Contains(t, c.readResponse(late).body, `"code":"request_timeout"`)
+		require.Equal(t, 204, c.roundTrip("GET", "/books").status)
 		kept := w.recorder.List(web.Filter{Kind: web.Failed})
 		require.Len(t, kept, 1)
 		require.Equal(t, []any{408, 30 * time.Second}, []any{kept[0].Status, kept[0].Waited})
@@ -177,7 +177,7 @@ func TestHTTP2LateBodyIsRecorded(t *testing.T) {
 }
 
 func TestHTTP2StalledUploadsStarveNobody(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
 		var id uint32
 		for range 15 {
@@ -188,23 +188,23 @@ func TestHTTP2StalledUploadsStarveNobody(t *testing.T) {
 		}
 		other := c.begin("POST", "/count")
 		require.NoError(t, c.WriteData(other, true, make([]byte, 16<<10)))
-		require.Equal(t, "16384 <nil>", c.answer(other).body)
+		require.Equal(t, "16384 <nil>", c.readResponse(other).body)
 		require.NoError(t, c.WriteData(id, false, []byte("x")))
-		require.True(t, c.answer(id).reset, "no more is kept of one body")
+		require.True(t, c.readResponse(id).reset, "no more is kept of one body")
 	})
 }
 
 // TestHTTP2ClientWithoutAWindow loses the stream, also where the whole answer fits into net/http's buffer.
 func TestHTTP2ClientWithoutAWindow(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 		for i, path := range []string{"/large", "/count"} {
 			began := time.Now()
-			require.True(t, c.ask("GET", path).reset)
+			require.True(t, c.roundTrip("GET", path).reset)
 			require.Equal(t, time.Minute, time.Since(began))
-			require.Equal(t, i+1, w.met(t, "write_timeout"))
+			require.Equal(t, i+1, w.refusalCount(t, "write_timeout"))
 		}
-		require.Equal(t, 204, c.ask("GET", "/books").status)
+		require.Equal(t, 204, c.roundTrip("GET", "/books").status)
 		kept := w.recorder.List(web.Filter{})
 		require.Len(t, kept, 1)
 		require.Equal(t, []any{"aborted", time.Minute}, []any{kept[0].Code, kept[0].Read})
@@ -212,71 +212,75 @@ func TestHTTP2ClientWithoutAWindow(t *testing.T) {
 		require.NotContains(t, w.log.String(), "panicked")
 
 		c = w.dial2(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
-		require.Len(t, c.ask("GET", "/large").body, 65535, "the window of the connection")
-		require.True(t, c.ask("GET", "/count").reset)
+		require.Len(t, c.roundTrip("GET", "/large").body, 65535, "the window of the connection")
+		require.True(t, c.roundTrip("GET", "/count").reset)
 	})
 }
 
 func TestHTTP2ClientThatReadsNothing(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		raw := w.dial(t)
-		c := &framed{client: raw, Framer: http2.NewFramer(raw, nil), next: 1}
+		c := &frameClient{client: raw, Framer: http2.NewFramer(raw, nil), next: 1}
 		raw.send(http2.ClientPreface)
 		require.NoError(t, c.WriteSettings())
 		c.begin("GET", "/large")
 		<-time.After(63 * time.Second)
-		require.Equal(t, []int{0, 0, 1}, []int{w.server.InFlight(), w.server.Connections(), w.met(t, "write_timeout")})
+		require.Equal(t, []int{0, 0, 1}, []int{w.server.InFlight(), w.server.Connections(), w.refusalCount(t, "write_timeout")})
 	})
 }
 
 func TestHTTP2SlowHeadersAreCut(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		for i, begin := range []func() (wait func()){
 			func() func() {
 				c := w.dial(t)
 				c.send(http2.ClientPreface[:10])
 				return func() { _, _ = io.ReadAll(c) }
 			},
-			func() func() { c := w.dial(t); c.send(http2.ClientPreface[:20]); return c.gone },
-			func() func() { c := w.dial2(t); c.send("\x00\x00\x20\x01\x05\x00\x00\x00\x01\x82"); return c.closed },
+			func() func() { c := w.dial(t); c.send(http2.ClientPreface[:20]); return c.requireClosed },
+			func() func() {
+				c := w.dial2(t)
+				c.send("\x00\x00\x20\x01\x05\x00\x00\x00\x01\x82")
+				return c.awaitClose
+			},
 			func() func() {
 				c := w.dial2(t)
 				require.NoError(t, c.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte{0x82}}))
 				<-time.After(4 * time.Second)
 				require.NoError(t, c.WriteContinuation(1, false, []byte{0x86}))
-				return c.closed
+				return c.awaitClose
 			},
 		} {
 			began := time.Now()
 			begin()()
 			require.Equal(t, 5*time.Second, time.Since(began), i)
-			require.Equal(t, i+1, w.met(t, "read_header_timeout"))
+			require.Equal(t, i+1, w.refusalCount(t, "read_header_timeout"))
 		}
 	})
 }
 
 func TestHTTP2IdleConnections(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		busy, idle := w.dial2(t), w.dial2(t)
 		events := busy.begin("GET", "/events")
-		require.Equal(t, 204, idle.ask("GET", "/books").status)
+		require.Equal(t, 204, idle.roundTrip("GET", "/books").status)
 		<-time.After(2 * time.Second)
 		third, began := w.dial2(t), time.Now()
-		idle.closed()
-		require.Equal(t, 204, third.ask("GET", "/books").status)
+		idle.awaitClose()
+		require.Equal(t, 204, third.roundTrip("GET", "/books").status)
 		require.Zero(t, time.Since(began), "the idle one has made room")
-		third.closed()
+		third.awaitClose()
 		require.InDelta(t, w.limits.IdleTimeout, time.Since(began), float64(time.Second))
 		<-time.After(time.Hour)
-		w.server.Lame()
-		got := busy.answer(events)
+		w.server.StartDrain()
+		got := busy.readResponse(events)
 		require.Equal(t, []any{"xx", true}, []any{got.body, got.ended}, "a stream lasts until the server is lame")
 	}, func(p *web.Params) { p.Limits.MaxConns = 2 })
 }
 
 // TestHTTP2WorkIsBounded whether a client resets its streams or hangs up.
 func TestHTTP2WorkIsBounded(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c, other := w.dial2(t), w.dial2(t)
 		for range 10 {
 			require.NoError(t, c.WriteRSTStream(c.begin("GET", "/deaf"), http2.ErrCodeCancel))
@@ -290,8 +294,8 @@ func TestHTTP2WorkIsBounded(t *testing.T) {
 		other.begin("GET", "/deaf")
 		other.begin("GET", "/deaf")
 		synctest.Wait()
-		got := other.ask("GET", "/books")
-		require.Equal(t, []any{503, "1", 1}, []any{got.status, got.header.Get("Retry-After"), w.met(t, "max_connections")})
+		got := other.roundTrip("GET", "/books")
+		require.Equal(t, []any{503, "1", 1}, []any{got.status, got.header.Get("Retry-After"), w.refusalCount(t, "max_connections")})
 		require.Contains(t, got.body, `"code":"crowded"`)
 		for range 3 {
 			w.release <- struct{}{}
@@ -301,11 +305,11 @@ func TestHTTP2WorkIsBounded(t *testing.T) {
 	}, func(p *web.Params) { p.Limits.MaxConns, p.Limits.MaxStreams = 2, 3 })
 }
 
-// TestHTTP2AddressLeavesRoomForOthers whether its requests work, or wait with a refusal that it does not read.
-func TestHTTP2AddressLeavesRoomForOthers(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+// TestHTTP2AddressLeavesCapacityForOthers whether its requests work, or wait with a refusal that it does not read.
+func TestHTTP2AddressLeavesCapacityForOthers(t *testing.T) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		for range 2 { // what it has used comes back
-			var greedy []*framed
+			var greedy []*frameClient
 			for range 8 {
 				c := w.dial2(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 				for range 10 {
@@ -315,11 +319,11 @@ func TestHTTP2AddressLeavesRoomForOthers(t *testing.T) {
 				greedy = append(greedy, c)
 			}
 			require.Equal(t, 8+10, w.server.InFlight(), "one for each connection, and a quarter of the room")
-			other := framedOn(t, w.dialFrom(t, "192.0.2.2:1"))
+			other := newFrameClient(t, w.dialFrom(t, "192.0.2.2:1"))
 			for range 10 {
 				other.begin("GET", "/events")
-				require.Equal(t, 200, (<-other.heard).status)
-				require.Equal(t, "x", (<-other.heard).body)
+				require.Equal(t, 200, (<-other.events).status)
+				require.Equal(t, "x", (<-other.events).body)
 			}
 			for _, c := range append(greedy, other) {
 				require.NoError(t, c.Close())
@@ -330,43 +334,43 @@ func TestHTTP2AddressLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestHTTP2StreamsAreShedOneByOne(t *testing.T) {
-	d := &doorman{open: true}
-	withHTTP2(t, func(t *testing.T, w *two) {
+	d := &fakeAdmission{open: true}
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
 		upload := c.begin("POST", "/count")
 		synctest.Wait()
 		d.open = false
-		got := c.ask("GET", "/books", "authorization", "Bearer x")
-		require.Equal(t, []any{503, "1", 1}, []any{got.status, got.header.Get("Retry-After"), w.met(t, "overload")})
+		got := c.roundTrip("GET", "/books", "authorization", "Bearer x")
+		require.Equal(t, []any{503, "1", 1}, []any{got.status, got.header.Get("Retry-After"), w.refusalCount(t, "overload")})
 		require.Contains(t, got.body, `"code":"crowded"`)
 		require.NoError(t, c.WriteData(upload, true, []byte("in")))
-		require.Equal(t, "2 <nil>", c.answer(upload).body)
-		require.Equal(t, []web.Claim{{}, {Known: true}}, d.says)
+		require.Equal(t, "2 <nil>", c.readResponse(upload).body)
+		require.Equal(t, []web.AdmissionHints{{}, {Known: true}}, d.says)
 		require.Equal(t, 1, d.left)
 	}, func(p *web.Params) { p.Doorman = d })
 }
 
 func TestHTTP2DrainLosesNoRequest(t *testing.T) {
-	withHTTP2(t, func(t *testing.T, w *two) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
-		w.server.Lame()
-		require.Equal(t, uint32(math.MaxInt32), *(<-c.heard).goneAway, "an idle connection is told")
-		require.Equal(t, 204, c.ask("GET", "/books").status, "a request that has crossed it is answered")
+		w.server.StartDrain()
+		require.Equal(t, uint32(math.MaxInt32), *(<-c.events).goneAway, "an idle connection is told")
+		require.Equal(t, 204, c.roundTrip("GET", "/books").status, "a request that has crossed it is answered")
 
 		fresh := w.dial2(t)
-		require.Empty(t, fresh.heard, "a new client gets one answer at least")
+		require.Empty(t, fresh.events, "a new client gets one answer at least")
 		upload := fresh.begin("POST", "/count")
-		require.Equal(t, 204, fresh.ask("GET", "/books").status)
-		require.NotNil(t, (<-fresh.heard).goneAway)
+		require.Equal(t, 204, fresh.roundTrip("GET", "/books").status)
+		require.NotNil(t, (<-fresh.events).goneAway)
 
 		stopped := make(chan error, 1)
 		go func() { stopped <- w.server.Shutdown(t.Context()) }()
-		require.Equal(t, uint32(1), *(<-c.heard).goneAway)
-		c.closed()
+		require.Equal(t, uint32(1), *(<-c.events).goneAway)
+		c.awaitClose()
 		<-time.After(10 * time.Second)
 		require.Empty(t, stopped)
 		require.NoError(t, fresh.WriteData(upload, true, []byte("late")))
-		require.Equal(t, "4 <nil>", fresh.answer(upload).body)
+		require.Equal(t, "4 <nil>", fresh.readResponse(upload).body)
 		require.NoError(t, <-stopped)
 	})
 }

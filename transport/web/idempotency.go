@@ -12,12 +12,12 @@ import (
 	"holon/transport/status"
 )
 
-const keyHeader = "Idempotency-Key"
+const idempotencyKeyHeader = "Idempotency-Key"
 
 type onceKey struct{}
 
-// asked is a request's key and whether the surface took it.
-type asked struct {
+// requestOnce is a request's key and whether the surface took it.
+type requestOnce struct {
 	once  contract.Once
 	taken bool
 }
@@ -25,7 +25,7 @@ type asked struct {
 // OnceOf returns the request's Idempotency-Key, or the zero Once if there is none. The handler puts it into the request of its call. If the
 // handler of a Keyed route does not take it, the request fails.
 func OnceOf(ctx context.Context) contract.Once {
-	a, ok := ctx.Value(onceKey{}).(*asked)
+	a, ok := ctx.Value(onceKey{}).(*requestOnce)
 	if !ok {
 		return contract.Once{}
 	}
@@ -33,30 +33,30 @@ func OnceOf(ctx context.Context) contract.Once {
 	return a.once
 }
 
-// errKeyLeft is the fault of a surface that declares a route keyed and does not look at the key.
-var errKeyLeft = errors.New("the route takes an Idempotency-Key and its surface leaves it: use web.OnceOf")
+// errKeyIgnored is the fault of a surface that declares a route keyed and does not look at the key.
+var errKeyIgnored = errors.New("the route takes an Idempotency-Key and its surface leaves it: use web.OnceOf")
 
-// keyLeft reports whether the request has a key that nobody took.
-func keyLeft(ctx context.Context) bool {
-	a, ok := ctx.Value(onceKey{}).(*asked)
+// keyIgnored reports whether the request has a key that nobody took.
+func keyIgnored(ctx context.Context) bool {
+	a, ok := ctx.Value(onceKey{}).(*requestOnce)
 	return ok && !a.taken
 }
 
-// keyOf returns the request's key, "" for none.
-func keyOf(h http.Header) (string, error) {
-	values := h.Values(keyHeader)
+// parseIdempotencyKey returns the request's key, "" for none.
+func parseIdempotencyKey(h http.Header) (string, error) {
+	values := h.Values(idempotencyKeyHeader)
 	if len(values) == 0 {
 		return "", nil
 	}
 	if len(values) > 1 {
-		return "", status.New(status.Invalid, "", "the request has %d %s headers; send one", len(values), keyHeader)
+		return "", status.New(status.Invalid, "", "the request has %d %s headers; send one", len(values), idempotencyKeyHeader)
 	}
 	key := values[0]
 	if key == "" || len(key) > contract.MaxOnceKey {
-		return "", status.New(status.Invalid, "", "%s must have 1 to %d characters, not %d", keyHeader, contract.MaxOnceKey, len(key))
+		return "", status.New(status.Invalid, "", "%s must have 1 to %d characters, not %d", idempotencyKeyHeader, contract.MaxOnceKey, len(key))
 	}
 	if strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return "", status.New(status.Invalid, "", "%s must be printable ASCII", keyHeader)
+		return "", status.New(status.Invalid, "", "%s must be printable ASCII", idempotencyKeyHeader)
 	}
 	return key, nil
 }

@@ -15,7 +15,7 @@ import (
 func TestDeadlinesEndWithTheirRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
@@ -43,21 +43,21 @@ func TestClientThatHangsUp(t *testing.T) {
 	t.Run("in the middle of its body", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			e := patient(t, 0)
+			e := slowAPI(t, 0)
 			s, p := serve(t, e, e.limits)
 			defer stop(t, s)
 			c := p.dial(t)
 			c.send("POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"ti")
 			require.NoError(t, c.Close())
 			synctest.Wait()
-			require.Equal(t, 1, e.answered(t, "POST", "/books", "400"))
+			require.Equal(t, 1, e.requestCount(t, "POST", "/books", "400"))
 			require.Empty(t, e.log.String())
 		})
 	})
 	t.Run("while it is worked for", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			e := patient(t, 30*time.Second)
+			e := slowAPI(t, 30*time.Second)
 			s, p := serve(t, e, e.limits)
 			defer stop(t, s)
 			c := p.dial(t)
@@ -65,14 +65,14 @@ func TestClientThatHangsUp(t *testing.T) {
 			synctest.Wait()
 			require.NoError(t, c.Close())
 			synctest.Wait()
-			require.Equal(t, 1, e.answered(t, "POST", "/books", "499"), "the work ends at once")
+			require.Equal(t, 1, e.requestCount(t, "POST", "/books", "499"), "the work ends at once")
 			require.Empty(t, e.log.String())
 		})
 	})
 	t.Run("in the middle of the answer", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			e := patient(t, 0)
+			e := slowAPI(t, 0)
 			s, p := serve(t, e, e.limits)
 			defer stop(t, s)
 			c := p.dial(t)
@@ -90,7 +90,7 @@ func TestClientThatHangsUp(t *testing.T) {
 func TestBadFraming(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
@@ -98,7 +98,7 @@ func TestBadFraming(t *testing.T) {
 		r, body := c.receive()
 		require.Equal(t, 400, r.StatusCode, body)
 		require.Contains(t, body, `"code":"malformed"`)
-		c.gone()
+		c.requireClosed()
 	})
 }
 
@@ -106,7 +106,7 @@ func TestBadFraming(t *testing.T) {
 func TestUnwantedBodyIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("POST", "/books"), func(context.Context, *titleIn) (*struct{}, error) { return nil, nil })
 		})
 		s, p := serve(t, e, e.limits)

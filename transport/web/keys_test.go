@@ -12,8 +12,8 @@ import (
 	"holon/transport/web"
 )
 
-// shop is an edge with two keyed routes and one that is not; they put what they got into got and title.
-func shop(t *testing.T) (e *edge, got *contract.Once, title *string) {
+// keyedAPI is an edge with two keyed routes and one that is not; they put what they got into got and title.
+func keyedAPI(t *testing.T) (e *testAPI, got *contract.Once, title *string) {
 	got, title = new(contract.Once), new(string)
 	take := func(ctx context.Context, in *titleIn) (*struct{}, error) {
 		*got, *title = web.OnceOf(ctx), in.Body.Title
@@ -24,7 +24,7 @@ func shop(t *testing.T) (e *edge, got *contract.Once, title *string) {
 		r.Keyed = true
 		return r
 	}
-	e = newEdge(t, func(a *web.API) {
+	e = newTestAPI(t, func(a *web.API) {
 		web.Add(a, keyed("/orders"), take)
 		web.Add(a, keyed("/orders/{id}/confirm"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
 			*got = web.OnceOf(ctx)
@@ -38,9 +38,9 @@ func shop(t *testing.T) (e *edge, got *contract.Once, title *string) {
 func TestKeyReachesTheHandlerWithTheBody(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"k", "a key: with ~ everything!", strings.Repeat("k", contract.MaxOnceKey)} {
-		e, got, title := shop(t)
+		e, got, title := keyedAPI(t)
 		body := `{"title": "x"}`
-		require.Equal(t, 204, e.do(t, "POST", "/orders", text(body), "Idempotency-Key", key).Code)
+		require.Equal(t, 204, e.do(t, "POST", "/orders", textBody(body), "Idempotency-Key", key).Code)
 		require.Equal(t, key, got.Key)
 		sum := sha256.Sum256([]byte("/orders\x00" + body))
 		require.Equal(t, sum[:], got.Fingerprint, "the recipe is kept: answers are stored under it")
@@ -48,21 +48,21 @@ func TestKeyReachesTheHandlerWithTheBody(t *testing.T) {
 	}
 }
 
-func TestWithoutAKeyNothingIsAskedFor(t *testing.T) {
+func TestRequestWithoutAKeyHasNoOnce(t *testing.T) {
 	t.Parallel()
-	e, got, title := shop(t)
-	require.Equal(t, 204, e.do(t, "POST", "/orders", text(`{"title":"x"}`)).Code)
+	e, got, title := keyedAPI(t)
+	require.Equal(t, 204, e.do(t, "POST", "/orders", textBody(`{"title":"x"}`)).Code)
 	require.Zero(t, *got)
 	require.Equal(t, "x", *title)
-	require.Equal(t, 204, e.do(t, "POST", "/books", text(`{"title":"x"}`), "Idempotency-Key", "k").Code)
+	require.Equal(t, 204, e.do(t, "POST", "/books", textBody(`{"title":"x"}`), "Idempotency-Key", "k").Code)
 	require.Zero(t, *got, "a route that takes no keys")
 }
 
 func TestFingerprint(t *testing.T) {
 	t.Parallel()
-	e, got, _ := shop(t)
+	e, got, _ := keyedAPI(t)
 	of := func(path, body string, headers ...string) string {
-		require.Equal(t, 204, e.do(t, "POST", path, text(body), append(headers, "Idempotency-Key", "k")...).Code)
+		require.Equal(t, 204, e.do(t, "POST", path, textBody(body), append(headers, "Idempotency-Key", "k")...).Code)
 		return string(got.Fingerprint)
 	}
 	first := of("/orders", `{"title":"x"}`)
@@ -90,12 +90,12 @@ func TestKeysThatAreRefused(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			e, got, _ := shop(t)
-			p := e.refused(t, 422, "POST", "/orders", text(`{"title":"x"}`), row.headers...)
+			e, got, _ := keyedAPI(t)
+			p := e.refused(t, 422, "POST", "/orders", textBody(`{"title":"x"}`), row.headers...)
 			require.Equal(t, "invalid", p.Code)
 			require.Contains(t, p.Detail, row.detail)
 			require.Zero(t, *got)
-			require.Equal(t, 1, e.answered(t, "POST", "/orders", "422"))
+			require.Equal(t, 1, e.requestCount(t, "POST", "/orders", "422"))
 		})
 	}
 }

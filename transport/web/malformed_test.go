@@ -21,7 +21,7 @@ var errTimeout = os.ErrDeadlineExceeded
 // panics, and nothing is left of them.
 func TestMalformedRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
 	requests, statuses := 10_000, make(map[int]int)
 	if testenv.Race {
@@ -44,7 +44,7 @@ func TestMalformedRequests(t *testing.T) {
 	}
 	send(rand.New(rand.NewPCG(0, 0))) // what is made once is made now
 	require.Eventually(t, func() bool { return s.Connections() == 0 }, tolerance, time.Millisecond)
-	before := measured()
+	before := measureResources()
 	var clients sync.WaitGroup
 	for i := range uint64(8) {
 		clients.Go(func() {
@@ -58,23 +58,23 @@ func TestMalformedRequests(t *testing.T) {
 	require.Eventually(t, func() bool { return s.Connections() == 0 && s.InFlight() == 0 }, tolerance, time.Millisecond)
 	require.Empty(t, e.log.String())
 	require.Greater(t, statuses[http.StatusBadRequest], requests/10, "most are no HTTP at all: %v", statuses)
-	require.Greater(t, e.met(t, "malformed"), requests/10)
-	after := measured()
+	require.Greater(t, e.refusalCount(t, "malformed"), requests/10)
+	after := measureResources()
 	require.LessOrEqual(t, after.goroutines, before.goroutines+10, "%v", statuses)
 	require.Less(t, after.heap, before.heap+1<<20)
 	t.Log(statuses, before, after)
 }
 
-// use is what a process has in use.
-type use struct {
+// resourceUse is what a process has in use.
+type resourceUse struct {
 	goroutines int
 	heap       uint64
 }
 
-func measured() use {
+func measureResources() resourceUse {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()
 	runtime.ReadMemStats(&m)
-	return use{runtime.NumGoroutine(), m.HeapAlloc}
+	return resourceUse{runtime.NumGoroutine(), m.HeapAlloc}
 }

@@ -28,7 +28,7 @@ func TestMediaType(t *testing.T) {
 	} {
 		t.Run(row.contentType, func(t *testing.T) {
 			t.Parallel()
-			w := written(t, 1000).do(t, "POST", "/books", text(sized(100)), "Content-Type", row.contentType)
+			w := titleAPI(t, 1000).do(t, "POST", "/books", textBody(sized(100)), "Content-Type", row.contentType)
 			require.Equal(t, row.want, w.Code)
 			if row.want == 415 {
 				p := problemOf(t, 415, w)
@@ -48,16 +48,16 @@ func TestUnreadableBody(t *testing.T) {
 		message string
 	}{
 		{"none", nil, "request body is required", ""},
-		{"empty", text(""), "request body is required", ""},
-		{"not JSON", text("title=x"), "the request body could not be read", "not JSON at byte 2"},
-		{"half of it", text(`{"title"`), "the request body could not be read", "unexpected end of JSON input"},
-		{"more than one", text(`{"title":"x"}{}`), "the request body could not be read", "after top-level value"},
-		{"number beyond numbers", text(`{"title":1e400}`), "the request body could not be read", "a number is out of range"},
+		{"empty", textBody(""), "request body is required", ""},
+		{"not JSON", textBody("title=x"), "the request body could not be read", "not JSON at byte 2"},
+		{"half of it", textBody(`{"title"`), "the request body could not be read", "unexpected end of JSON input"},
+		{"more than one", textBody(`{"title":"x"}{}`), "the request body could not be read", "after top-level value"},
+		{"number beyond numbers", textBody(`{"title":1e400}`), "the request body could not be read", "a number is out of range"},
 		{"the connection broke", iotest.ErrReader(errors.New("reset")), "the request body could not be read", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			e := written(t, 1000)
+			e := titleAPI(t, 1000)
 			for _, path := range []string{"/books", "/orders"} {
 				p := e.refused(t, 400, "POST", path, row.body)
 				require.Equal(t, "malformed", p.Code)

@@ -14,8 +14,8 @@ import (
 	"holon/transport/web"
 )
 
-// counted returns a metric's value, the number of observations for a histogram.
-func (e *edge) counted(t testing.TB, name string, labels map[string]string) int {
+// metricValue returns a metric's value, the number of observations for a histogram.
+func (e *testAPI) metricValue(t testing.TB, name string, labels map[string]string) int {
 	t.Helper()
 	families, err := e.metrics.Gather()
 	require.NoError(t, err)
@@ -33,22 +33,22 @@ func (e *edge) counted(t testing.TB, name string, labels map[string]string) int 
 	return 0
 }
 
-// answered returns how many requests of a route were answered with a status.
-func (e *edge) answered(t testing.TB, method, route, code string) int {
+// requestCount returns how many requests of a route were answered with a status.
+func (e *testAPI) requestCount(t testing.TB, method, route, code string) int {
 	t.Helper()
-	return e.counted(t, "holon_http_requests_total", map[string]string{"method": method, "route": route, "code": code})
+	return e.metricValue(t, "holon_http_requests_total", map[string]string{"method": method, "route": route, "code": code})
 }
 
 func TestRequestsAreCountedByRoute(t *testing.T) {
 	t.Parallel()
-	var e *edge
-	e = newEdge(t, func(a *web.API) {
+	var e *testAPI
+	e = newTestAPI(t, func(a *web.API) {
 		r := public("POST", "/books/{id}")
 		r.Status = 201
 		web.Add(a, r, func(_ context.Context, in *struct {
 			ID string `path:"id" maxLength:"3"`
 		}) (*struct{}, error) {
-			require.Equal(t, 1, e.counted(t, "holon_http_requests_in_flight", map[string]string{"method": "POST", "route": "/books/{id}"}))
+			require.Equal(t, 1, e.metricValue(t, "holon_http_requests_in_flight", map[string]string{"method": "POST", "route": "/books/{id}"}))
 			if in.ID == "no" {
 				return nil, status.New(status.NotFound, "", "no")
 			}
@@ -58,18 +58,18 @@ func TestRequestsAreCountedByRoute(t *testing.T) {
 	for _, path := range []string{"/books/1", "/books/2", "/books/no", "/books/toolong", "/elsewhere"} {
 		e.do(t, "POST", path, nil)
 	}
-	require.Equal(t, 1, e.answered(t, "none", "none", "404"), "of paths that no route takes there is one series")
-	require.Equal(t, 2, e.answered(t, "POST", "/books/{id}", "201"))
-	require.Equal(t, 1, e.answered(t, "POST", "/books/{id}", "404"))
-	require.Equal(t, 1, e.answered(t, "POST", "/books/{id}", "422"))
+	require.Equal(t, 1, e.requestCount(t, "none", "none", "404"), "of paths that no route takes there is one series")
+	require.Equal(t, 2, e.requestCount(t, "POST", "/books/{id}", "201"))
+	require.Equal(t, 1, e.requestCount(t, "POST", "/books/{id}", "404"))
+	require.Equal(t, 1, e.requestCount(t, "POST", "/books/{id}", "422"))
 	route := map[string]string{"method": "POST", "route": "/books/{id}"}
-	require.Equal(t, 4, e.counted(t, "holon_http_request_duration_seconds", route))
-	require.Zero(t, e.counted(t, "holon_http_requests_in_flight", route))
+	require.Equal(t, 4, e.metricValue(t, "holon_http_request_duration_seconds", route))
+	require.Zero(t, e.metricValue(t, "holon_http_requests_in_flight", route))
 }
 
 func TestRouteHasNoSeriesBeforeItsFirstRequest(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books/{id}"), ok)
 		web.Add(a, public("GET", "/pens/{id}"), ok)
 	})
@@ -80,10 +80,10 @@ func TestRouteHasNoSeriesBeforeItsFirstRequest(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(families), "/pens/{id}")
 }
 
-func TestEveryAnswerIsALineForDebugging(t *testing.T) {
+func TestEveryResponseIsLoggedAtDebugLevel(t *testing.T) {
 	t.Parallel()
-	var log record
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books/{id}"), ok) },
+	var log logBuffer
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books/{id}"), ok) },
 		func(p *web.Params) {
 			p.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})
@@ -103,8 +103,8 @@ func TestOneAPIPerRegistry(t *testing.T) {
 	require.ErrorContains(t, err, "register http metrics")
 }
 
-// met returns how often a limit was met.
-func (e *edge) met(t testing.TB, limit string) int {
+// refusalCount returns how often a limit was met.
+func (e *testAPI) refusalCount(t testing.TB, limit string) int {
 	t.Helper()
-	return e.counted(t, "holon_http_refused_total", map[string]string{"limit": limit})
+	return e.metricValue(t, "holon_http_refused_total", map[string]string{"limit": limit})
 }

@@ -11,8 +11,8 @@ import (
 	"holon/transport/web"
 )
 
-// mounting tries the surfaces of modules a, b and c.
-func mounting(surfaces ...web.Surface) (*web.API, error) {
+// mountSurfaces tries the surfaces of modules a, b and c.
+func mountSurfaces(surfaces ...web.Surface) (*web.API, error) {
 	return web.New(web.Params{Limits: web.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), Surfaces: surfaces})
 }
 
@@ -46,7 +46,7 @@ func TestNewRefusesRoutesAndNamesTheModule(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			// Given in the wrong order: modules are mounted by name.
-			_, err := mounting(surface("films", row.route), surface("books", public("GET", "/books"), public("GET", "/books/{id}")))
+			_, err := mountSurfaces(surface("films", row.route), surface("books", public("GET", "/books"), public("GET", "/books/{id}")))
 			require.ErrorContains(t, err, `mount the routes of module "films"`)
 		})
 	}
@@ -54,7 +54,7 @@ func TestNewRefusesRoutesAndNamesTheModule(t *testing.T) {
 
 func TestOutputThatIsNoStructIsRefused(t *testing.T) {
 	t.Parallel()
-	_, err := mounting(web.Surface{Module: "films", Routes: func(a *web.API) {
+	_, err := mountSurfaces(web.Surface{Module: "films", Routes: func(a *web.API) {
 		web.Add(a, public("GET", "/films"), func(context.Context, *struct{}) (*string, error) { return nil, nil })
 	}})
 	require.ErrorContains(t, err, `mount the routes of module "films": output must be a struct`)
@@ -63,7 +63,7 @@ func TestOutputThatIsNoStructIsRefused(t *testing.T) {
 func TestRoutesAreSorted(t *testing.T) {
 	t.Parallel()
 	keyed := web.Route{Method: "POST", Path: "/books", ID: "add-book", Keyed: true, Roles: []string{"editor", "admin"}}
-	a, err := mounting(surface("films", public("GET", "/a")), surface("books", keyed, public("GET", "/books")))
+	a, err := mountSurfaces(surface("films", public("GET", "/a")), surface("books", keyed, public("GET", "/books")))
 	require.NoError(t, err)
 	require.Equal(t, []web.RouteInfo{
 		{Module: "films", Method: "GET", Path: "/a", ID: "get-a", Access: web.Public},

@@ -16,8 +16,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestTracesOfWhatIsNoText reach a collector, together with those of others: it would refuse them all.
-func TestTracesOfWhatIsNoText(t *testing.T) {
+// TestTracesOfInvalidText reach a collector, together with those of others: it would refuse them all.
+func TestTracesOfInvalidText(t *testing.T) {
 	t.Parallel()
 	paths := make(chan string, 10)
 	c := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -40,7 +40,7 @@ func TestTracesOfWhatIsNoText(t *testing.T) {
 	require.NoError(t, err)
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter))
 	defer func() { _ = provider.Shutdown(context.WithoutCancel(t.Context())) }()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) }, func(p *web.Params) { p.Tracer = provider })
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) }, func(p *web.Params) { p.Tracer = provider })
 	for _, row := range []struct{ method, target string }{
 		{"GET", "/books"}, {"GET", "/%ff"}, {"GET", "/%00\xff"}, {"W\xff", "/books/%c3%a9"}, {"GET", "/books"},
 	} {

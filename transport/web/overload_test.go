@@ -12,25 +12,25 @@ import (
 	"holon/transport/web"
 )
 
-// doorman lets nobody in, or all, and notes what they said.
-type doorman struct {
+// fakeAdmission lets nobody in, or all, and notes what they said.
+type fakeAdmission struct {
 	open bool
-	says []web.Claim
+	says []web.AdmissionHints
 	left int
 }
 
-func (d *doorman) Busy() bool  { return true }
-func (d *doorman) Leave(int64) { d.left++ }
+func (d *fakeAdmission) Busy() bool  { return true }
+func (d *fakeAdmission) Leave(int64) { d.left++ }
 
-func (d *doorman) Come(says web.Claim, _ <-chan struct{}) (int64, bool) {
+func (d *fakeAdmission) Come(says web.AdmissionHints, _ <-chan struct{}) (int64, bool) {
 	d.says = append(d.says, says)
 	return 7, d.open
 }
 
-// crowdedEdge is a server with a doorman, nobody to look at tokens, and a route that is always open.
-func crowdedEdge(t *testing.T, d *doorman) (*edge, *client) {
+// overloadedAPI is a server with a doorman, nobody to look at tokens, and a route that is always open.
+func overloadedAPI(t *testing.T, d *fakeAdmission) (*testAPI, *client) {
 	t.Helper()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, web.Route{Method: "POST", Path: "/books", ID: "add"}, func(context.Context, *titleIn) (*bookOut, error) { return &bookOut{}, nil })
 		health := public("GET", "/health")
 		health.Alone = true
@@ -55,8 +55,8 @@ const order = "POST /books HTTP/1.1\r\nHost: h\r\nauthorization: Bearer x\r\nIde
 
 func TestOverloadedNodeRefuses(t *testing.T) {
 	t.Parallel()
-	d := &doorman{}
-	e, c := crowdedEdge(t, d)
+	d := &fakeAdmission{}
+	e, c := overloadedAPI(t, d)
 	for range 2 { // the connection stays
 		c.send(order)
 		r, body := c.receive()
@@ -67,20 +67,20 @@ func TestOverloadedNodeRefuses(t *testing.T) {
 			"detail":"this node is overloaded",
 			"hint":"repeat the request after the time in Retry-After; it had no effect"}`, body)
 	}
-	require.Equal(t, 2, e.met(t, "overload"))
+	require.Equal(t, 2, e.refusalCount(t, "overload"))
 	require.Contains(t, e.log.String(), "refuses some requests")
 
 	c.send("GET /health HTTP/1.1\r\nHost: h\r\n\r\n")
 	r, _ := c.receive()
 	require.Equal(t, http.StatusOK, r.StatusCode, "what tells of a node answers just then")
-	require.Equal(t, []web.Claim{{Known: true, Keyed: true}, {Known: true, Keyed: true}}, d.says)
+	require.Equal(t, []web.AdmissionHints{{Known: true, Keyed: true}, {Known: true, Keyed: true}}, d.says)
 	require.Zero(t, d.left)
 }
 
-func TestRequestWithATurn(t *testing.T) {
+func TestAdmittedRequestLeaves(t *testing.T) {
 	t.Parallel()
-	d := &doorman{open: true}
-	_, c := crowdedEdge(t, d)
+	d := &fakeAdmission{open: true}
+	_, c := overloadedAPI(t, d)
 	c.send(order)
 	r, body := c.receive()
 	require.Equal(t, http.StatusOK, r.StatusCode, body)
@@ -89,12 +89,12 @@ func TestRequestWithATurn(t *testing.T) {
 	require.Equal(t, 1, d.left)
 }
 
-// TestVitalRoutesOutside pass without a turn.
-func TestVitalRoutesOutside(t *testing.T) {
+// TestVitalProxyRoutesAreNotShed pass without a turn.
+func TestVitalProxyRoutesAreNotShed(t *testing.T) {
 	t.Parallel()
-	d := &doorman{}
-	e, c := crowdedEdge(t, d)
-	e.GoOutside(vital{})
+	d := &fakeAdmission{}
+	e, c := overloadedAPI(t, d)
+	e.SetProxyRouter(vitalRouter{})
 	for path, want := range map[string]int{"/pay": http.StatusNoContent, "/look": http.StatusServiceUnavailable} {
 		c.send("GET " + path + " HTTP/1.1\r\nHost: h\r\n\r\n")
 		r, _ := c.receive()
@@ -102,10 +102,10 @@ func TestVitalRoutesOutside(t *testing.T) {
 	}
 }
 
-// vital is a way out whose payments are critical.
-type vital struct{}
+// vitalRouter is a way out whose payments are critical.
+type vitalRouter struct{}
 
-func (vital) Find(r *http.Request) *web.ProxyRoute {
+func (vitalRouter) Find(r *http.Request) *web.ProxyRoute {
 	return &web.ProxyRoute{Name: "out", Vital: strings.HasPrefix(r.URL.Path, "/pay"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	})}
@@ -114,12 +114,12 @@ func (vital) Find(r *http.Request) *web.ProxyRoute {
 // TestEveryRequestIsAdmitted by itself, whatever its connection does: also one that arrives together with another, or is the last.
 func TestEveryRequestIsAdmitted(t *testing.T) {
 	t.Parallel()
-	d := &doorman{open: true}
-	_, c := crowdedEdge(t, d)
+	d := &fakeAdmission{open: true}
+	_, c := overloadedAPI(t, d)
 	c.send(order + "GET /none HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	c.receive()
 	c.receive()
-	c.gone()
-	require.Equal(t, []web.Claim{{Known: true, Keyed: true}, {}}, d.says)
+	c.requireClosed()
+	require.Equal(t, []web.AdmissionHints{{Known: true, Keyed: true}, {}}, d.says)
 	require.Equal(t, 2, d.left)
 }

@@ -12,9 +12,9 @@ import (
 	"holon/transport/web"
 )
 
-// panicking is an edge whose only route panics.
-func panicking(t *testing.T, value any) *edge {
-	return newEdge(t, func(a *web.API) {
+// panickingAPI is an edge whose only route panics.
+func panickingAPI(t *testing.T, value any) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books"), func(context.Context, *struct{}) (*struct{}, error) { panic(value) })
 	})
 }
@@ -24,30 +24,30 @@ func TestPanicIsOneFailedRequest(t *testing.T) {
 	for name, value := range map[string]any{"text": "row 17", "error": errors.New("row 17"), "nil": nil} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := panicking(t, value)
+			e := panickingAPI(t, value)
 			w := e.do(t, "GET", "/books", nil)
 			require.NotContains(t, w.Body.String(), "row 17")
 			p := problemOf(t, 500, w)
 			require.Equal(t, "internal error", p.Detail)
 			require.Contains(t, e.log.String(), "request panicked")
 			require.Contains(t, e.log.String(), "panic_test.go", "with its stack")
-			require.Equal(t, 1, e.answered(t, "GET", "/books", "500"))
-			require.Zero(t, e.counted(t, "holon_http_requests_in_flight", map[string]string{"method": "GET", "route": "/books"}))
+			require.Equal(t, 1, e.requestCount(t, "GET", "/books", "500"))
+			require.Zero(t, e.metricValue(t, "holon_http_requests_in_flight", map[string]string{"method": "GET", "route": "/books"}))
 		})
 	}
 }
 
 func TestAbortGoesOn(t *testing.T) {
 	t.Parallel()
-	e := panicking(t, http.ErrAbortHandler)
+	e := panickingAPI(t, http.ErrAbortHandler)
 	require.PanicsWithValue(t, http.ErrAbortHandler, func() { e.do(t, "GET", "/books", nil) })
 	require.Empty(t, e.log.String())
 }
 
-// TestPanicInTheMiddleOfAnAnswer cuts the connection: half an answer with a problem behind it would look whole.
-func TestPanicInTheMiddleOfAnAnswer(t *testing.T) {
+// TestPanicInTheMiddleOfAResponse cuts the connection: half an answer with a problem behind it would look whole.
+func TestPanicInTheMiddleOfAResponse(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books"), func(context.Context, *struct{}) (*huma.StreamResponse, error) {
 			return &huma.StreamResponse{Body: func(c huma.Context) {
 				_, err := c.BodyWriter().Write([]byte("half"))
@@ -58,5 +58,5 @@ func TestPanicInTheMiddleOfAnAnswer(t *testing.T) {
 	})
 	require.PanicsWithValue(t, http.ErrAbortHandler, func() { e.do(t, "GET", "/books", nil) })
 	require.Contains(t, e.log.String(), "request panicked")
-	require.Equal(t, 1, e.answered(t, "GET", "/books", "200"))
+	require.Equal(t, 1, e.requestCount(t, "GET", "/books", "200"))
 }

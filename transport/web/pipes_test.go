@@ -83,8 +83,8 @@ func (c *client) receive() (*http.Response, string) {
 	return r, string(body)
 }
 
-// gone asserts that the server closes the connection without another byte.
-func (c *client) gone() {
+// requireClosed asserts that the server closes the connection without another byte.
+func (c *client) requireClosed() {
 	c.t.Helper()
 	_, err := c.in.ReadByte()
 	require.ErrorIs(c.t, err, io.EOF)

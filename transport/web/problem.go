@@ -33,13 +33,13 @@ type Problem struct {
 	Details map[string]string `json:"-"`
 
 	header http.Header
-	// members are those of a route's own error type, which are sent beside the problem's.
-	members map[string]json.RawMessage
-	cause   error
-	// hidden are the causes that a route has given to a 5xx error of huma. Only the log gets them.
-	hidden error
-	// denial says to the operator why a token was refused.
-	denial string
+	// extensions are those of a route's own error type, which are sent beside the problem's.
+	extensions map[string]json.RawMessage
+	cause      error
+	// hiddenCauses are the causes that a route has given to a 5xx error of huma. Only the log gets them.
+	hiddenCauses error
+	// denialReason says to the operator why a token was refused.
+	denialReason string
 	// fromHuma says that huma is about to write the problem, and not a route that has it as its body.
 	fromHuma bool
 }
@@ -54,12 +54,12 @@ func (p *Problem) GetStatus() int { return p.Status }
 func (p *Problem) Unwrap() error { return p.cause }
 
 const (
-	problemType = "application/problem+json"
-	blankType   = "about:blank"
+	problemMediaType = "application/problem+json"
+	blankProblemType = "about:blank"
 )
 
 // ContentType makes huma label the body as a problem.
-func (p *Problem) ContentType(string) string { return problemType }
+func (p *Problem) ContentType(string) string { return problemMediaType }
 
 // GetHeaders returns the headers that are sent with the problem. The caller may add to them.
 func (p *Problem) GetHeaders() http.Header {
@@ -73,15 +73,15 @@ func (p *Problem) GetHeaders() http.Header {
 // and message. Any other says nothing but "internal error".
 func ProblemOf(ctx context.Context, err error) *Problem {
 	var p *Problem
-	if own := raised(err); own != nil {
-		p = problemOfRaised(ctx, own)
+	if httpErr := asHTTPError(err); httpErr != nil {
+		p = problemFromHTTPError(ctx, httpErr)
 		p.cause = err
 	} else {
-		p = problemOfStatus(ctx, status.From(err))
+		p = problemFromStatus(ctx, status.From(err))
 	}
-	if with, ok := outside[huma.HeadersError](err); ok {
-		for name, values := range headersOf(with) {
-			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{standard.challenge()}) {
+	if headersErr, ok := asOutsideStatus[huma.HeadersError](err); ok {
+		for name, values := range errorHeader(headersErr) {
+			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.challenge()}) {
 				p.GetHeaders()[name] = slices.Clone(values) // huma.Error401Unauthorized cannot know the API's challenge
 			}
 		}
@@ -92,25 +92,25 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	return p
 }
 
-// headersOf does not write to the error, as Problem.GetHeaders may: requests can share it.
-func headersOf(err huma.HeadersError) http.Header {
+// errorHeader does not write to the error, as Problem.GetHeaders may: requests can share it.
+func errorHeader(err huma.HeadersError) http.Header {
 	if p, ok := err.(*Problem); ok {
 		return p.header
 	}
 	return err.GetHeaders()
 }
 
-func problemOfStatus(ctx context.Context, e *status.Error) *Problem {
+func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 	p := newProblem(ctx, e.Code.HTTP(), e.Message)
 	p.Code, p.Hint, p.Errors, p.Details, p.cause = e.Name(), e.Details[status.DetailHint], fieldErrors(e), maps.Clone(e.Details), e
 	if after := e.Details[status.DetailRetryAfter]; after != "" {
 		p.GetHeaders().Set("Retry-After", after)
 	}
 	if fault := e.Details[status.DetailTokenFault]; fault != "" {
-		p.GetHeaders().Set("WWW-Authenticate", dialectOf(ctx).challengeWith(tokenFault(fault, e)))
-		p.denial = e.Message
+		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).challengeWith(challengeParams(fault, e)))
+		p.denialReason = e.Message
 		if why := e.Unwrap(); why != nil {
-			p.denial += ": " + why.Error()
+			p.denialReason += ": " + why.Error()
 		}
 	}
 	return p
@@ -121,14 +121,14 @@ const statusClientGone = 499
 
 // newProblem fills in what follows from the HTTP status.
 func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
-	p := &Problem{Type: blankType, Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
+	p := &Problem{Type: blankProblemType, Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
 	if httpStatus == statusClientGone {
 		p.Title = "Client Closed Request"
 	}
 	if httpStatus == http.StatusUnauthorized {
-		p.GetHeaders().Set("WWW-Authenticate", dialectOf(ctx).challenge())
+		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).challenge())
 	}
-	p.Code = codeName(httpStatus)
+	p.Code = defaultCode(httpStatus)
 	if id := trace.SpanContextFromContext(ctx).TraceID(); id.IsValid() {
 		p.TraceID = id.String()
 	}
@@ -141,9 +141,9 @@ func (p *Problem) withHint(hint string) *Problem {
 	return p
 }
 
-// codeName is the code of a failure that only HTTP knows, such as 415: the closed set's name where it has one, the
+// defaultCode is the code of a failure that only HTTP knows, such as 415: the closed set's name where it has one, the
 // status in snake_case where not.
-func codeName(httpStatus int) string {
+func defaultCode(httpStatus int) string {
 	if c := status.FromHTTP(httpStatus); c.HTTP() == httpStatus {
 		return c.String()
 	}
@@ -152,7 +152,7 @@ func codeName(httpStatus int) string {
 
 // humaProblem is how huma reports what it finds wrong with a request.
 func humaProblem(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
-	p := problemWith(ctx, httpStatus, detail, errs)
+	p := problemWithErrors(ctx, httpStatus, detail, errs)
 	p.fromHuma = true
 	switch httpStatus {
 	case http.StatusBadRequest:
@@ -166,14 +166,14 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 	return p
 }
 
-// problemWith returns a problem that lists the errors. For a failure of the server, it lists only those that are made for clients.
-func problemWith(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
+// problemWithErrors returns a problem that lists the errors. For a failure of the server, it lists only those that are made for clients.
+func problemWithErrors(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := newProblem(ctx, httpStatus, detail)
 	for _, err := range errs {
 		if d, ok := err.(huma.ErrorDetailer); ok {
-			p.Errors = append(p.Errors, fieldErrorOf(d))
+			p.Errors = append(p.Errors, newFieldError(d))
 		} else if httpStatus >= http.StatusInternalServerError {
-			p.hidden = errors.Join(p.hidden, err)
+			p.hiddenCauses = errors.Join(p.hiddenCauses, err)
 		} else if err != nil {
 			p.Errors = append(p.Errors, FieldError{Message: err.Error()})
 		}
@@ -181,11 +181,11 @@ func problemWith(ctx context.Context, httpStatus int, detail string, errs []erro
 	return p
 }
 
-// useProblems makes huma speak Problem. Its switches are variables of its package, so this is done once for the process
+// configureHuma makes huma speak Problem. Its switches are variables of its package, so this is done once for the process
 // and always to the same effect.
-var useProblems = sync.OnceFunc(func() {
+var configureHuma = sync.OnceFunc(func() {
 	huma.NewError = func(s int, detail string, errs ...error) huma.StatusError {
-		p := problemWith(context.Background(), s, detail, errs)
+		p := problemWithErrors(context.Background(), s, detail, errs)
 		p.GetHeaders() // made now, since requests may share the error
 		return p
 	}
@@ -207,17 +207,17 @@ var useProblems = sync.OnceFunc(func() {
 	}
 })
 
-// raised returns the error in a chain that names its own HTTP status, such as huma.Error404NotFound. It returns nil if there is none.
-func raised(err error) huma.StatusError {
-	own, ok := outside[huma.StatusError](err)
-	if !ok || own.GetStatus() < http.StatusMultipleChoices || own.GetStatus() > 599 {
+// asHTTPError returns the error in a chain that names its own HTTP status, such as huma.Error404NotFound. It returns nil if there is none.
+func asHTTPError(err error) huma.StatusError {
+	httpErr, ok := asOutsideStatus[huma.StatusError](err)
+	if !ok || httpErr.GetStatus() < http.StatusMultipleChoices || httpErr.GetStatus() > 599 {
 		return nil
 	}
-	return own
+	return httpErr
 }
 
-// outside is errors.AsType, but does not look into a status.Error: what that wraps is a cause, which clients do not see.
-func outside[E error](err error) (E, bool) {
+// asOutsideStatus is errors.AsType, but does not look into a status.Error: what that wraps is a cause, which clients do not see.
+func asOutsideStatus[E error](err error) (E, bool) {
 	found, ok := errors.AsType[E](err)
 	if !ok {
 		return found, false
@@ -227,36 +227,36 @@ func outside[E error](err error) (E, bool) {
 	return found, first == inside
 }
 
-// problemOfRaised makes a new problem, since the error may be a variable that requests share.
-func problemOfRaised(ctx context.Context, own huma.StatusError) *Problem {
-	p := newProblem(ctx, own.GetStatus(), own.Error())
+// problemFromHTTPError makes a new problem, since the error may be a variable that requests share.
+func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Problem {
+	p := newProblem(ctx, httpErr.GetStatus(), httpErr.Error())
 	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
-		p.denial = "the route refused the caller" // its message could be about persons
+		p.denialReason = "the route refused the caller" // its message could be about persons
 	}
-	if detailed, ok := own.(huma.ErrorDetailer); ok {
-		p.Errors = []FieldError{fieldErrorOf(detailed)}
+	if detailed, ok := httpErr.(huma.ErrorDetailer); ok {
+		p.Errors = []FieldError{newFieldError(detailed)}
 	}
-	if was, ok := own.(*Problem); ok {
-		p.Details, p.hidden = maps.Clone(was.Details), was.hidden
+	if original, ok := httpErr.(*Problem); ok {
+		p.Details, p.hiddenCauses = maps.Clone(original.Details), original.hiddenCauses
 	}
 	// Huma would send the error's JSON. Members that a problem has are taken over, and the others become extension members (RFC 9457).
-	raw, err := json.Marshal(own)
-	if err != nil || json.Unmarshal(raw, &p.members) != nil {
+	raw, err := json.Marshal(httpErr)
+	if err != nil || json.Unmarshal(raw, &p.extensions) != nil {
 		return p
 	}
 	var code string
 	var fields []FieldError
-	if json.Unmarshal(p.members["code"], &code) == nil && code != "" {
+	if json.Unmarshal(p.extensions["code"], &code) == nil && code != "" {
 		p.Code = code
 	}
-	_ = json.Unmarshal(p.members["hint"], &p.Hint) // there may be none
-	if json.Unmarshal(p.members["errors"], &fields) == nil && !slices.Contains(fields, FieldError{}) {
+	_ = json.Unmarshal(p.extensions["hint"], &p.Hint) // there may be none
+	if json.Unmarshal(p.extensions["errors"], &fields) == nil && !slices.Contains(fields, FieldError{}) {
 		p.Errors = append(p.Errors, fields...)
 	}
 	for _, name := range []string{"type", "title", "status", "detail", "code", "hint", "trace_id", "errors"} {
-		delete(p.members, name)
+		delete(p.extensions, name)
 	}
-	for name, value := range p.members {
+	for name, value := range p.extensions {
 		text := string(value)
 		_ = json.Unmarshal(value, &text) // what is not a string stays JSON
 		if p.Details == nil {

@@ -14,9 +14,9 @@ import (
 	"holon/transport/web"
 )
 
-// failing is an edge whose only route answers an error.
-func failing(t *testing.T, err error) *edge {
-	return newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), fails(err)) })
+// failingAPI is an edge whose only route answers an error.
+func failingAPI(t *testing.T, err error) *testAPI {
+	return newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), fails(err)) })
 }
 
 func TestEveryCodeIsAProblem(t *testing.T) {
@@ -24,7 +24,7 @@ func TestEveryCodeIsAProblem(t *testing.T) {
 	for _, code := range status.Codes() {
 		t.Run(code.String(), func(t *testing.T) {
 			t.Parallel()
-			e := failing(t, fmt.Errorf("list: %w", status.New(code, "", "it did not work").With(status.DetailHint, "do it well")))
+			e := failingAPI(t, fmt.Errorf("list: %w", status.New(code, "", "it did not work").With(status.DetailHint, "do it well")))
 			w := e.do(t, "GET", "/books", nil)
 			p := problemOf(t, code.HTTP(), w)
 			require.Equal(t, code.String(), p.Code)
@@ -40,31 +40,31 @@ func TestEveryCodeIsAProblem(t *testing.T) {
 
 func TestReasonIsTheCode(t *testing.T) {
 	t.Parallel()
-	w := failing(t, status.New(status.Exhausted, "slow_down", "too many").With(status.DetailRetryAfter, "17").With("other", "x")).
+	w := failingAPI(t, status.New(status.Exhausted, "slow_down", "too many").With(status.DetailRetryAfter, "17").With("other", "x")).
 		do(t, "GET", "/books", nil)
 	require.Equal(t, "slow_down", problemOf(t, 429, w).Code)
 	require.Equal(t, "17", w.Header().Get("Retry-After"))
 }
 
-func TestForeignErrorSaysNothing(t *testing.T) {
+func TestUnknownErrorIsHidden(t *testing.T) {
 	t.Parallel()
-	e := failing(t, errors.New("row 17"))
+	e := failingAPI(t, errors.New("row 17"))
 	p := e.refused(t, 500, "GET", "/books", nil)
 	require.Equal(t, "internal", p.Code)
 	require.Equal(t, "internal error", p.Detail)
 	require.Contains(t, e.log.String(), "row 17")
 }
 
-func TestContextErrorsAreTold(t *testing.T) {
+func TestContextErrorsAreReported(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "deadline_exceeded", failing(t, context.DeadlineExceeded).refused(t, 504, "GET", "/books", nil).Code)
-	require.Equal(t, "Client Closed Request", failing(t, context.Canceled).refused(t, 499, "GET", "/books", nil).Title)
+	require.Equal(t, "deadline_exceeded", failingAPI(t, context.DeadlineExceeded).refused(t, 504, "GET", "/books", nil).Code)
+	require.Equal(t, "Client Closed Request", failingAPI(t, context.Canceled).refused(t, 499, "GET", "/books", nil).Title)
 }
 
 func TestTraceIDIsTheClients(t *testing.T) {
 	t.Parallel()
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
-	e := failing(t, status.New(status.NotFound, "", "no"))
+	e := failingAPI(t, status.New(status.NotFound, "", "no"))
 	p := e.refused(t, 404, "GET", "/books", nil, "Traceparent", "00-"+id+"-00f067aa0ba902b7-01")
 	require.Equal(t, id, p.TraceID)
 	for _, bad := range []string{"", "nonsense", "00-00000000000000000000000000000000-00f067aa0ba902b7-01"} {

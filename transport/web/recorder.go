@@ -18,10 +18,10 @@ import (
 // What a Recorder keeps at the most, of the last 15 minutes: 200 requests that failed by our fault, 200 that did by the
 // client's, 200 slow ones, and 200 whose token was refused.
 const (
-	keptRequests = 200
-	keptFor      = 15 * time.Minute
-	maxPath      = 256
-	maxMethod    = 32
+	ringSize          = 200
+	retention         = 15 * time.Minute
+	maxRecordedPath   = 256
+	maxRecordedMethod = 32
 )
 
 // The kinds of requests that are kept.
@@ -67,18 +67,18 @@ type Request struct {
 // Recorder keeps the failed, the slow and the refused requests of the last minutes in memory. Neither kind pushes out the other, and
 // what clients cause, of which they can make as many as they like, pushes out no fault of ours.
 type Recorder struct {
-	slow time.Duration
+	slowThreshold time.Duration
 
 	mu sync.Mutex
-	// ours and theirs have failed, by whose fault; late were slow, and denied refused.
-	ours, theirs, late, denied ring
-	// awaited are told a request of a trace; awaiting is how many there are.
-	awaited  map[string]chan<- Request
-	awaiting atomic.Int64
+	// serverFailures and theirs have failed, by whose fault; late were slow, and denied refused.
+	serverFailures, clientFailures, slowRequests, refusedRequests requestRing
+	// waiters are told a request of a trace; awaiting is how many there are.
+	waiters     map[string]chan<- Request
+	waiterCount atomic.Int64
 }
 
 // NewRecorder returns a recorder for which a request is slow that takes longer than slow; 0 means that none is.
-func NewRecorder(slow time.Duration) *Recorder { return &Recorder{slow: slow} }
+func NewRecorder(slow time.Duration) *Recorder { return &Recorder{slowThreshold: slow} }
 
 // Filter says which requests are wanted; the zero Filter is all.
 type Filter struct {
@@ -100,10 +100,10 @@ func (f Filter) matches(q *Request) bool {
 func (r *Recorder) List(f Filter) []Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	oldest, out := time.Now().Add(-keptFor), []Request(nil)
-	for _, place := range []*ring{&r.ours, &r.theirs, &r.late, &r.denied} {
-		for i := range place.kept {
-			if q := &place.kept[(place.next+i)%keptRequests]; q.Time.Add(q.Took).Before(oldest) {
+	oldest, out := time.Now().Add(-retention), []Request(nil)
+	for _, buffer := range []*requestRing{&r.serverFailures, &r.clientFailures, &r.slowRequests, &r.refusedRequests} {
+		for i := range buffer.requests {
+			if q := &buffer.requests[(buffer.next+i)%ringSize]; q.Time.Add(q.Took).Before(oldest) {
 				*q = Request{}
 			} else if f.matches(q) {
 				out = append(out, *q)
@@ -120,32 +120,32 @@ func (r *Recorder) List(f Filter) []Request {
 	return out
 }
 
-// placeOf returns where a request is kept and as what kind, nil for one that is not.
-func (r *Recorder) placeOf(v *visit, httpStatus int) (*ring, string) {
+// classify returns where a request is kept and as what kind, nil for one that is not.
+func (r *Recorder) classify(v *requestState, httpStatus int) (*requestRing, string) {
 	switch {
-	case v.broke != "" && v.broke != aborted, httpStatus >= http.StatusInternalServerError:
-		return &r.ours, Failed
-	case v.broke == aborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone:
-		return &r.theirs, Failed
-	case v.denied != "":
-		return &r.denied, Refused
-	case r.slow > 0 && v.took-v.waited-v.read > r.slow:
-		return &r.late, Slow
+	case v.abortCode != "" && v.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:
+		return &r.serverFailures, Failed
+	case v.abortCode == codeAborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone:
+		return &r.clientFailures, Failed
+	case v.denialCode != "":
+		return &r.refusedRequests, Refused
+	case r.slowThreshold > 0 && v.duration-v.bodyWait-v.responseWait > r.slowThreshold:
+		return &r.slowRequests, Slow
 	default:
 		return nil, ""
 	}
 }
 
-func (r *Recorder) keep(place *ring, q Request) {
+func (r *Recorder) add(buffer *requestRing, q Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	place.kept[place.next] = q
-	place.next = (place.next + 1) % keptRequests
+	buffer.requests[buffer.next] = q
+	buffer.next = (buffer.next + 1) % ringSize
 }
 
-// cut returns a copy of the first n bytes of s, and keeps its last character whole. What is no text in it is replaced:
+// truncateText returns a copy of the first n bytes of s, and keeps its last character whole. What is no text in it is replaced:
 // collectors of traces refuse everything that comes together with it.
-func cut(s string, n int) string {
+func truncateText(s string, n int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
 	if len(s) > n {
 		for n > 0 && !utf8.RuneStart(s[n]) {
@@ -158,41 +158,41 @@ func cut(s string, n int) string {
 
 // Await has the next request of a trace told to whoever asks, however it went, beside what is kept anyway. Stop says that nobody waits for
 // it any more.
-func (r *Recorder) Await(traceID string) (came <-chan Request, stop func()) {
+func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	ch := make(chan Request, 1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.awaited == nil {
-		r.awaited = make(map[string]chan<- Request)
+	if r.waiters == nil {
+		r.waiters = make(map[string]chan<- Request)
 	}
-	r.awaited[traceID] = ch
-	r.awaiting.Add(1)
-	return ch, func() { r.taken(traceID) }
+	r.waiters[traceID] = ch
+	r.waiterCount.Add(1)
+	return ch, func() { r.takeWaiter(traceID) }
 }
 
-// awaits returns who waits for a request, nil for nobody, as is usual.
-func (r *Recorder) awaits(ctx context.Context) chan<- Request {
-	if r.awaiting.Load() == 0 {
+// waiterFor returns who waits for a request, nil for nobody, as is usual.
+func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
+	if r.waiterCount.Load() == 0 {
 		return nil
 	}
-	return r.taken(trace.SpanContextFromContext(ctx).TraceID().String())
+	return r.takeWaiter(trace.SpanContextFromContext(ctx).TraceID().String())
 }
 
-// taken returns who waits for a request of a trace, and forgets it.
-func (r *Recorder) taken(traceID string) chan<- Request {
+// takeWaiter returns who waits for a request of a trace, and forgets it.
+func (r *Recorder) takeWaiter(traceID string) chan<- Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ch := r.awaited[traceID]
+	ch := r.waiters[traceID]
 	if ch != nil {
-		delete(r.awaited, traceID)
-		r.awaiting.Add(-1)
+		delete(r.waiters, traceID)
+		r.waiterCount.Add(-1)
 	}
 	return ch
 }
 
-// ring holds the last requests of one kind; its memory does not grow.
-type ring struct {
-	kept [keptRequests]Request
+// requestRing holds the last requests of one kind; its memory does not grow.
+type requestRing struct {
+	requests [ringSize]Request
 	// next is where the next one goes.
 	next int
 }

@@ -20,11 +20,11 @@ import (
 	"holon/transport/web"
 )
 
-// recorded is an edge with a recorder, and routes that end in every way.
-func recorded(t testing.TB, slow time.Duration) (*edge, *web.Recorder) {
+// recordedAPI is an edge with a recorder, and routes that end in every way.
+func recordedAPI(t testing.TB, slow time.Duration) (*testAPI, *web.Recorder) {
 	recorder := web.NewRecorder(slow)
 	get := func(path string) web.Route { return public("GET", path) }
-	return newEdge(t, func(a *web.API) {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, get("/books/{id}"), func(ctx context.Context, in *struct {
 			ID   string `path:"id"`
 			Took int    `query:"took"`
@@ -91,7 +91,7 @@ func TestFailedRequestsAreKept(t *testing.T) {
 	} {
 		t.Run(row.path+row.token, func(t *testing.T) {
 			t.Parallel()
-			e, recorder := recorded(t, 0)
+			e, recorder := recordedAPI(t, 0)
 			func() {
 				defer func() { _ = recover() }() // net/http would close the connection
 				e.do(t, "GET", strings.ReplaceAll(row.path, " ", "%20"), nil, "Authorization", "Bearer "+row.token,
@@ -119,7 +119,7 @@ func TestFailedRequestsAreKept(t *testing.T) {
 func TestSlowRequestsAreKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e, recorder := recorded(t, time.Second)
+		e, recorder := recordedAPI(t, time.Second)
 		for _, target := range []string{"/books/1?took=1000", "/books/2?took=1001", "/books/none?took=2000", "/books/away?took=3000"} {
 			e.do(t, "GET", target, nil)
 		}
@@ -143,7 +143,7 @@ func TestSlowRequestsAreKept(t *testing.T) {
 func TestNeitherKindPushesOutTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e, recorder := recorded(t, time.Second)
+		e, recorder := recordedAPI(t, time.Second)
 		e.do(t, "GET", "/books/away", nil)
 		for i := range 250 {
 			e.do(t, "GET", fmt.Sprintf("/books/%d?took=2000", i), nil)
@@ -155,10 +155,10 @@ func TestNeitherKindPushesOutTheOther(t *testing.T) {
 	})
 }
 
-// TestClientsPushOutNoFaultOfOurs, however many requests they make that fail by theirs.
-func TestClientsPushOutNoFaultOfOurs(t *testing.T) {
+// TestClientFailuresEvictNoServerFailures, however many requests they make that fail by theirs.
+func TestClientFailuresEvictNoServerFailures(t *testing.T) {
 	t.Parallel()
-	e, recorder := recorded(t, 0)
+	e, recorder := recordedAPI(t, 0)
 	for _, path := range []string{"/books/away", "/books/panics"} {
 		e.do(t, "GET", path, nil)
 	}
@@ -188,7 +188,7 @@ func TestSlowSendersAreNotSlowRequests(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				recorder := web.NewRecorder(time.Second)
-				e := newEdge(t, func(a *web.API) {
+				e := newTestAPI(t, func(a *web.API) {
 					web.Add(a, public("POST", "/books"), func(context.Context, *titleIn) (*struct{}, error) {
 						<-time.After(row.work)
 						return nil, nil
@@ -214,7 +214,7 @@ func TestSlowSendersAreNotSlowRequests(t *testing.T) {
 // TestRecordIsText, whatever the client made of it.
 func TestRecordIsText(t *testing.T) {
 	t.Parallel()
-	e, recorder := recorded(t, time.Nanosecond)
+	e, recorder := recordedAPI(t, time.Nanosecond)
 	e.do(t, "GET", "/a%ff%fe", nil)
 	require.Equal(t, "/a\uFFFD", recorder.List(web.Filter{})[0].Path)
 }
@@ -222,7 +222,7 @@ func TestRecordIsText(t *testing.T) {
 // TestRecordIsBounded: a path is cut where it is text, and has no query.
 func TestRecordIsBounded(t *testing.T) {
 	t.Parallel()
-	e, recorder := recorded(t, time.Nanosecond)
+	e, recorder := recordedAPI(t, time.Nanosecond)
 	e.do(t, strings.Repeat("M", 100), "/"+strings.Repeat("é", 200)+"?email=ada@example.com", nil)
 	kept := recorder.List(web.Filter{})
 	require.Len(t, kept, 1)
@@ -237,19 +237,19 @@ func TestRecordIsBounded(t *testing.T) {
 // TestCallsAreKeptWithTheirRequest: where its time went, also in what a goroutine still does after the answer.
 func TestCallsAreKeptWithTheirRequest(t *testing.T) {
 	t.Parallel()
-	get, recorder := stacks(t), web.NewRecorder(0)
+	get, recorder := newBookCall(t), web.NewRecorder(0)
 	var left sync.WaitGroup
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
 			for range 40 {
-				_, _ = get(ctx, shelfRequest{ID: "1"})
+				_, _ = get(ctx, bookRequest{ID: "1"})
 			}
 			left.Go(func() {
 				for range 40 {
-					_, _ = get(ctx, shelfRequest{ID: "1"})
+					_, _ = get(ctx, bookRequest{ID: "1"})
 				}
 			})
-			_, err := get(ctx, shelfRequest{ID: "away"})
+			_, err := get(ctx, bookRequest{ID: "away"})
 			return nil, err
 		})
 	}, func(p *web.Params) { p.Recorder = recorder })

@@ -64,12 +64,12 @@ type Route struct {
 	takesJSON, takesBody bool
 	// takesRaw says that the input has a RawBody, takesForm that this is a form.
 	takesRaw, takesForm bool
-	// streams is the media type of an answer that has no end in sight, "" for others.
-	streams string
+	// streamType is the media type of an answer that has no end in sight, "" for others.
+	streamType string
 }
 
-// check refuses fields that contradict each other.
-func (r Route) check() error {
+// validate refuses fields that contradict each other.
+func (r Route) validate() error {
 	switch {
 	case len(r.Roles) > 0 && r.Access != SignedIn:
 		return fmt.Errorf("%s %s has Roles and is Public: remove one of them", r.Method, r.Path)
@@ -92,11 +92,11 @@ const (
 // Add adds a route to the API. In and Out are huma's input and output structs. fn may return a status.Error, or an error of huma such as
 // huma.Error404NotFound. Any other error is logged and answered with 500.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
-	if t := a.routes; r.Yields {
-		t.yielding = append(t.yielding, yielding{r, t.module, t.wrapper, func() { add(t, r, fn) }})
+	if t := a.table; r.Yields {
+		t.yieldingRoutes = append(t.yieldingRoutes, yieldingRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})
 		return
 	}
-	add(a.routes, r, fn)
+	addRoute(a.table, r, fn)
 }
 
 // RouteInfo is a route as `describe` lists it.

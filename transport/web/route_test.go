@@ -26,17 +26,17 @@ var people = authFunc(func(_ context.Context, token string) (contract.Principal,
 
 func withPeople(p *web.Params) { p.Auth = people }
 
-type said struct{ Body string }
+type textOut struct{ Body string }
 
-// whoAsks returns the subject and the token.
-func whoAsks(ctx context.Context, _ *struct{}) (*said, error) {
-	return &said{contract.PrincipalOf(ctx).Subject + ":" + web.TokenOf(ctx)}, nil
+// echoCaller returns the subject and the token.
+func echoCaller(ctx context.Context, _ *struct{}) (*textOut, error) {
+	return &textOut{contract.PrincipalOf(ctx).Subject + ":" + web.TokenOf(ctx)}, nil
 }
 
 // refusedParams returns the error of an API that cannot be made.
 func refusedParams(t *testing.T, p web.Params) error {
 	t.Helper()
-	p.Limits, p.Log, p.Metrics = web.DefaultLimits(), new(record).logger(), prometheus.NewRegistry()
+	p.Limits, p.Log, p.Metrics = web.DefaultLimits(), new(logBuffer).logger(), prometheus.NewRegistry()
 	_, err := web.New(p)
 	return err
 }
@@ -58,7 +58,7 @@ func TestRouteYields(t *testing.T) {
 		"narrower path":  {other: public("PUT", "/users/me/password"), stays: true},
 		"another method": {other: public("GET", "/users/{id}/password"), stays: true},
 	} {
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, web.Route{Method: "PUT", Path: "/users/{id}/password", ID: "change", Yields: true}, ok)
 		}, func(p *web.Params) {
 			p.Surfaces = append(p.Surfaces, web.Surface{Module: "later", Routes: func(a *web.API) { web.Add(a, c.other, ok) }})
@@ -74,9 +74,9 @@ func TestRouteYields(t *testing.T) {
 // TestRouteKeepsWhatItsModuleHad has a route for all paths, which never got the requests for /users/reset.
 func TestRouteKeepsWhatItsModuleHad(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, web.Route{Method: "GET", Path: "/users/{id}", ID: "get-user"}, ok)
-		web.Add(a, web.Route{Method: "GET", Path: "/users/reset", ID: "reset", Access: web.Public, Yields: true}, whoAsks)
+		web.Add(a, web.Route{Method: "GET", Path: "/users/reset", ID: "reset", Access: web.Public, Yields: true}, echoCaller)
 	}, func(p *web.Params) {
 		p.Surfaces = append(p.Surfaces, web.Surface{Module: "pages", Routes: func(a *web.API) {
 			web.Add(a, web.Route{Method: "GET", Path: "/{first}/{rest...}", ID: "page"}, ok)
@@ -87,8 +87,8 @@ func TestRouteKeepsWhatItsModuleHad(t *testing.T) {
 
 func TestRolesAndToken(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
-		web.Add(a, web.Route{Method: "GET", Path: "/drafts", ID: "drafts", Roles: []string{"author", "editor"}, NeedsToken: true}, whoAsks)
+	e := newTestAPI(t, func(a *web.API) {
+		web.Add(a, web.Route{Method: "GET", Path: "/drafts", ID: "drafts", Roles: []string{"author", "editor"}, NeedsToken: true}, echoCaller)
 	}, withPeople)
 	require.JSONEq(t, `"ada:ada"`, e.do(t, "GET", "/drafts", nil, "Authorization", "Bearer ada").Body.String())
 	require.Contains(t, e.refused(t, http.StatusForbidden, "GET", "/drafts", nil, "Authorization", "Bearer root").Detail, "author, editor")
@@ -103,7 +103,7 @@ func TestRolesAndToken(t *testing.T) {
 // TestTypesOfOneNameInOneModule each keep their own rules.
 func TestTypesOfOneNameInOneModule(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		{
 			type item struct {
 				A int `json:"a"`
@@ -116,9 +116,9 @@ func TestTypesOfOneNameInOneModule(t *testing.T) {
 		web.Add(a, public("POST", "/b"), func(context.Context, *struct{ Body *item }) (*struct{}, error) { return nil, nil })
 		web.Add(a, public("PUT", "/b"), func(context.Context, *struct{ Body item }) (*struct{}, error) { return nil, nil })
 	})
-	require.Equal(t, http.StatusNoContent, e.do(t, "POST", "/a", text(`{"a":1}`)).Code)
-	require.Equal(t, http.StatusNoContent, e.do(t, "POST", "/b", text(`{"b":1}`)).Code)
-	e.refused(t, http.StatusUnprocessableEntity, "PUT", "/b", text(`{"a":1}`))
+	require.Equal(t, http.StatusNoContent, e.do(t, "POST", "/a", textBody(`{"a":1}`)).Code)
+	require.Equal(t, http.StatusNoContent, e.do(t, "POST", "/b", textBody(`{"b":1}`)).Code)
+	e.refused(t, http.StatusUnprocessableEntity, "PUT", "/b", textBody(`{"a":1}`))
 	require.Contains(t, string(e.Document()), `"BooksItem2"`)
 	require.NotContains(t, string(e.Document()), `"BooksItem3"`)
 }
@@ -133,7 +133,7 @@ func TestUnexportedEmbeddedStructsAreNamed(t *testing.T) {
 		paging
 		Children []node
 	}
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/good"), func(context.Context, *struct{ Paging }) (*struct{}, error) { return nil, nil })
 		web.Add(a, public("GET", "/input"), func(context.Context, *struct{ paging }) (*struct{}, error) { return nil, nil })
 		web.Add(a, public("GET", "/output"), func(context.Context, *struct{}) (*struct{ Body []node }, error) { return nil, nil })

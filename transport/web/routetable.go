@@ -26,33 +26,33 @@ import (
 
 // routeTable holds the routes of modules, and their OpenAPI document.
 type routeTable struct {
-	mux     *http.ServeMux
-	huma    huma.API
-	routes  []*RouteInfo
-	dialect *dialect
-	limits  Limits
-	log     *slog.Logger
+	mux         *http.ServeMux
+	huma        huma.API
+	routes      []*RouteInfo
+	conventions *conventions
+	limits      Limits
+	log         *slog.Logger
 	// chains is what the chains of all routes share.
 	chains *chainConfig
 	// lenient is Params.Lenient.
 	lenient bool
-	// lenientOps are the routes that ignore unknown input, by ID.
-	lenientOps map[string]bool
+	// lenientByID are the routes that ignore unknown input, by ID.
+	lenientByID map[string]bool
 	// errorContent describes the body of errors in the document.
 	errorContent map[string]*huma.MediaType
 	// document is rendered when it is first asked for: that takes a tenth of a node's start.
 	document func() []byte
 
 	// module is whose routes are being added, and wrapper is its middleware, nil for none.
-	module  string
-	wrapper http.Handler
-	// yielding are the routes that wait for all others to be added.
-	yielding []yielding
+	module     string
+	middleware http.Handler
+	// yieldingRoutes are the routes that wait for all others to be added.
+	yieldingRoutes []yieldingRoute
 }
 
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
-	t := &routeTable{mux: http.NewServeMux(), dialect: chains.dialect, limits: p.Limits, log: p.Log, chains: chains,
-		lenient: p.Lenient, lenientOps: make(map[string]bool)}
+	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
+		lenient: p.Lenient, lenientByID: make(map[string]bool)}
 	config := huma.DefaultConfig(p.Title, p.Version)
 	config.Info.Description = p.About
 	if p.License != "" {
@@ -64,12 +64,12 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", "", nil
 	config.Formats = jsonbody.Formats()
 	config.Components.Schemas = huma.NewMapRegistry(openapi.SchemaPrefix, t.schemaName)
-	config.Transformers = []huma.Transformer{t.transform}
+	config.Transformers = []huma.Transformer{t.encodeResponse}
 	t.huma = humago.New(t.mux, config)
 	chains.body = bodyReader{defaultLimit: p.Limits.MaxBody, schemas: config.Components.Schemas, metrics: chains.metrics}
-	t.errorContent = p.Errors.content(config.Components.Schemas)
+	t.errorContent = p.Errors.openAPIContent(config.Components.Schemas)
 	t.document = sync.OnceValue(func() []byte {
-		document, err := openapi.Render(t.huma.OpenAPI(), t.lenientOps)
+		document, err := openapi.Render(t.huma.OpenAPI(), t.lenientByID)
 		if err != nil {
 			panic(fmt.Errorf("render the OpenAPI document: %w", err)) // a route's type cannot be described
 		}
@@ -79,12 +79,12 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	return t
 }
 
-// yielding is a route with Yields, which is mounted after all others.
-type yielding struct {
-	route   Route
-	module  string
-	wrapper http.Handler
-	mount   func()
+// yieldingRoute is a route with Yields, which is mounted after all others.
+type yieldingRoute struct {
+	route      Route
+	module     string
+	middleware http.Handler
+	mount      func()
 }
 
 // mount adds the surfaces' routes. Huma and the mux panic on a route they cannot take, which is a fault of whoever
@@ -98,67 +98,67 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	sorted := slices.SortedFunc(slices.Values(surfaces), func(x, y Surface) int { return strings.Compare(x.Module, y.Module) })
 	for _, s := range sorted {
 		t.module = s.Module
-		t.wrapper = wrapperOf(s, t.dialect.errors)
+		t.middleware = buildSurfaceMiddleware(s, t.conventions.errors)
 		s.Routes(a)
 	}
-	for _, y := range t.yielding {
-		t.module, t.wrapper = y.module, y.wrapper
-		if rival := t.rival(y.route, prefixes); rival != "" {
+	for _, y := range t.yieldingRoutes {
+		t.module, t.middleware = y.module, y.middleware
+		if conflict := t.findConflict(y.route, prefixes); conflict != "" {
 			t.log.Info("a route is left out, because another module has its place",
-				"route", y.route.Method+" "+y.route.Path, "of", y.module, "taken_by", rival)
+				"route", y.route.Method+" "+y.route.Path, "of", y.module, "taken_by", conflict)
 			continue
 		}
 		y.mount()
 	}
-	t.yielding = nil
+	t.yieldingRoutes = nil
 	return nil
 }
 
-// rival names what a route of the current module has to yield to, "" for nothing.
-func (t *routeTable) rival(r Route, prefixes []string) string {
+// findConflict names what a route of the current module has to yield to, "" for nothing.
+func (t *routeTable) findConflict(r Route, prefixes []string) string {
 	for _, prefix := range prefixes {
 		if prefix != "/" && strings.HasPrefix(r.Path+"/", prefix) {
 			return prefix
 		}
 	}
-	_, serving := t.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}}) // "{id}" is a value like any other
+	_, servingPattern := t.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}}) // "{id}" is a value like any other
 	for _, other := range t.routes {
-		if pattern := other.Method + " " + other.Path; other.Module != t.module && (other.ID == r.ID || pattern == serving || conflicts(r, pattern)) {
+		if pattern := other.Method + " " + other.Path; other.Module != t.module && (other.ID == r.ID || pattern == servingPattern || patternsConflict(r, pattern)) {
 			return pattern
 		}
 	}
 	return ""
 }
 
-// conflicts reports whether a mux refuses to have both the route and the pattern.
-func conflicts(r Route, pattern string) (does bool) {
-	defer func() { does = recover() != nil }()
+// patternsConflict reports whether a mux refuses to have both the route and the pattern.
+func patternsConflict(r Route, pattern string) (conflict bool) {
+	defer func() { conflict = recover() != nil }()
 	mux := http.NewServeMux()
 	mux.Handle(pattern, http.NotFoundHandler())
 	mux.Handle(r.Method+" "+r.Path, http.NotFoundHandler())
 	return false
 }
 
-func add[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
-	if err := r.check(); err != nil {
+func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
+	if err := r.validate(); err != nil {
 		panic(err) // mount reports it
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, t.limits.RequestTimeout), cmp.Or(r.MaxBody, t.limits.MaxBody)
 	body, takesJSON := reflect.TypeFor[In]().FieldByName("Body")
 	raw, takesRaw := reflect.TypeFor[In]().FieldByName("RawBody")
 	r.takesJSON, r.takesRaw, r.takesForm, r.Lenient = takesJSON, takesRaw, takesRaw && binding.IsForm(raw.Type), r.Lenient || t.lenient
-	t.lenientOps[r.ID] = r.Lenient
+	t.lenientByID[r.ID] = r.Lenient
 	r.takesBody = r.takesJSON || r.takesRaw || r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
 	info := &RouteInfo{Module: t.module, Method: r.Method, Path: r.Path, ID: r.ID, Access: r.Access, Keyed: r.Keyed, Alone: r.Alone, Scope: r.Scope,
 		Yields: r.Yields, Knows: r.Knows, Roles: strings.Join(r.Roles, ",")}
 	schemas := t.huma.OpenAPI().Components.Schemas
 	inspector := binding.Inspector{Route: r.Method + " " + r.Path, Schemas: schemas, Log: t.log}
-	chain := &routeChain{chainConfig: t.chains, route: r, info: info, wrapper: t.wrapper,
+	chain := &routeChain{chainConfig: t.chains, route: r, info: info, middleware: t.middleware,
 		routeStats: t.chains.stats.NewRoute(r.Method, r.Path, r.Status), params: inspector.Params(reflect.TypeFor[In]())}
 	op := huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
-		Tags: []string{t.module}, DefaultStatus: r.Status, Responses: t.answersOf(r),
-		Middlewares: chain.middlewares(), RejectUnknownQueryParameters: !r.Lenient, Security: t.dialect.security(r),
+		Tags: []string{t.module}, DefaultStatus: r.Status, Responses: t.documentedResponses(r),
+		Middlewares: chain.steps(), RejectUnknownQueryParameters: !r.Lenient, Security: t.conventions.securityRequirements(r),
 		// The body has been read by then, within limits that are not huma's.
 		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
@@ -167,10 +167,10 @@ func add[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Ou
 		body.Type = nil                        // huma reads only the form
 	}
 	if r.Keyed {
-		op.Parameters = append(op.Parameters, keyParam())
+		op.Parameters = append(op.Parameters, idempotencyKeyParam())
 	}
-	if r.streams != "" && (r.Access == SignedIn || r.Knows) {
-		op.Parameters = append(op.Parameters, tokenParam())
+	if r.streamType != "" && (r.Access == SignedIn || r.Knows) {
+		op.Parameters = append(op.Parameters, accessTokenParam())
 	}
 	api := &binding.RouteAPI{API: t.huma, Registry: schemas, Body: body.Type}
 	huma.Register(api, op, func(ctx context.Context, in *In) (*Out, error) {
@@ -179,11 +179,11 @@ func add[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Ou
 			reflect.ValueOf(in).Elem().FieldByIndex(raw.Index).SetBytes(sent)
 		}
 		out, err := fn(ctx, in)
-		if err == nil && keyLeft(ctx) {
-			err = errKeyLeft
+		if err == nil && keyIgnored(ctx) {
+			err = errKeyIgnored
 		}
 		if err != nil {
-			return nil, failure{t.dialect.errors.problem(ctx, err)}
+			return nil, routeError{t.conventions.errors.logAndConvert(ctx, err)}
 		}
 		return out, nil
 	})
@@ -194,18 +194,18 @@ func add[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Ou
 	t.routes = append(t.routes, info)
 }
 
-// has reports whether a module's route takes a request.
-func (t *routeTable) has(r *http.Request) bool {
+// matches reports whether a module's route takes a request.
+func (t *routeTable) matches(r *http.Request) bool {
 	_, pattern := t.mux.Handler(r)
 	return pattern != "/" && pattern != ""
 }
 
-// transform is huma's hook for response bodies. It encodes them before huma sends the status, so that a body which cannot be encoded,
+// encodeResponse is huma's hook for response bodies. It encodes them before huma sends the status, so that a body which cannot be encoded,
 // such as one with NaN, becomes 500. It also prepares the errors of routes and those of huma's validation.
-func (t *routeTable) transform(c huma.Context, httpStatus string, body any) (any, error) {
+func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any) (any, error) {
 	r, w := humago.Unwrap(c)
 	p, _ := body.(*Problem)
-	if f, ok := body.(failure); ok {
+	if f, ok := body.(routeError); ok {
 		p = f.problem
 	} else if p == nil || !p.fromHuma {
 		encoded, err := binding.Encode(t.huma, w.Header().Get("Content-Type"), body)
@@ -215,14 +215,14 @@ func (t *routeTable) transform(c huma.Context, httpStatus string, body any) (any
 		for _, name := range []string{"Cache-Control", "Content-Encoding", "Content-Length", "ETag", "Expires", "Last-Modified"} {
 			w.Header().Del(name) // they describe the lost body
 		}
-		p = t.dialect.errors.problem(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
+		p = t.conventions.errors.logAndConvert(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
 	}
-	own := w.(*answer)
-	if p.denial != "" {
-		own.visit.denied, own.visit.why = p.Code, p.denial
+	resp := w.(*response)
+	if p.denialReason != "" {
+		resp.state.denialCode, resp.state.reason = p.Code, p.denialReason
 	}
-	encoded := t.dialect.errors.prepare(w.Header(), r.WithContext(c.Context()), p)
-	own.instead = int16(p.Status) // huma has chosen the status already
+	encoded := t.conventions.errors.prepare(w.Header(), r.WithContext(c.Context()), p)
+	resp.statusOverride = int16(p.Status) // huma has chosen the status already
 	return bytes.NewBuffer(encoded), nil
 }
 
@@ -234,24 +234,24 @@ func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 		base = strings.ToUpper(t.module[:1]) + t.module[1:] + base
 	}
 	for name, n := base, 2; ; name, n = base+strconv.Itoa(n), n+1 {
-		if has := t.huma.OpenAPI().Components.Schemas.TypeFromRef(openapi.SchemaPrefix + name); has == nil || has == typ {
+		if existing := t.huma.OpenAPI().Components.Schemas.TypeFromRef(openapi.SchemaPrefix + name); existing == nil || existing == typ {
 			return name
 		}
 	}
 }
 
-// answersOf are the answers that the document lists for a route beside its success: the failures it names and those of the
+// documentedResponses are the answers that the document lists for a route beside its success: the failures it names and those of the
 // edge, so that it says no code that nothing produces. Of a stream, the success is among them.
-func (t *routeTable) answersOf(r Route) map[string]*huma.Response {
+func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 	out := make(map[string]*huma.Response)
 	add := func(httpStatus int) {
 		out[strconv.Itoa(httpStatus)] = &huma.Response{
 			Description: http.StatusText(httpStatus),
-			Headers:     refusalHeaders(httpStatus),
+			Headers:     errorHeaders(httpStatus),
 			Content:     t.errorContent,
 		}
 	}
-	for _, code := range slices.Concat(r.Codes, r.edgeCodes()) {
+	for _, code := range slices.Concat(r.Codes, r.gatewayCodes()) {
 		add(code.HTTP())
 	}
 	if len(r.Roles) > 0 {
@@ -260,23 +260,23 @@ func (t *routeTable) answersOf(r Route) map[string]*huma.Response {
 	if r.takesBody {
 		add(http.StatusRequestTimeout)
 	}
-	if t.dialect.cookies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead && out["403"] == nil {
+	if t.conventions.cookies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead && out["403"] == nil {
 		add(http.StatusForbidden) // from another origin
 	}
 	if r.takesJSON || r.takesForm {
 		add(http.StatusUnsupportedMediaType)
 	}
-	if r.streams != "" {
+	if r.streamType != "" {
 		out["200"] = &huma.Response{
 			Description: http.StatusText(http.StatusOK),
-			Content:     map[string]*huma.MediaType{r.streams: {Schema: &huma.Schema{Type: huma.TypeString}}},
+			Content:     map[string]*huma.MediaType{r.streamType: {Schema: &huma.Schema{Type: huma.TypeString}}},
 		}
 	}
 	return out
 }
 
-// edgeCodes are the failures that the edge itself may answer with, whatever the owner does.
-func (r Route) edgeCodes() []status.Code {
+// gatewayCodes are the failures that the edge itself may answer with, whatever the owner does.
+func (r Route) gatewayCodes() []status.Code {
 	codes := []status.Code{status.Invalid}
 	if !r.Alone {
 		codes = append(codes, status.Unavailable, status.DeadlineExceeded)
@@ -290,8 +290,8 @@ func (r Route) edgeCodes() []status.Code {
 	return codes
 }
 
-// refusalHeaders are those that clients have a use for when they are refused.
-func refusalHeaders(httpStatus int) map[string]*huma.Param {
+// errorHeaders are those that clients have a use for when they are refused.
+func errorHeaders(httpStatus int) map[string]*huma.Param {
 	text := &huma.Schema{Type: huma.TypeString}
 	switch httpStatus {
 	case http.StatusUnauthorized, http.StatusForbidden:
@@ -303,18 +303,18 @@ func refusalHeaders(httpStatus int) map[string]*huma.Param {
 	}
 }
 
-// tokenParam tells of it in the document.
-func tokenParam() *huma.Param {
-	return &huma.Param{Name: tokenParameter, In: "query", Schema: &huma.Schema{Type: huma.TypeString},
+// accessTokenParam tells of it in the document.
+func accessTokenParam() *huma.Param {
+	return &huma.Param{Name: accessTokenName, In: "query", Schema: &huma.Schema{Type: huma.TypeString},
 		Description: "An access token, for pages: EventSource cannot send an Authorization header."}
 }
 
-func keyParam() *huma.Param {
-	one, longest := 1, contract.MaxOnceKey
+func idempotencyKeyParam() *huma.Param {
+	minLength, maxLength := 1, contract.MaxOnceKey
 	return &huma.Param{
-		Name: keyHeader, In: "header",
+		Name: idempotencyKeyHeader, In: "header",
 		Description: "A name of your own for this piece of work. Sending it again within 24 hours gives the same answer " +
 			"and does nothing twice.",
-		Schema: &huma.Schema{Type: huma.TypeString, MinLength: &one, MaxLength: &longest},
+		Schema: &huma.Schema{Type: huma.TypeString, MinLength: &minLength, MaxLength: &maxLength},
 	}
 }

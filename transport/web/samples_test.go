@@ -15,7 +15,7 @@ import (
 
 func withRecorder(p *web.Params) { p.Recorder = web.NewRecorder(0) }
 
-func noteCalls(ctx context.Context, n int) {
+func recordCalls(ctx context.Context, n int) {
 	for range n {
 		contract.JournalOf(ctx).Note(time.Now(), contract.Call{Method: "user.get"})
 	}
@@ -25,7 +25,7 @@ func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		measured := 0
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("GET", "/rare"), ok)
 			web.Add(a, public("GET", "/books"), func(ctx context.Context, in *struct {
 				Calls int `query:"calls"`
@@ -34,7 +34,7 @@ func TestRouteMeasuresAtARateAndKeepsTheLatest(t *testing.T) {
 				if contract.JournalOf(ctx).Measured() {
 					measured++
 				}
-				noteCalls(ctx, in.Calls)
+				recordCalls(ctx, in.Calls)
 				return nil, nil
 			})
 		}, withRecorder)
@@ -71,12 +71,12 @@ func TestQuickRouteWithManyCallsMeasuresFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var takes time.Duration
 		measured := 0
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("GET", "/books"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
 				if contract.JournalOf(ctx).Measured() {
 					measured++
 				}
-				noteCalls(ctx, 10)
+				recordCalls(ctx, 10)
 				<-time.After(takes)
 				return nil, nil
 			})
@@ -101,13 +101,13 @@ func TestQuickRouteWithManyCallsMeasuresFew(t *testing.T) {
 func TestStreamIsMeasuredUntilItBegins(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.AddStream(a, public("GET", "/news"), "text/plain", func(ctx context.Context, _ *struct{}) (func(*web.Stream), error) {
-				noteCalls(ctx, 1)
+				recordCalls(ctx, 1)
 				<-time.After(time.Second)
 				return func(*web.Stream) {
 					<-time.After(time.Hour)
-					noteCalls(ctx, 9)
+					recordCalls(ctx, 9)
 					require.False(t, contract.JournalOf(ctx).Measured(), "the stream's calls do not pay for the meter")
 				}, nil
 			})

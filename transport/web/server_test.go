@@ -33,7 +33,7 @@ func TestShutdownWaitsForWhatIsInFlight(t *testing.T) {
 		r, _ := c.receive()
 		require.Equal(t, 200, r.StatusCode)
 		require.NoError(t, <-stopped)
-		c.gone()
+		c.requireClosed()
 	})
 }
 
@@ -54,7 +54,7 @@ func TestShutdownCutsWhatDoesNotEnd(t *testing.T) {
 		require.ErrorIs(t, s.Shutdown(ctx), context.DeadlineExceeded)
 		require.Equal(t, 20*time.Second, time.Since(began))
 		require.ErrorIs(t, <-cut, context.Canceled, "the handler is told")
-		c.gone()
+		c.requireClosed()
 	})
 }
 

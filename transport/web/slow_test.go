@@ -13,9 +13,9 @@ import (
 	"holon/transport/web"
 )
 
-// patient is an edge whose handlers take the time the test gives them.
-func patient(t testing.TB, work time.Duration) *edge {
-	return newEdge(t, func(a *web.API) {
+// slowAPI is an edge whose handlers take the time the test gives them.
+func slowAPI(t testing.TB, work time.Duration) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		post := public("POST", "/books")
 		post.Timeout = time.Minute
 		web.Add(a, post, func(ctx context.Context, in *titleIn) (*bookOut, error) {
@@ -39,7 +39,7 @@ func patient(t testing.TB, work time.Duration) *edge {
 func TestSlowHeadersAreCut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		for _, part := range []string{"", "G", "GET / HTTP/1.1\r\nHost: x\r\nX-Slow: "} {
@@ -55,14 +55,14 @@ func TestSlowHeadersAreCut(t *testing.T) {
 func TestIdleConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
 		c.send("GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n")
 		c.receive()
 		began := time.Now()
-		c.gone()
+		c.requireClosed()
 		require.Equal(t, e.limits.IdleTimeout, time.Since(began))
 	})
 }
@@ -75,7 +75,7 @@ func TestSlowBody(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := patient(t, 0)
+				e := slowAPI(t, 0)
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c, began := p.dial(t), time.Now()
@@ -83,7 +83,7 @@ func TestSlowBody(t *testing.T) {
 				r, body := c.receive()
 				require.Equal(t, want, r.StatusCode, body)
 				require.Equal(t, 30*time.Second, time.Since(began))
-				c.gone()
+				c.requireClosed()
 			})
 		})
 	}
@@ -92,7 +92,7 @@ func TestSlowBody(t *testing.T) {
 func TestBodyThatTakesItsTimeIsTaken(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 59*time.Second) // long after the body's deadline, which must not end the work
+		e := slowAPI(t, 59*time.Second) // long after the body's deadline, which must not end the work
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)
@@ -109,7 +109,7 @@ func TestBodyThatTakesItsTimeIsTaken(t *testing.T) {
 func TestSlowReader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)

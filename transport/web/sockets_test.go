@@ -17,25 +17,25 @@ import (
 // tolerance is longer than anything here may take. Who waits for it has found a fault.
 const tolerance = 30 * time.Second
 
-// listening is a server on a real port.
-type listening struct {
+// socketServer is a server on a real port.
+type socketServer struct {
 	*web.Server
 	addr string
 }
 
 // listen starts a server on a real port, with deadlines that are real too, and stops it after the test.
-func listen(t testing.TB, h http.Handler, l web.Limits) *listening {
+func listen(t testing.TB, h http.Handler, l web.Limits) *socketServer {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := web.NewServer(h, l, slog.New(slog.DiscardHandler))
 	s.Start(ln, func(err error) { t.Errorf("the server died: %v", err) })
 	t.Cleanup(func() { _ = s.Shutdown(t.Context()) }) // the test's context is over: what is open is cut
-	return &listening{s, ln.Addr().String()}
+	return &socketServer{s, ln.Addr().String()}
 }
 
 // dial connects; the connection gives up after a while. Its user closes it.
-func (s *listening) dial(t testing.TB) *net.TCPConn {
+func (s *socketServer) dial(t testing.TB) *net.TCPConn {
 	t.Helper()
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", s.addr)
 	require.NoError(t, err)
@@ -44,13 +44,13 @@ func (s *listening) dial(t testing.TB) *net.TCPConn {
 }
 
 // exchange sends bytes, as far as the server takes them, and returns the answers up to the end of the connection.
-func (s *listening) exchange(t testing.TB, raw []byte) []*http.Response {
+func (s *socketServer) exchange(t testing.TB, raw []byte) []*http.Response {
 	t.Helper()
-	return s.say(t, raw, true)
+	return s.send(t, raw, true)
 }
 
-// say is exchange for a client that may say more: net/http takes one that cannot for gone, once it has seen so.
-func (s *listening) say(t testing.TB, raw []byte, all bool) []*http.Response {
+// send is exchange for a client that may say more: net/http takes one that cannot for gone, once it has seen so.
+func (s *socketServer) send(t testing.TB, raw []byte, all bool) []*http.Response {
 	t.Helper()
 	c := s.dial(t)
 	defer c.Close()

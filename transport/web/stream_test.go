@@ -16,7 +16,7 @@ func TestHeadOfAStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var over error
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.AddStream(a, public("GET", "/news"), "text/event-stream", func(context.Context, *struct{}) (func(*web.Stream), error) {
 				return func(s *web.Stream) { over = s.Wait(nil, time.Hour) }, nil
 			})

@@ -19,20 +19,20 @@ import (
 	"holon/transport/web"
 )
 
-// secured starts a server of TLS, and returns what its clients need.
-func secured(t *testing.T, h http.Handler, l web.Limits) (*listening, *tls.Config) {
+// listenTLS starts a server of TLS, and returns what its clients need.
+func listenTLS(t *testing.T, h http.Handler, l web.Limits) (*socketServer, *tls.Config) {
 	t.Helper()
 	lender := httptest.NewTLSServer(nil)
 	lender.Close()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := web.NewServer(h, l, slog.New(slog.DiscardHandler))
-	s.Secure(&tls.Config{Certificates: lender.TLS.Certificates, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	s.EnableTLS(&tls.Config{Certificates: lender.TLS.Certificates, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil, nil //nolint:nilnil // as with ACME
 	}})
 	s.Start(ln, func(err error) { t.Errorf("the server died: %v", err) })
 	t.Cleanup(func() { _ = s.Shutdown(t.Context()) }) // the test's context is over: what is open is cut
-	return &listening{s, ln.Addr().String()}, lender.Client().Transport.(*http.Transport).TLSClientConfig
+	return &socketServer{s, ln.Addr().String()}, lender.Client().Transport.(*http.Transport).TLSClientConfig
 }
 
 func TestHTTP2OverTLS(t *testing.T) {
@@ -40,7 +40,7 @@ func TestHTTP2OverTLS(t *testing.T) {
 	for setting, want := range map[string]string{web.HTTP2OverTLS: "HTTP/2.0", web.HTTP2Always: "HTTP/2.0", web.HTTP2Never: "HTTP/1.1"} {
 		l := web.DefaultLimits()
 		l.HTTP2 = setting
-		s, trust := secured(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, web.Secured(r)) }), l)
+		s, trust := listenTLS(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, web.IsTLS(r)) }), l)
 		say := func(raw string, protocols ...string) string {
 			config := trust.Clone()
 			config.NextProtos = protocols
@@ -73,8 +73,8 @@ func TestHTTP2OverTLS(t *testing.T) {
 
 func TestSpanNamesTheScheme(t *testing.T) {
 	t.Parallel()
-	e, spans := traced(t)
-	s, trust := secured(t, e, e.limits)
+	e, spans := tracedAPI(t)
+	s, trust := listenTLS(t, e, e.limits)
 	for _, two := range []bool{false, true} {
 		transport := &http.Transport{TLSClientConfig: trust.Clone(), ForceAttemptHTTP2: two}
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.addr+"/books/hangs-up", nil)
@@ -88,7 +88,7 @@ func TestSpanNamesTheScheme(t *testing.T) {
 }
 
 // refusalOf sends all of a request before it reads, as Python's urllib does, and returns the answer.
-func refusalOf(t *testing.T, s *listening, raw string) string {
+func refusalOf(t *testing.T, s *socketServer, raw string) string {
 	t.Helper()
 	c := s.dial(t)
 	defer c.Close()
@@ -104,7 +104,7 @@ func refusalOf(t *testing.T, s *listening, raw string) string {
 
 func TestWrongProtocolIsExplained(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	var log strings.Builder
 	plain, p := web.NewServer(e, e.limits, slog.New(slog.NewTextHandler(&log, nil))), newPipes()
 	plain.Start(p, func(err error) { t.Errorf("the server died: %v", err) })
@@ -117,13 +117,13 @@ func TestWrongProtocolIsExplained(t *testing.T) {
 	}
 	stop(t, plain)
 	require.Equal(t, 1, strings.Count(log.String(), "gateway.http2"), "a client of HTTP/2 cannot read the refusal")
-	s, _ := secured(t, e, e.limits)
+	s, _ := listenTLS(t, e, e.limits)
 	require.Regexp(t, "^400 .*use https://", refusalOf(t, s, "GET /books HTTP/1.1\r\nHost: x\r\n\r\n"))
 }
 
 func TestEarlyRefusalsReachAClientThatStillSends(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	s := listen(t, e, e.limits)
 	body := "Content-Length: 10485760\r\n\r\n" + strings.Repeat("x", 10<<20)
 	for head, want := range map[string]string{
@@ -138,7 +138,7 @@ func TestEarlyRefusalsReachAClientThatStillSends(t *testing.T) {
 func TestNoBodyIsMissedByHTTP2(t *testing.T) {
 	t.Parallel()
 	for _, httpStatus := range []int{http.StatusNoContent, http.StatusNotModified} {
-		s, trust := secured(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		s, trust := listenTLS(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "5")
 			w.WriteHeader(httpStatus)
 		}), web.DefaultLimits())

@@ -13,14 +13,14 @@ import (
 )
 
 // tokenFaults is an edge that refuses tokens by their names, with what it remembers.
-func tokenFaults(t *testing.T) (*edge, *web.Recorder) {
+func tokenFaults(t *testing.T) (*testAPI, *web.Recorder) {
 	recorder := web.NewRecorder(0)
 	refusals := map[string]*status.Error{
 		"bad":     status.New(status.Unauthenticated, "invalid_token", `the token is "bent" \ ü`).WithCause(errors.New("issuer shop")),
 		"expired": status.New(status.Unauthenticated, "token_expired", "the token has expired"),
 		"away":    status.New(status.Unavailable, "", "nobody can tell"),
 	}
-	return newEdge(t, func(a *web.API) {
+	return newTestAPI(t, func(a *web.API) {
 		r := public("GET", "/books")
 		r.Access = web.SignedIn
 		web.Add(a, r, ok)

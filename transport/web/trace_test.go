@@ -23,16 +23,16 @@ import (
 
 const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
-type shelfRequest struct{ ID string }
+type bookRequest struct{ ID string }
 
-// stacks is a module that the edge's routes may ask.
-func stacks(t testing.TB) func(context.Context, shelfRequest) (shelfRequest, error) {
+// newBookCall is a module that the edge's routes may ask.
+func newBookCall(t testing.TB) func(context.Context, bookRequest) (bookRequest, error) {
 	t.Helper()
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
-	method := contract.Method[shelfRequest, shelfRequest]{Name: "shelf.get", Callers: []contract.Caller{contract.Gateway}}
+	method := contract.Method[bookRequest, bookRequest]{Name: "shelf.get", Callers: []contract.Caller{contract.Gateway}}
 	require.NoError(t, d.Register(contract.Contract{Module: "shelf", Major: 1, Methods: []contract.Described{method}},
-		rpc.Handle(method, func(_ context.Context, q shelfRequest) (shelfRequest, error) {
+		rpc.Handle(method, func(_ context.Context, q bookRequest) (bookRequest, error) {
 			if q.ID == "away" {
 				return q, status.New(status.Unavailable, "module_unavailable", "away")
 			}
@@ -42,13 +42,13 @@ func stacks(t testing.TB) func(context.Context, shelfRequest) (shelfRequest, err
 	return rpc.Bind(d.For(contract.Gateway), method)
 }
 
-// traced is an edge whose route asks another module, with all the spans that come of it.
-func traced(t testing.TB, options ...sdk.TracerProviderOption) (*edge, *tracetest.InMemoryExporter) {
+// tracedAPI is an edge whose route asks another module, with all the spans that come of it.
+func tracedAPI(t testing.TB, options ...sdk.TracerProviderOption) (*testAPI, *tracetest.InMemoryExporter) {
 	t.Helper()
-	spans, get := tracetest.NewInMemoryExporter(), stacks(t)
+	spans, get := tracetest.NewInMemoryExporter(), newBookCall(t)
 	provider := sdk.NewTracerProvider(append(options, sdk.WithSyncer(spans))...)
 	t.Cleanup(func() { _ = provider.Shutdown(context.WithoutCancel(t.Context())) })
-	return newEdge(t, func(a *web.API) {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books/{id}"), func(ctx context.Context, in *struct {
 			ID string `path:"id"`
 		}) (*struct{}, error) {
@@ -58,7 +58,7 @@ func traced(t testing.TB, options ...sdk.TracerProviderOption) (*edge, *tracetes
 			case "hangs-up":
 				panic(http.ErrAbortHandler)
 			}
-			_, err := get(ctx, shelfRequest{ID: in.ID})
+			_, err := get(ctx, bookRequest{ID: in.ID})
 			return nil, err
 		})
 	}, func(p *web.Params) { p.Tracer = provider }), spans
@@ -66,7 +66,7 @@ func traced(t testing.TB, options ...sdk.TracerProviderOption) (*edge, *tracetes
 
 func TestSpanOfARequest(t *testing.T) {
 	t.Parallel()
-	e, exporter := traced(t)
+	e, exporter := tracedAPI(t)
 	w := e.do(t, "GET", "/books/1?secret=x", nil)
 	require.Equal(t, 422, w.Code)
 	exporter.Reset()
@@ -105,7 +105,7 @@ func TestSpanOfAFailure(t *testing.T) {
 	} {
 		t.Run(row.method+row.path, func(t *testing.T) {
 			t.Parallel()
-			e, exporter := traced(t)
+			e, exporter := tracedAPI(t)
 			p := e.refused(t, row.status, row.method, row.path, nil)
 			spans := exporter.GetSpans()
 			root := spans[len(spans)-1]
@@ -129,7 +129,7 @@ func TestSpanOfAFailure(t *testing.T) {
 // TestSpanOfWhatHasNoStatus says none.
 func TestSpanOfWhatHasNoStatus(t *testing.T) {
 	t.Parallel()
-	e, exporter := traced(t)
+	e, exporter := tracedAPI(t)
 	require.Panics(t, func() { e.do(t, "GET", "/books/hangs-up", nil) })
 	spans := exporter.GetSpans()
 	require.Len(t, spans, 1)
@@ -141,12 +141,12 @@ func TestSpanOfWhatHasNoStatus(t *testing.T) {
 // TestUnsampledRequests have ids all the same, and what they call is not sampled either.
 func TestUnsampledRequests(t *testing.T) {
 	t.Parallel()
-	e, exporter := traced(t, sdk.WithSampler(sdk.NeverSample()))
+	e, exporter := tracedAPI(t, sdk.WithSampler(sdk.NeverSample()))
 	p := e.refused(t, 503, "GET", "/books/away", nil, "Traceparent", parent)
 	require.Equal(t, "4bf92f3577b34da6a3ce929d0e0e4736", p.TraceID)
 	require.Len(t, e.refused(t, 503, "GET", "/books/away", nil).TraceID, 32)
 	require.Empty(t, exporter.GetSpans())
-	e, exporter = traced(t, sdk.WithSampler(sdk.ParentBased(sdk.AlwaysSample())))
+	e, exporter = tracedAPI(t, sdk.WithSampler(sdk.ParentBased(sdk.AlwaysSample())))
 	e.refused(t, 503, "GET", "/books/away", nil, "Traceparent", parent[:len(parent)-1]+"0")
 	require.Empty(t, exporter.GetSpans(), "the client's decision")
 }
@@ -155,7 +155,7 @@ func TestUnsampledRequests(t *testing.T) {
 func TestRequestsWithoutATracer(t *testing.T) {
 	t.Parallel()
 	for _, provider := range []trace.TracerProvider{nil, noop.NewTracerProvider()} {
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("GET", "/books"), func(ctx context.Context, _ *struct{}) (*struct{}, error) {
 				require.True(t, trace.SpanContextFromContext(ctx).IsValid())
 				require.False(t, trace.SpanFromContext(ctx).IsRecording())

@@ -23,8 +23,8 @@ type accountIn struct {
 	}
 }
 
-func accounts(t testing.TB) *edge {
-	return newEdge(t, func(a *web.API) {
+func accounts(t testing.TB) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/accounts"), func(context.Context, *accountIn) (*struct{}, error) { return nil, nil })
 	})
 }
@@ -61,7 +61,7 @@ func TestInvalidRequestNamesWhatIsWrong(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			w := accounts(t).do(t, "POST", "/accounts"+row.query, text(row.body))
+			w := accounts(t).do(t, "POST", "/accounts"+row.query, textBody(row.body))
 			require.NotContains(t, w.Body.String(), "hunter2", "values are not repeated")
 			require.NotContains(t, w.Body.String(), "accountIn", "our types are nobody's business")
 			p := problemOf(t, 422, w)
@@ -76,12 +76,12 @@ func TestInvalidRequestNamesWhatIsWrong(t *testing.T) {
 
 func TestGoodRequestPasses(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, 204, accounts(t).do(t, "POST", "/accounts?page=2", text(goodAccount)).Code)
+	require.Equal(t, 204, accounts(t).do(t, "POST", "/accounts?page=2", textBody(goodAccount)).Code)
 }
 
-func TestEveryFaultIsTold(t *testing.T) {
+func TestEveryInvalidFieldIsReported(t *testing.T) {
 	t.Parallel()
-	p := accounts(t).refused(t, 422, "POST", "/accounts?page=0", text(`{"email":"x","password":"y"}`))
+	p := accounts(t).refused(t, 422, "POST", "/accounts?page=0", textBody(`{"email":"x","password":"y"}`))
 	require.Len(t, p.Errors, 3)
 }
 
@@ -92,9 +92,9 @@ func TestNullIsNoList(t *testing.T) {
 			Items []string `json:"items"`
 		}
 	}
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/lists"), func(context.Context, *listIn) (*struct{}, error) { return nil, nil })
 	})
-	require.Equal(t, 204, e.do(t, "POST", "/lists", text(`{"items":[]}`)).Code)
-	require.Equal(t, "body.items", e.refused(t, 422, "POST", "/lists", text(`{"items":null}`)).Errors[0].Location)
+	require.Equal(t, 204, e.do(t, "POST", "/lists", textBody(`{"items":[]}`)).Code)
+	require.Equal(t, "body.items", e.refused(t, 422, "POST", "/lists", textBody(`{"items":null}`)).Errors[0].Location)
 }

@@ -27,13 +27,13 @@ const formType = "application/x-www-form-urlencoded"
 
 // echo has one route, which keeps its input.
 type echo[In any] struct {
-	*edge
+	*testAPI
 	got *In
 }
 
 func newEcho[In any](t testing.TB, method, path string) *echo[In] {
 	e := new(echo[In])
-	e.edge = newEdge(t, func(a *web.API) {
+	e.testAPI = newTestAPI(t, func(a *web.API) {
 		web.Add(a, public(method, path), func(_ context.Context, in *In) (*struct{}, error) {
 			e.got = in
 			return nil, nil
@@ -45,7 +45,7 @@ func newEcho[In any](t testing.TB, method, path string) *echo[In] {
 // input sends a request that must succeed, and returns what the handler got.
 func (e *echo[In]) input(t *testing.T, method, target, body string, headers ...string) *In {
 	t.Helper()
-	w := e.do(t, method, target, text(body), headers...)
+	w := e.do(t, method, target, textBody(body), headers...)
 	require.Equal(t, http.StatusNoContent, w.Code, "%s: %s", target, w.Body)
 	return e.got
 }
@@ -53,7 +53,7 @@ func (e *echo[In]) input(t *testing.T, method, target, body string, headers ...s
 // invalid sends a request that must get 422, and returns the error of the first field.
 func (e *echo[In]) invalid(t *testing.T, method, target, body string, headers ...string) web.FieldError {
 	t.Helper()
-	w := e.do(t, method, target, text(body), headers...)
+	w := e.do(t, method, target, textBody(body), headers...)
 	require.Equal(t, http.StatusUnprocessableEntity, w.Code, "%s %s %q: the handler got %+v", target, body, headers, e.got)
 	p := problemOf(t, w.Code, w)
 	require.NotEmpty(t, p.Errors)
@@ -336,7 +336,7 @@ func TestFieldsThatCannotWorkAreNamed(t *testing.T) {
 	type output struct {
 		Total int `json:"total"`
 	}
-	e := &echo[input]{edge: newEdge(t, func(a *web.API) {
+	e := &echo[input]{testAPI: newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/rows"), func(context.Context, *input) (*output, error) { return nil, nil })
 	})}
 	for _, field := range strings.Fields("Paging Nested Name private Stray UUIDs IDs Flags Level Choice Quoted Total") {
@@ -398,7 +398,7 @@ func TestResponseThatCannotBeEncodedIs500(t *testing.T) {
 		Body         float64
 	}
 	for says, out := range map[string]output{"NaN": {"", "max-age=60", math.NaN()}, "text/csv": {"text/csv", "", 1}} {
-		e := newEdge(t, func(a *web.API) {
+		e := newTestAPI(t, func(a *web.API) {
 			web.Add(a, public("GET", "/average"), func(context.Context, *struct{}) (*output, error) { return &out, nil })
 		})
 		var w *httptest.ResponseRecorder
@@ -406,7 +406,7 @@ func TestResponseThatCannotBeEncodedIs500(t *testing.T) {
 		require.Equal(t, "internal error", problemOf(t, 500, w).Detail)
 		require.Empty(t, w.Header().Get("Cache-Control"))
 		require.Regexp(t, "encode the response: .*"+says, e.log.String())
-		require.Equal(t, 1, e.answered(t, "GET", "/average", "500"))
+		require.Equal(t, 1, e.requestCount(t, "GET", "/average", "500"))
 	}
 }
 
@@ -421,14 +421,14 @@ func TestCompressedBodyIs415(t *testing.T) {
 		return out.String()
 	}
 	e := newEcho[struct{ Body Switch }](t, "POST", "/settings")
-	w := e.do(t, "POST", "/settings", text(compress("{}")), "Content-Encoding", "gzip")
+	w := e.do(t, "POST", "/settings", textBody(compress("{}")), "Content-Encoding", "gzip")
 	require.Contains(t, problemOf(t, 415, w).Hint, "uncompressed")
 	require.Equal(t, "identity", w.Header().Get("Accept-Encoding"))
 	e.input(t, "POST", "/settings", "{}", "Content-Encoding", "UTF-8") // a common mistake that does no harm
 
 	form := newEcho[everywhere[string]](t, "POST", "/rows/{n}")
 	for _, mediaType := range []string{formType, "multipart/form-data; boundary=x"} {
-		form.refused(t, 415, "POST", "/rows/1", text(compress("n=1")), "Content-Encoding", "gzip", "Content-Type", mediaType)
+		form.refused(t, 415, "POST", "/rows/1", textBody(compress("n=1")), "Content-Encoding", "gzip", "Content-Type", mediaType)
 	}
 
 	raw := newEcho[struct{ RawBody []byte }](t, "POST", "/files")

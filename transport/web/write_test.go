@@ -69,8 +69,8 @@ func TestHandlersMayTakeTheirTime(t *testing.T) {
 	})
 }
 
-// TestFlushBeginsAnAnswer, so that a server that stops has said so.
-func TestFlushBeginsAnAnswer(t *testing.T) {
+// TestFlushBeginsTheResponse, so that a server that stops has said so.
+func TestFlushBeginsTheResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		flushed := make(chan error, 1)
@@ -78,7 +78,7 @@ func TestFlushBeginsAnAnswer(t *testing.T) {
 			flushed <- http.NewResponseController(w).Flush()
 		}), web.DefaultLimits())
 		defer stop(t, s)
-		s.Lame()
+		s.StartDrain()
 		c := p.dial(t)
 		c.send("GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		r, _ := c.receive()
@@ -87,8 +87,8 @@ func TestFlushBeginsAnAnswer(t *testing.T) {
 	})
 }
 
-// TestFlushFailsAloud: a handler that streams learns that nobody listens.
-func TestFlushFailsAloud(t *testing.T) {
+// TestFlushReportsErrors: a handler that streams learns that nobody listens.
+func TestFlushReportsErrors(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		flushed := make(chan error, 1)

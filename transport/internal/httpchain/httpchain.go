@@ -17,23 +17,23 @@ import (
 // ResponseWriter has neither those methods nor Unwrap.
 func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Handler {
 	next := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if o, ok := r.Context().Value(outerKey{}).(*outer); ok && w != http.ResponseWriter(o) {
-			w = &inner{ResponseWriter: w, outer: o}
+		if o, ok := r.Context().Value(outerWriterKey{}).(*outerWriter); ok && w != http.ResponseWriter(o) {
+			w = &innerWriter{ResponseWriter: w, outer: o}
 		}
-		serve(h, w, r)
+		serveAndRemoveUploads(h, w, r)
 	}))
 	for _, m := range slices.Backward(middleware) {
 		next = m(next)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		o := &outer{ResponseWriter: w}
+		o := &outerWriter{ResponseWriter: w}
 		defer o.finish()
-		serve(next, o, r.WithContext(context.WithValue(r.Context(), outerKey{}, o)))
+		serveAndRemoveUploads(next, o, r.WithContext(context.WithValue(r.Context(), outerWriterKey{}, o)))
 	})
 }
 
-// serve removes the temporary files of a form that h has parsed. The server does that only for its own request, and r is a copy.
-func serve(h http.Handler, w http.ResponseWriter, r *http.Request) {
+// serveAndRemoveUploads removes the temporary files of a form that h has parsed. The server does that only for its own request, and r is a copy.
+func serveAndRemoveUploads(h http.Handler, w http.ResponseWriter, r *http.Request) {
 	before := r.MultipartForm
 	defer func() {
 		if r.MultipartForm != nil && r.MultipartForm != before {
@@ -43,19 +43,19 @@ func serve(h http.Handler, w http.ResponseWriter, r *http.Request) {
 	h.ServeHTTP(w, r)
 }
 
-type outerKey struct{}
+type outerWriterKey struct{}
 
-// outer is the ResponseWriter that the first middleware gets. It has a lock because a middleware such as http.TimeoutHandler runs the
+// outerWriter is the ResponseWriter that the first middleware gets. It has a lock because a middleware such as http.TimeoutHandler runs the
 // handler in another goroutine, which may go on after the response has ended.
-type outer struct {
+type outerWriter struct {
 	http.ResponseWriter
 
 	mu              sync.Mutex
 	begun, finished bool
 }
 
-// use runs fn unless the response has ended.
-func (o *outer) use(fn func() error) error {
+// unlessFinished runs fn unless the response has ended.
+func (o *outerWriter) unlessFinished(fn func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.finished {
@@ -64,26 +64,26 @@ func (o *outer) use(fn func() error) error {
 	return fn()
 }
 
-func (o *outer) finish() {
+func (o *outerWriter) finish() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.finished = true
 }
 
-func (o *outer) control() *http.ResponseController {
+func (o *outerWriter) controller() *http.ResponseController {
 	return http.NewResponseController(o.ResponseWriter)
 }
 
-func (o *outer) WriteHeader(code int) {
-	_ = o.use(func() error { // WriteHeader has no way to report an error
+func (o *outerWriter) WriteHeader(code int) {
+	_ = o.unlessFinished(func() error { // WriteHeader has no way to report an error
 		o.begun = o.begun || code >= http.StatusOK
 		o.ResponseWriter.WriteHeader(code)
 		return nil
 	})
 }
 
-func (o *outer) Write(p []byte) (n int, err error) {
-	err = o.use(func() error {
+func (o *outerWriter) Write(p []byte) (n int, err error) {
+	err = o.unlessFinished(func() error {
 		o.begun = true
 		n, err = o.ResponseWriter.Write(p)
 		return err
@@ -91,45 +91,45 @@ func (o *outer) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-func (o *outer) FlushError() error {
-	return o.use(func() error {
+func (o *outerWriter) FlushError() error {
+	return o.unlessFinished(func() error {
 		o.begun = true
-		return o.control().Flush()
+		return o.controller().Flush()
 	})
 }
 
-func (o *outer) Flush() { _ = o.FlushError() } // the next Write reports it
+func (o *outerWriter) Flush() { _ = o.FlushError() } // the next Write reports it
 
-func (o *outer) Hijack() (c net.Conn, rw *bufio.ReadWriter, err error) {
-	err = o.use(func() error {
-		c, rw, err = o.control().Hijack()
+func (o *outerWriter) Hijack() (c net.Conn, rw *bufio.ReadWriter, err error) {
+	err = o.unlessFinished(func() error {
+		c, rw, err = o.controller().Hijack()
 		o.finished = err == nil
 		return err
 	})
 	return c, rw, err
 }
 
-func (o *outer) Unwrap() http.ResponseWriter { return o.ResponseWriter }
+func (o *outerWriter) Unwrap() http.ResponseWriter { return o.ResponseWriter }
 
-// inner is the ResponseWriter that the handler gets in place of a middleware's. It asks that one first, and then the outer one.
-type inner struct {
+// innerWriter is the ResponseWriter that the handler gets in place of a middleware's. It asks that one first, and then the outer one.
+type innerWriter struct {
 	http.ResponseWriter
 
-	outer *outer
+	outer *outerWriter
 	begun bool
 }
 
-func (i *inner) WriteHeader(code int) {
+func (i *innerWriter) WriteHeader(code int) {
 	i.begun = i.begun || code >= http.StatusOK
 	i.ResponseWriter.WriteHeader(code)
 }
 
-func (i *inner) Write(p []byte) (int, error) {
+func (i *innerWriter) Write(p []byte) (int, error) {
 	i.begun = true
 	return i.ResponseWriter.Write(p)
 }
 
-func (i *inner) FlushError() error {
+func (i *innerWriter) FlushError() error {
 	err := http.NewResponseController(i.ResponseWriter).Flush()
 	if !errors.Is(err, http.ErrNotSupported) {
 		i.begun = true
@@ -138,17 +138,17 @@ func (i *inner) FlushError() error {
 	if !i.begun {
 		i.WriteHeader(http.StatusOK)
 	}
-	return i.outer.use(func() error {
+	return i.outer.unlessFinished(func() error {
 		if !i.outer.begun { // a middleware holds the response back, and a flush would send the wrong status
 			return err
 		}
-		return i.outer.control().Flush()
+		return i.outer.controller().Flush()
 	})
 }
 
-func (i *inner) Flush() { _ = i.FlushError() } // the next Write reports it
+func (i *innerWriter) Flush() { _ = i.FlushError() } // the next Write reports it
 
-func (i *inner) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (i *innerWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(i.ResponseWriter).Hijack()
 	if errors.Is(err, http.ErrNotSupported) {
 		return i.outer.Hijack()
@@ -156,23 +156,23 @@ func (i *inner) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, rw, err
 }
 
-func (i *inner) SetReadDeadline(t time.Time) error {
-	return i.control(func(c *http.ResponseController) error { return c.SetReadDeadline(t) })
+func (i *innerWriter) SetReadDeadline(t time.Time) error {
+	return i.withController(func(c *http.ResponseController) error { return c.SetReadDeadline(t) })
 }
 
-func (i *inner) SetWriteDeadline(t time.Time) error {
-	return i.control(func(c *http.ResponseController) error { return c.SetWriteDeadline(t) })
+func (i *innerWriter) SetWriteDeadline(t time.Time) error {
+	return i.withController(func(c *http.ResponseController) error { return c.SetWriteDeadline(t) })
 }
 
-func (i *inner) EnableFullDuplex() error {
-	return i.control((*http.ResponseController).EnableFullDuplex)
+func (i *innerWriter) EnableFullDuplex() error {
+	return i.withController((*http.ResponseController).EnableFullDuplex)
 }
 
-func (i *inner) control(set func(*http.ResponseController) error) error {
+func (i *innerWriter) withController(set func(*http.ResponseController) error) error {
 	if err := set(http.NewResponseController(i.ResponseWriter)); !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	return i.outer.use(func() error { return set(i.outer.control()) })
+	return i.outer.unlessFinished(func() error { return set(i.outer.controller()) })
 }
 
-func (i *inner) Unwrap() http.ResponseWriter { return i.ResponseWriter }
+func (i *innerWriter) Unwrap() http.ResponseWriter { return i.ResponseWriter }

@@ -18,69 +18,69 @@ type conn struct {
 	net.Conn
 	server  *Server
 	release func()
-	// greeting is the connection until it has shaken hands, nil without TLS. Agreed says that the handshake chose HTTP/2.
-	greeting *tls.Conn
-	agreed   bool
+	// pendingTLS is the connection until it has shaken hands, nil without TLS. Agreed says that the handshake chose HTTP/2.
+	pendingTLS      *tls.Conn
+	negotiatedHTTP2 bool
 	// used says that it has had a request.
-	used    bool
-	present Exchange
+	used     bool
+	exchange Exchange
 
 	// phase is a phase.
 	phase atomic.Uint32
-	// resting is since when it has nothing to do, as long as that is its phase; nil where the server has no limit.
-	resting atomic.Pointer[time.Time]
-	// timed says that somebody has set a deadline for the answer, hurried for the rest of the body.
-	timed, hurried atomic.Bool
+	// idleSince is since when it has nothing to do, as long as that is its phase; nil where the server has no limit.
+	idleSince atomic.Pointer[time.Time]
+	// hasWriteDeadline says that somebody has set a deadline for the answer, hurried for the rest of the body.
+	hasWriteDeadline, hasReadDeadline atomic.Bool
 	// deadlineMu makes setting a deadline atomic with checking or changing timed and hurried.
 	deadlineMu sync.Mutex
-	// abandoned says that the handler has ended and left a part of the body unread. Only Close reads on.
-	abandoned atomic.Bool
+	// bodyAbandoned says that the handler has ended and left a part of the body unread. Only Close reads on.
+	bodyAbandoned atomic.Bool
 	// refused says that the client was refused in the middle of a request, and may still be sending it.
 	refused atomic.Bool
 	// framing is of the request whose headers are arriving. Nobody else reads or asks meanwhile.
-	framing framing
+	framing framingScanner
 }
 
 // Read returns what the client sent.
 func (c *conn) Read(p []byte) (int, error) {
-	if c.abandoned.Load() {
+	if c.bodyAbandoned.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	at := c.now()
-	if at == receiving && !c.hurried.Load() {
-		return c.receive(p)
+	at := c.currentPhase()
+	if at == phaseReadingBody && !c.hasReadDeadline.Load() {
+		return c.readBody(p)
 	}
-	n, err := c.read(p)
-	if n > 0 && (at == waiting || at == arriving) {
-		c.to(arriving)
-		c.framing.look(p[:n])
-		at = arriving
+	n, err := c.handshakeAndRead(p)
+	if n > 0 && (at == phaseAwaitingRequest || at == phaseReadingHeaders) {
+		c.setPhase(phaseReadingHeaders)
+		c.framing.scan(p[:n])
+		at = phaseReadingHeaders
 	}
-	if at == arriving && err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.present.met(SlowHeaders)
+	if at == phaseReadingHeaders && err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
+		c.exchange.fail(SlowHeaders)
 	}
 	return n, err
 }
 
-func (c *conn) read(p []byte) (int, error) {
-	if c.greeting != nil {
-		if err := c.shakeHands(); err != nil {
+func (c *conn) handshakeAndRead(p []byte) (int, error) {
+	if c.pendingTLS != nil {
+		if err := c.handshake(); err != nil {
 			return 0, err
 		}
 	}
 	return c.Conn.Read(p)
 }
 
-// receive reads on in a body, for as long as there is patience with its sender.
-func (c *conn) receive(p []byte) (int, error) {
+// readBody reads on in a body, for as long as there is patience with its sender.
+func (c *conn) readBody(p []byte) (int, error) {
 	began := time.Now()
-	if until, moves := c.present.bodyDue(began); moves {
-		c.extendDeadline(net.Conn.SetReadDeadline, until, &c.hurried)
+	if until, changed := c.exchange.bodyDeadline(began); changed {
+		c.extendDeadline(net.Conn.SetReadDeadline, until, &c.hasReadDeadline)
 	}
 	n, err := c.Conn.Read(p)
-	c.present.body.moved(n, time.Since(began))
-	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) && !c.hurried.Load() {
-		c.present.met(SlowBody)
+	c.exchange.bodyBudget.recordTransfer(n, time.Since(began))
+	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) && !c.hasReadDeadline.Load() {
+		c.exchange.fail(SlowBody)
 	}
 	return n, err
 }
@@ -88,12 +88,12 @@ func (c *conn) receive(p []byte) (int, error) {
 // Write sends an answer: a handler's, or what net/http has to say by itself. Without a deadline of its own it goes on for as long
 // as the client takes it, so that a handler may work as long as it likes, and a client that reads nothing keeps nobody.
 func (c *conn) Write(p []byte) (int, error) {
-	if c.now() < receiving {
-		return c.speak(p)
+	if c.currentPhase() < phaseReadingBody {
+		return c.writeWithoutHandler(p)
 	}
 	sent := 0
 	for {
-		n, err := c.deliver(p[sent:min(len(p), sent+answerPiece)])
+		n, err := c.writeChunk(p[sent:min(len(p), sent+writeChunkSize)])
 		sent += n
 		if err != nil || sent == len(p) {
 			return sent, err
@@ -101,14 +101,14 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 }
 
-// deliver writes a piece of an answer.
-func (c *conn) deliver(p []byte) (int, error) {
+// writeChunk writes a piece of an answer.
+func (c *conn) writeChunk(p []byte) (int, error) {
 	began := time.Now()
-	c.extendDeadline(net.Conn.SetWriteDeadline, c.present.answerDue(began), &c.timed)
+	c.extendDeadline(net.Conn.SetWriteDeadline, c.exchange.responseDeadline(began), &c.hasWriteDeadline)
 	n, err := c.Conn.Write(p)
-	c.present.answer.moved(n, time.Since(began))
+	c.exchange.responseBudget.recordTransfer(n, time.Since(began))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.present.met(SlowReader)
+		c.exchange.fail(SlowReader)
 	}
 	return n, err
 }
@@ -127,8 +127,8 @@ func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Ti
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
-	c.hurried.Store(!t.IsZero() && c.now() == receiving)
-	c.deadline(t.IsZero())
+	c.hasReadDeadline.Store(!t.IsZero() && c.currentPhase() == phaseReadingBody)
+	c.advanceOnDeadline(t.IsZero())
 	return c.Conn.SetReadDeadline(t)
 }
 
@@ -136,7 +136,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
-	c.timed.Store(!t.IsZero())
+	c.hasWriteDeadline.Store(!t.IsZero())
 	return c.Conn.SetWriteDeadline(t)
 }
 
@@ -151,25 +151,25 @@ func (c *conn) CloseWrite() error {
 // Close ends the connection and lets the next one in. A client that is still sending its request gets some time to finish: many
 // read the answer only then.
 func (c *conn) Close() error {
-	defer c.gone() // afterwards, so that there are never more open than may be
-	sending := c.now() == receiving || c.refused.Load() || c.abandoned.Load() && c.present.missed.Load() == 0
+	defer c.releaseSlot() // afterwards, so that there are never more open than may be
+	sending := c.currentPhase() == phaseReadingBody || c.refused.Load() || c.bodyAbandoned.Load() && c.exchange.cause.Load() == 0
 	if sending && !c.server.stopping.Load() {
 		return linger.Close(c.Conn)
 	}
 	return c.Conn.Close()
 }
 
-// gone gives the connection's place back.
-func (c *conn) gone() {
-	c.server.guests.remove(c)
+// releaseSlot gives the connection's place back.
+func (c *conn) releaseSlot() {
+	c.server.tracked.remove(c)
 	c.release()
 }
 
-// rests notes that the connection has nothing to do from now on.
-func (c *conn) rests() {
+// markIdle notes that the connection has nothing to do from now on.
+func (c *conn) markIdle() {
 	if c.server.slots != nil {
 		now := time.Now()
-		c.resting.Store(&now)
+		c.idleSince.Store(&now)
 	}
 }
 
@@ -178,48 +178,48 @@ func (c *conn) rests() {
 type phase uint32
 
 const (
-	// idle connections have nothing to do, since they are there or since the last answer.
-	idle phase = iota
-	// waiting ones have been given a time for the first byte of a request. None has come: nobody is late.
-	waiting
+	// phaseIdle connections have nothing to do, since they are there or since the last answer.
+	phaseIdle phase = iota
+	// phaseAwaitingRequest ones have been given a time for the first byte of a request. None has come: nobody is late.
+	phaseAwaitingRequest
 	// arriving: the client owes the rest of the headers.
-	arriving
+	phaseReadingHeaders
 	// receiving: a handler is in charge, and the client owes the rest of the body.
-	receiving
+	phaseReadingBody
 	// answering: a handler is in charge, and the client owes nothing. What it sends is not for now.
-	answering
+	phaseResponding
 	// over: the client has missed a deadline or was refused. It is counted once, whatever else it does.
-	over
+	phaseFailed
 )
 
-func (c *conn) now() phase { return phase(c.phase.Load()) }
+func (c *conn) currentPhase() phase { return phase(c.phase.Load()) }
 
-// to goes on to a phase. The goroutine that serves the connection does, while the one by which net/http watches a client
+// setPhase goes on to a phase. The goroutine that serves the connection does, while the one by which net/http watches a client
 // during an answer only looks.
-func (c *conn) to(p phase) { c.phase.Store(uint32(p)) }
+func (c *conn) setPhase(p phase) { c.phase.Store(uint32(p)) }
 
-// begin hands the connection over to a handler.
-func (c *conn) begin(body bool) {
-	c.present.begin()
-	c.hurried.Store(false)
-	if body {
-		c.to(receiving)
+// beginRequest hands the connection over to a handler.
+func (c *conn) beginRequest(hasBody bool) {
+	c.exchange.reset()
+	c.hasReadDeadline.Store(false)
+	if hasBody {
+		c.setPhase(phaseReadingBody)
 		return
 	}
-	c.to(answering)
+	c.setPhase(phaseResponding)
 }
 
-// deadline follows net/http, whose read deadlines tell where it is. A connection that was used gets two: one for the
+// advanceOnDeadline follows net/http, whose read deadlines tell where it is. A connection that was used gets two: one for the
 // first four bytes of a request, one for its headers. A new one gets only the second.
-func (c *conn) deadline(none bool) {
-	switch now := c.now(); {
-	case now == idle:
-		c.to(waiting)
-	case now == waiting:
+func (c *conn) advanceOnDeadline(cleared bool) {
+	switch now := c.currentPhase(); {
+	case now == phaseIdle:
+		c.setPhase(phaseAwaitingRequest)
+	case now == phaseAwaitingRequest:
 		// Not a byte was read in between: four or more of the request had come together with the one before.
-		c.framing.unseen = true
-		c.to(arriving)
-	case none && (now == arriving || now == receiving):
-		c.to(answering) // all of the request is there, and net/http begins to watch the client
+		c.framing.pipelined = true
+		c.setPhase(phaseReadingHeaders)
+	case cleared && (now == phaseReadingHeaders || now == phaseReadingBody):
+		c.setPhase(phaseResponding) // all of the request is there, and net/http begins to watch the client
 	}
 }

@@ -25,8 +25,8 @@ func TestAbortIsNotOverwritten(t *testing.T) {
 	check := func(transfer func(*conn, []byte) (int, error), abort func(*conn, time.Time) error) {
 		c, last, aborted := new(conn), time.Time{}, make(chan struct{})
 		c.Conn = deadlineConn{set: func(until time.Time) {
-			if until.After(past) {
-				go func() { _ = abort(c, past); close(aborted) }()
+			if until.After(expiredDeadline) {
+				go func() { _ = abort(c, expiredDeadline); close(aborted) }()
 				select {
 				case <-aborted:
 				case <-time.After(50 * time.Millisecond): // the abort waits for its turn
@@ -34,10 +34,10 @@ func TestAbortIsNotOverwritten(t *testing.T) {
 			}
 			last = until
 		}}
-		c.begin(true)
+		c.beginRequest(true)
 		_, _ = transfer(c, make([]byte, 1))
 		<-aborted
-		require.Equal(t, past, last)
+		require.Equal(t, expiredDeadline, last)
 	}
 	check((*conn).Read, (*conn).SetReadDeadline)
 	check((*conn).Write, (*conn).SetWriteDeadline)

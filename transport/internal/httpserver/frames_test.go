@@ -19,10 +19,10 @@ func FuzzFrames(f *testing.F) {
 	require.NoError(f, w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte("ab")}))
 	require.NoError(f, w.WriteContinuation(1, true, []byte("c")))
 	require.NoError(f, w.WriteData(1, true, []byte("hello")))
-	f.Add(append(seed.Bytes(), farewell...), uint8(0))
+	f.Add(append(seed.Bytes(), gracefulGoAway...), uint8(0))
 	f.Add(seed.Bytes(), uint8(6))
 	f.Fuzz(func(t *testing.T, raw []byte, piece uint8) {
-		var whole, pieces, each, want frames
+		var whole, pieces, each, want frameScanner
 		whole.scan(raw)
 		for p := range slices.Chunk(raw, int(piece)+1) {
 			pieces.scan(p)
@@ -31,7 +31,7 @@ func FuzzFrames(f *testing.F) {
 
 		rest := bytes.NewReader(raw)
 		r := http2.NewFramer(nil, rest)
-		r.SetMaxReadFrameSize(frameSize)
+		r.SetMaxReadFrameSize(maxFrameSize)
 		for {
 			from := len(raw) - rest.Len()
 			frame, err := r.ReadFrame()
@@ -40,7 +40,7 @@ func FuzzFrames(f *testing.F) {
 			}
 			switch frame := frame.(type) {
 			case *http2.DataFrame:
-				want.data += int64(frame.Length)
+				want.dataBytes += int64(frame.Length)
 			case *http2.WindowUpdateFrame:
 				if frame.StreamID == 0 {
 					want.granted += int64(frame.Increment)
@@ -52,15 +52,15 @@ func FuzzFrames(f *testing.F) {
 					}
 				}
 			case *http2.GoAwayFrame:
-				want.goneAway = true
+				want.sawGoAway = true
 			case *http2.HeadersFrame:
 				want.continued = !frame.HeadersEnded()
 			case *http2.ContinuationFrame:
 				want.continued = !frame.HeadersEnded()
 			}
 			each.scan(raw[from : len(raw)-rest.Len()])
-			require.Equal(t, []any{want.data, want.granted, want.window, want.goneAway, want.continued, !want.continued},
-				[]any{each.data, each.granted, each.window, each.goneAway, each.inHead(), each.between()})
+			require.Equal(t, []any{want.dataBytes, want.granted, want.window, want.sawGoAway, want.continued, !want.continued},
+				[]any{each.dataBytes, each.granted, each.window, each.sawGoAway, each.inHeaderBlock(), each.atFrameBoundary()})
 		}
 	})
 }

@@ -5,68 +5,68 @@ import (
 	"net/http"
 )
 
-// framing is how a request says where its body ends. One that says it twice is how requests are smuggled past a proxy
+// framingScanner is how a request says where its body ends. One that says it twice is how requests are smuggled past a proxy
 // that believes the other one: net/http believes Transfer-Encoding and forgets that there was a Content-Length, so
 // this looks at what arrives. It may go on for longer than the headers, and never ends before them.
-type framing struct {
-	// line is the beginning of the header line that is arriving, length is how much of the line there is.
-	line   [len("transfer-encoding:")]byte
+type framingScanner struct {
+	// prefix is the beginning of the header line that is arriving, length is how much of the line there is.
+	prefix [len("transfer-encoding:")]byte
 	length int
-	// more says that there is more in the line than carriage returns.
-	more bool
+	// hasContent says that there is more in the line than carriage returns.
+	hasContent bool
 
-	sized, chunked bool
-	// begun says that a line has passed, for there may be empty ones before the first; whole, that all headers have.
-	begun, whole bool
-	// unseen requests came together with the one before, in whole or in part, and were not looked at.
-	unseen bool
+	hasContentLength, hasTransferEncoding bool
+	// started says that a line has passed, for there may be empty ones before the first; whole, that all headers have.
+	started, complete bool
+	// pipelined requests came together with the one before, in whole or in part, and were not looked at.
+	pipelined bool
 }
 
-// look reads on. What follows the headers is none of its business.
-func (f *framing) look(p []byte) {
-	for !f.whole && len(p) > 0 {
+// scan reads on. What follows the headers is none of its business.
+func (f *framingScanner) scan(p []byte) {
+	for !f.complete && len(p) > 0 {
 		end := bytes.IndexByte(p, '\n')
 		part := p
 		if end >= 0 {
 			part = p[:end]
 		}
-		if f.length < len(f.line) {
-			copy(f.line[f.length:], part)
+		if f.length < len(f.prefix) {
+			copy(f.prefix[f.length:], part)
 		}
 		f.length += len(part)
-		f.more = f.more || len(bytes.TrimLeft(part, "\r")) > 0
+		f.hasContent = f.hasContent || len(bytes.TrimLeft(part, "\r")) > 0
 		if end < 0 {
 			return
 		}
-		f.ended()
+		f.endLine()
 		p = p[end+1:]
 	}
 }
 
-// ended takes a line that is there.
-func (f *framing) ended() {
-	line := f.line[:min(f.length, len(f.line))]
+// endLine takes a line that is there.
+func (f *framingScanner) endLine() {
+	line := f.prefix[:min(f.length, len(f.prefix))]
 	switch {
-	case !f.more:
+	case !f.hasContent:
 		// net/http passes over carriage returns before a request. Within one it takes a single one for the end of the
 		// headers and refuses more.
-		f.whole = f.begun && len(line) <= 1
+		f.complete = f.started && len(line) <= 1
 	case bytes.EqualFold(line, []byte("transfer-encoding:")):
-		f.chunked = true
+		f.hasTransferEncoding = true
 	case bytes.EqualFold(line[:min(len(line), len("content-length:"))], []byte("content-length:")):
-		f.sized = true
+		f.hasContentLength = true
 	}
-	f.begun = f.begun || f.more
-	f.length, f.more = 0, false
+	f.started = f.started || f.hasContent
+	f.length, f.hasContent = 0, false
 }
 
 // What is said of a request that is no HTTP/1.1.
 const (
-	otherVersion = "this version of HTTP is not supported"
-	oneVersion   = "send HTTP/1.1"
+	unsupportedVersionDetail = "this version of HTTP is not supported"
+	unsupportedVersionHint   = "send HTTP/1.1"
 )
 
-// fault returns what is wrong with the way in which a request says where its body ends, nil for nothing. net/http leaves it
+// validate returns what is wrong with the way in which a request says where its body ends, nil for nothing. net/http leaves it
 // to handlers to refuse a client that begins to speak HTTP/2 without having asked.
 //
 // One that came together with the request before it has not been looked at, so it could say it twice. Nobody but a proxy
@@ -74,17 +74,17 @@ const (
 // would be too late: the body may have swallowed what another client sent. So it may not be chunked; with a length alone
 // net/http and the proxy agree. HTTP/1.0 has no chunks: net/http would pass over the header and take the body for the
 // next request.
-func (f *framing) fault(r *http.Request) *Refusal {
-	old := !r.ProtoAtLeast(1, 1)
+func (f *framingScanner) validate(r *http.Request) *Refusal {
+	beforeHTTP11 := !r.ProtoAtLeast(1, 1)
 	switch {
 	case r.ProtoMajor > 1:
-		return malformed(otherVersion, oneVersion)
-	case f.sized && f.chunked:
-		return malformed("the request has both Content-Length and Transfer-Encoding", "")
-	case f.chunked && old:
-		return malformed("an HTTP/1.0 request cannot have Transfer-Encoding", "")
-	case f.unseen && (old || len(r.TransferEncoding) > 0):
-		return malformed("a request of HTTP/1.0 or with Transfer-Encoding came before the one ahead of it was answered",
+		return malformedRequest(unsupportedVersionDetail, unsupportedVersionHint)
+	case f.hasContentLength && f.hasTransferEncoding:
+		return malformedRequest("the request has both Content-Length and Transfer-Encoding", "")
+	case f.hasTransferEncoding && beforeHTTP11:
+		return malformedRequest("an HTTP/1.0 request cannot have Transfer-Encoding", "")
+	case f.pipelined && (beforeHTTP11 || len(r.TransferEncoding) > 0):
+		return malformedRequest("a request of HTTP/1.0 or with Transfer-Encoding came before the one ahead of it was answered",
 			"wait for the answer, or send a Content-Length by HTTP/1.1")
 	default:
 		return nil

@@ -19,48 +19,48 @@ import (
 // Limits bound what clients can cost. web.Limits describes the fields.
 type Limits struct {
 	ReadHeaderTimeout, IdleTimeout, IdleGrace time.Duration
-	// MaxHead is the size in bytes up to which a request's target and headers together are read.
-	MaxHead                                  int
+	// MaxHeadBytes is the size in bytes up to which a request's target and headers together are read.
+	MaxHeadBytes                             int
 	MaxConns, MaxConnsPerAddress, MaxStreams int
-	// HTTP2OverTLS and HTTP2InClear say where clients may use HTTP/2.
-	HTTP2OverTLS, HTTP2InClear bool
+	// HTTP2OverTLS and HTTP2Cleartext say where clients may use HTTP/2.
+	HTTP2OverTLS, HTTP2Cleartext bool
 }
 
 // Server serves a Front on one or several listeners, within limits for all of them together.
 type Server struct {
-	front  Front
-	limits Limits
+	handler Handler
+	limits  Limits
 	// tls is nil for a server that speaks plainly.
 	tls *tls.Config
 	// http1 serves every connection at first, and hands those of HTTP/2 over to http2.
 	http1, http2 *http.Server
 
-	// gates are those that serving goes on at.
-	gates   []*gate
-	serving sync.WaitGroup
-	// shares is nil without a limit of connections for each client.
-	shares perAddress
+	// listeners are those that serving goes on at.
+	listeners []*limitListener
+	serving   sync.WaitGroup
+	// connsByAddress is nil without a limit of connections for each client.
+	connsByAddress addressCounter
 	// slots has room for every connection that may be open; it is nil without a limit.
-	slots  chan struct{}
-	guests guests
+	slots   chan struct{}
+	tracked connSet
 
-	// lame servers want to be rid of their clients; stopping ones have closed their listener themselves.
-	lame, stopping atomic.Bool
-	// leaving ends when the server becomes lame.
-	leaving context.Context
-	leave   context.CancelFunc
+	// draining servers want to be rid of their clients; stopping ones have closed their listener themselves.
+	draining, stopping atomic.Bool
+	// drainCtx ends when the server becomes lame.
+	drainCtx       context.Context
+	cancelDrainCtx context.CancelFunc
 
-	inFlight atomic.Int64
-	room     *room
-	// open counts all connections, muxes those of HTTP/2.
-	open, muxes wake.InFlight
+	inFlight    atomic.Int64
+	streamLimit *streamLimiter
+	// openConns counts all connections, muxes those of HTTP/2.
+	openConns, openHTTP2Conns wake.InFlight
 }
 
 // New returns a server that does not serve yet.
-func New(front Front, l Limits, log *slog.Logger) *Server {
-	s := &Server{front: front, limits: l, room: newRoom(l), shares: perAddress{max: l.MaxConnsPerAddress, open: make(map[netip.Addr]int)}}
-	s.guests.all = make(map[*conn]struct{})
-	s.leaving, s.leave = context.WithCancel(context.Background())
+func New(handler Handler, l Limits, log *slog.Logger) *Server {
+	s := &Server{handler: handler, limits: l, streamLimit: newStreamLimiter(l), connsByAddress: addressCounter{max: l.MaxConnsPerAddress, counts: make(map[netip.Addr]int)}}
+	s.tracked.conns = make(map[*conn]struct{})
+	s.drainCtx, s.cancelDrainCtx = context.WithCancel(context.Background())
 	if l.MaxConns > 0 {
 		s.slots = make(chan struct{}, l.MaxConns)
 	}
@@ -73,8 +73,8 @@ func New(front Front, l Limits, log *slog.Logger) *Server {
 	return s
 }
 
-// Secure has the server speak TLS. It is called before Start.
-func (s *Server) Secure(c *tls.Config) {
+// EnableTLS has the server speak TLS. It is called before Start.
+func (s *Server) EnableTLS(c *tls.Config) {
 	s.tls = c.Clone()
 	s.tls.NextProtos = []string{"http/1.1"}
 	if s.limits.HTTP2OverTLS {
@@ -84,10 +84,10 @@ func (s *Server) Secure(c *tls.Config) {
 
 // Start serves on ln until Shutdown, beside the listeners of earlier calls. died is called, once, when serving there ends by itself.
 func (s *Server) Start(ln net.Listener, died func(error)) {
-	g := newGate(ln, s)
-	s.gates = append(s.gates, g)
+	limited := newLimitListener(ln, s)
+	s.listeners = append(s.listeners, limited)
 	s.serving.Go(func() {
-		if err := s.http1.Serve(g); !s.stopping.Load() {
+		if err := s.http1.Serve(limited); !s.stopping.Load() {
 			died(err)
 		}
 	})
@@ -97,28 +97,28 @@ func (s *Server) Start(ln net.Listener, died func(error)) {
 func (s *Server) InFlight() int { return int(s.inFlight.Load()) }
 
 // Connections returns how many connections are open, used or not.
-func (s *Server) Connections() int { return s.open.Count() }
+func (s *Server) Connections() int { return s.openConns.Count() }
 
 // Full reports whether all connections that there may be are open, so that the next client waits.
 func (s *Server) Full() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
 
-// answer passes a request to the front, unless there is a refusal for it.
-func (s *Server) answer(w http.ResponseWriter, r *http.Request, x *Exchange, f *Refusal) {
+// serveRequest passes a request to the front, unless there is a refusal for it.
+func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request, x *Exchange, refusal *Refusal) {
 	s.inFlight.Add(1)
 	defer s.inFlight.Add(-1)
-	if f == nil {
-		s.front.Serve(w, r, x)
+	if refusal == nil {
+		s.handler.Serve(w, r, x)
 		return
 	}
-	x.met(f.Cause)
-	s.front.Refuse(w, r, f)
+	x.fail(refusal.Cause)
+	s.handler.Refuse(w, r, refusal)
 }
 
-// Lame tells clients to come back on another connection: those of HTTP/2 at once, others with their next answer. The server takes
+// StartDrain tells clients to come back on another connection: those of HTTP/2 at once, others with their next answer. The server takes
 // requests and connections as before.
-func (s *Server) Lame() {
-	s.lame.Store(true)
-	s.leave()
+func (s *Server) StartDrain() {
+	s.draining.Store(true)
+	s.cancelDrainCtx()
 }
 
 // Shutdown stops accepting, waits for requests in flight until ctx ends, and closes what is left.
@@ -137,43 +137,43 @@ func (s *Server) Lame() {
 // Connections that the kernel has finished and nobody has accepted are the listener's: they are reset with the last
 // descriptor of a socket, and wait for the next server where another one outlives this process.
 func (s *Server) Shutdown(ctx context.Context) error {
-	if len(s.gates) == 0 {
+	if len(s.listeners) == 0 {
 		return nil
 	}
-	s.Lame()
+	s.StartDrain()
 	s.stopping.Store(true)
 	var err error
-	for _, g := range s.gates {
-		if closed := g.Close(); !errors.Is(closed, net.ErrClosed) { // else it died before, which its owner has been told
-			err = errors.Join(err, closed)
+	for _, ln := range s.listeners {
+		if closeErr := ln.Close(); !errors.Is(closeErr, net.ErrClosed) { // else it died before, which its owner has been told
+			err = errors.Join(err, closeErr)
 		}
 	}
 	s.serving.Wait()
 	grace, cancel := context.WithTimeout(ctx, s.limits.IdleGrace)
 	defer cancel()
-	_ = s.open.Wait(grace) // those that have not gone by themselves are dealt with next
-	var late2 error
-	s.serving.Go(func() { late2 = cmp.Or(s.http2.Shutdown(ctx), s.muxes.Wait(ctx)) })
-	late1 := s.http1.Shutdown(ctx)
+	_ = s.openConns.Wait(grace) // those that have not gone by themselves are dealt with next
+	var http2Err error
+	s.serving.Go(func() { http2Err = cmp.Or(s.http2.Shutdown(ctx), s.openHTTP2Conns.Wait(ctx)) })
+	http1Err := s.http1.Shutdown(ctx)
 	s.serving.Wait()
-	if late := cmp.Or(late1, late2); late != nil {
-		err = errors.Join(err, late, s.http1.Close(), s.http2.Close())
+	if timeoutErr := cmp.Or(http1Err, http2Err); timeoutErr != nil {
+		err = errors.Join(err, timeoutErr, s.http1.Close(), s.http2.Close())
 	}
 	return err
 }
 
-// Front answers the requests of a Server, and is told what becomes of its clients.
-type Front interface {
+// Handler answers the requests of a Server, and is told what becomes of its clients.
+type Handler interface {
 	// Serve answers a request. It calls x.Answer before it writes a status.
 	Serve(w http.ResponseWriter, r *http.Request, x *Exchange)
 	// Refuse answers a request that comes to no handler. The request is blank where none could be read.
 	Refuse(w http.ResponseWriter, r *http.Request, f *Refusal)
-	// Met counts a request or a connection that met a limit.
-	Met(c Cause)
-	// Waits says that a client has to wait for a connection.
-	Waits(at net.Addr)
-	// Opened says that a connection was opened (1) or closed (-1).
-	Opened(change int)
+	// LimitExceeded counts a request or a connection that met a limit.
+	LimitExceeded(c Cause)
+	// ClientWaiting says that a client has to wait for a connection.
+	ClientWaiting(at net.Addr)
+	// ConnectionsChanged says that a connection was opened (1) or closed (-1).
+	ConnectionsChanged(change int)
 }
 
 // Cause is why a request or a connection was refused or cut.
@@ -188,10 +188,10 @@ const (
 	Malformed
 	// UnwantedHTTP2 is the preface of HTTP/2 without TLS, where that is not allowed.
 	UnwantedHTTP2
-	// ManyOfAddress is a connection over Limits.MaxConnsPerAddress.
-	ManyOfAddress
-	// ManyStreams is a request over the limit for all HTTP/2 connections together.
-	ManyStreams
+	// TooManyFromAddress is a connection over Limits.MaxConnsPerAddress.
+	TooManyFromAddress
+	// TooManyStreams is a request over the limit for all HTTP/2 connections together.
+	TooManyStreams
 )
 
 // Refusal is what a client is told whose request comes to no handler.
@@ -201,6 +201,6 @@ type Refusal struct {
 	Detail, Hint string
 }
 
-func malformed(detail, hint string) *Refusal {
+func malformedRequest(detail, hint string) *Refusal {
 	return &Refusal{Cause: Malformed, Status: http.StatusBadRequest, Detail: detail, Hint: hint}
 }

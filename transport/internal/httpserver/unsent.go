@@ -12,9 +12,9 @@ import (
 // maxUnsent is how many bytes of answers the system keeps for a connection that it cannot send yet.
 const maxUnsent = 128 << 10
 
-// boundUnsent has the system take no more of an answer than it can soon send. It would keep megabytes, and take the next byte only
+// limitUnsent has the system take no more of an answer than it can soon send. It would keep megabytes, and take the next byte only
 // when a third of them has gone: to a slow client that is a minute in which nothing seems to be read.
-func boundUnsent(c net.Conn) {
+func limitUnsent(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return

@@ -5,4 +5,4 @@ package httpserver
 import "net"
 
 // boundUnsent has nothing to say to this system.
-func boundUnsent(net.Conn) {}
+func limitUnsent(net.Conn) {}

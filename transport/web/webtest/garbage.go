@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// garbage is a body that is JSON, or nearly, or not at all, and never what a route asks for.
-func garbage(rng *rand.Rand) string {
+// garbageBody is a body that is JSON, or nearly, or not at all, and never what a route asks for.
+func garbageBody(rng *rand.Rand) string {
 	deep := 1 + rng.IntN(20_000)
 	name := pick(rng, []string{"email", "password", "title", "items", "sku", "quantity", "currency", "id", "", "\u0000"})
 	return pick(rng, []string{

@@ -12,17 +12,17 @@ import (
 // answered. The same numbers give the same bytes.
 func Malformed(rng *rand.Rand, routes ...string) []byte {
 	if rng.IntN(20) == 0 {
-		return []byte(pick(rng, foreign()))
+		return []byte(pick(rng, otherProtocols()))
 	}
 	method, target, _ := strings.Cut(pick(rng, routes), " ")
 	m := &message{method: method, target: target, version: "HTTP/1.1", eol: "\r\n", headers: []string{"Host: x"}}
 	if method != "GET" && method != "DELETE" {
 		m.headers = append(m.headers, "Content-Type: application/json")
-		m.body = garbage(rng)
+		m.body = garbageBody(rng)
 	}
-	ways := ways()
+	all := mutations()
 	for range 1 + rng.IntN(3) {
-		pick(rng, ways)(rng, m)
+		pick(rng, all)(rng, m)
 	}
 	raw := m.bytes()
 	switch rng.IntN(10) {
@@ -34,7 +34,7 @@ func Malformed(rng *rand.Rand, routes ...string) []byte {
 		}
 		return raw
 	case 2: // something comes behind it
-		return append(raw, pick(rng, foreign())...)
+		return append(raw, pick(rng, otherProtocols())...)
 	default:
 		return raw
 	}
@@ -62,14 +62,14 @@ func (m *message) bytes() []byte {
 	return b.Bytes()
 }
 
-func (m *message) frame(headers ...string) {
+func (m *message) addFraming(headers ...string) {
 	m.headers, m.framed = append(m.headers, headers...), true
 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
-// foreign is what other protocols say first.
-func foreign() []string {
+// otherProtocols is what other protocols say first.
+func otherProtocols() []string {
 	return []string{
 		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("\xa5", 200), // TLS
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",       // HTTP/2

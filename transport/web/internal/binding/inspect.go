@@ -25,33 +25,33 @@ type Inspector struct {
 }
 
 // Params returns the parameters of an input type that need checks.
-func (x Inspector) Params(input reflect.Type) Params { return x.paramsOf(input, false) }
+func (x Inspector) Params(input reflect.Type) Params { return x.structParams(input, false) }
 
-// paramsOf returns the parameters of an input, or the fields of a form, that need checkParams. It warns of fields that no request can set.
-func (x Inspector) paramsOf(t reflect.Type, inForm bool) (params []param) {
+// structParams returns the parameters of an input, or the fields of a form, that need checkParams. It warns of fields that no request can set.
+func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 	for f := range t.Fields() {
-		switch in, inner := locationOf(f), Deref(f.Type); {
+		switch in, inner := paramLocation(f), Deref(f.Type); {
 		case f.Name == "Body" && !inForm, inForm && strings.HasSuffix(f.Type.String(), "huma.FormFile"):
 		case f.Anonymous && f.IsExported() && f.Type.Kind() == reflect.Struct:
-			params = append(params, x.paramsOf(f.Type, inForm)...)
+			params = append(params, x.structParams(f.Type, inForm)...)
 		case f.Name == "RawBody" && strings.HasPrefix(f.Type.Name(), "MultipartFormFiles"):
 			data, _ := f.Type.FieldByName("data")
-			params = append(params, x.paramsOf(data.Type.Elem(), true)...)
+			params = append(params, x.structParams(data.Type.Elem(), true)...)
 		case in != "" && f.IsExported() && inForm == (in == "form"):
-			params = append(params, x.paramsOfField(f, in)...)
+			params = append(params, x.fieldParams(f, in)...)
 		case in != "", inForm && f.IsExported():
-			x.warnOfField(f, "export the field; give it the tag form inside huma.MultipartFormFiles, and path, query, header or cookie outside")
-		case isMember(f):
-			x.warnOfField(f, "the JSON body is the field Body of the input: move the field into a struct there")
+			x.warnAboutField(f, "export the field; give it the tag form inside huma.MultipartFormFiles, and path, query, header or cookie outside")
+		case isJSONMember(f):
+			x.warnAboutField(f, "the JSON body is the field Body of the input: move the field into a struct there")
 		case f.IsExported() && inner.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(inner), isParam):
-			x.warnOfField(f, "embed a struct with parameters, without a field name and without *")
+			x.warnAboutField(f, "embed a struct with parameters, without a field name and without *")
 		}
 	}
 	return params
 }
 
-// paramsOfField returns one parameter for most fields, one for each member of a deepObject, and none where huma needs no help.
-func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []param) {
+// fieldParams returns one parameter for most fields, one for each member of a deepObject, and none where huma needs no help.
+func (x Inspector) fieldParams(f reflect.StructField, in string) (params []param) {
 	options, schema := strings.Split(f.Tag.Get(in), ","), cmp.Or(huma.SchemaFromField(x.Schemas, f, ""), new(huma.Schema))
 	p := param{in: in, name: options[0], item: f.Type, exploded: in == "form" || slices.Contains(options[1:], "explode")}
 	if in == "header" {
@@ -61,7 +61,7 @@ func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []par
 		p.item = wrapper.Receiver().Type()
 	}
 	if f.Tag.Get("enum") != "" && cmp.Or(schema.Items, schema).Type == huma.TypeInteger {
-		x.warnOfField(f, "an integer parameter with enum refuses every value: use minimum and maximum, or a string")
+		x.warnAboutField(f, "an integer parameter with enum refuses every value: use minimum and maximum, or a string")
 	}
 	switch deep := slices.Contains(options[1:], "deepObject"); {
 	case deep && p.item.Kind() == reflect.Struct:
@@ -71,9 +71,9 @@ func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []par
 		return params
 	case deep && p.item.Kind() == reflect.Map:
 		p.isMap, p.item = true, p.item.Elem()
-	case !humaParses(p.item, schema):
+	case !humaCanParse(p.item, schema):
 		p.unsupported = true
-		x.warnOfField(f, "use a string, a bool, a number, a list of strings or of built-in numbers, or a struct with UnmarshalText")
+		x.warnAboutField(f, "use a string, a bool, a number, a list of strings or of built-in numbers, or a struct with UnmarshalText")
 	case p.item.Kind() == reflect.Slice && schema.Type == huma.TypeArray:
 		p.isList, p.item = true, p.item.Elem()
 	case in == "path" && !mayOverflow(p.item):
@@ -83,7 +83,7 @@ func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []par
 	case schema.Default == nil, in == "form" && f.Tag.Get("required") != "false":
 	case p.isList && items.Kind() == reflect.Slice:
 		for _, item := range items.Seq2() {
-			p.defaults = append(p.defaults, textOf(item))
+			p.defaults = append(p.defaults, valueText(item))
 		}
 	case in == "form":
 		p.defaults = []string{f.Tag.Get("default")}
@@ -91,8 +91,8 @@ func (x Inspector) paramsOfField(f reflect.StructField, in string) (params []par
 	return []param{p}
 }
 
-// humaParses reports whether huma can parse a parameter of a type and validate it. Otherwise huma panics, or refuses every value.
-func humaParses(t reflect.Type, schema *huma.Schema) bool {
+// humaCanParse reports whether huma can parse a parameter of a type and validate it. Otherwise huma panics, or refuses every value.
+func humaCanParse(t reflect.Type, schema *huma.Schema) bool {
 	switch isSlice := t.Kind() == reflect.Slice; {
 	case isNumber(t), t.Kind() == reflect.Bool, isSlice && t.Elem().Kind() == reflect.String:
 		return schema.Type != huma.TypeString
@@ -103,8 +103,8 @@ func humaParses(t reflect.Type, schema *huma.Schema) bool {
 		reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// locationOf returns the name of the tag that makes a field a parameter, "" for other fields.
-func locationOf(f reflect.StructField) string {
+// paramLocation returns the name of the tag that makes a field a parameter, "" for other fields.
+func paramLocation(f reflect.StructField) string {
 	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
 		if f.Tag.Get(in) != "" {
 			return in
@@ -113,18 +113,18 @@ func locationOf(f reflect.StructField) string {
 	return ""
 }
 
-func isParam(f reflect.StructField) bool { return locationOf(f) != "" }
+func isParam(f reflect.StructField) bool { return paramLocation(f) != "" }
 
-// warnOfField names a field that cannot work as it is declared. It is only a warning, since programs with such fields have always started.
-func (x Inspector) warnOfField(f reflect.StructField, hint string) {
+// warnAboutField names a field that cannot work as it is declared. It is only a warning, since programs with such fields have always started.
+func (x Inspector) warnAboutField(f reflect.StructField, hint string) {
 	x.Log.Warn("a field of a route cannot work as it is declared", "route", x.Route, "field", f.Name, "type", f.Type.String(), "hint", hint)
 }
 
 // WarnAboutTypes names the fields, at any depth of a route's input and output, that huma ignores or takes for something else.
 func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 	for _, f := range reflect.VisibleFields(output) {
-		if isMember(f) && !isParam(f) && f.Name != "Body" && f.Name != "Status" {
-			x.warnOfField(f, "the JSON body is the field Body of the output, and other fields are headers: move the field into a struct there")
+		if isJSONMember(f) && !isParam(f) && f.Name != "Body" && f.Name != "Status" {
+			x.warnAboutField(f, "the JSON body is the field Body of the output, and other fields are headers: move the field into a struct there")
 		}
 	}
 	for _, t := range []reflect.Type{input, output} {
@@ -137,7 +137,7 @@ func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 				x.Log.Warn("a route ignores the fields of an embedded struct, because its type is not exported",
 					"route", x.Route, "type", f.Type.String(), "hint", "begin the type's name with a capital letter")
 			case strings.Contains(f.Tag.Get("json"), ",string") && (isNumber(Deref(f.Type)) || Deref(f.Type).Kind() == reflect.Bool):
-				x.warnOfField(f, "validation and the OpenAPI document ignore the option string: use a type with MarshalText and UnmarshalText")
+				x.warnAboutField(f, "validation and the OpenAPI document ignore the option string: use a type with MarshalText and UnmarshalText")
 			}
 			return f.IsExported()
 		})

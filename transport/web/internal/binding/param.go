@@ -34,7 +34,7 @@ func (params Params) Check(r *http.Request) error {
 	query, _ := url.ParseQuery(r.URL.RawQuery) // serveTyped has checked it
 	rewrite := false
 	for _, p := range params {
-		source := p.source(r, query)
+		source := p.requestValues(r, query)
 		// Huma reads a name without "=" as "true", whatever the field's type, and misses it before another parameter.
 		bare := p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
 		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
@@ -51,8 +51,8 @@ func (params Params) Check(r *http.Request) error {
 	return nil
 }
 
-// source returns the values in the parameter's part of the request. Changes to them do not reach the path or the cookies.
-func (p param) source(r *http.Request, query url.Values) url.Values {
+// requestValues returns the values in the parameter's part of the request. Changes to them do not reach the path or the cookies.
+func (p param) requestValues(r *http.Request, query url.Values) url.Values {
 	switch p.in {
 	case "query":
 		return query
@@ -84,13 +84,13 @@ func (p param) normalize(values []string, bare bool) []string {
 		return []string{"true"}
 	case p.in == "header" && p.isList && len(values) > 0:
 		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}
-	case p.in == "header" && isString && differ(values), isJoined && len(values) > 1:
+	case p.in == "header" && isString && hasDistinctValues(values), isJoined && len(values) > 1:
 		return []string{strings.Join(values, ",")} // for a header, this means the same as several lines (RFC 9110, 5.3)
 	}
 	return values
 }
 
-func differ(values []string) bool {
+func hasDistinctValues(values []string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
 }
 
@@ -102,9 +102,9 @@ func (p param) check(r *http.Request, source url.Values) string {
 	for name, values := range source {
 		switch {
 		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
-		case differ(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser sends one for each path and domain
+		case hasDistinctValues(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser sends one for each path and domain
 			return "expected at most one value, but received multiple values"
-		case differ(values) && values[0] == "" && p.exploded:
+		case hasDistinctValues(values) && values[0] == "" && p.exploded:
 			return "expected the first value not to be empty" // huma would drop all values
 		case p.unsupported && source.Get(name) != "":
 			return "the route cannot read this parameter"

@@ -78,7 +78,7 @@ func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
 		for key, item := range v.Seq2() {
 			settable := reflect.New(item.Type()).Elem()
 			settable.Set(item)
-			api.setDefaults(settable, members[textOf(key)])
+			api.setDefaults(settable, members[valueText(key)])
 			v.SetMapIndex(key, settable)
 		}
 	case reflect.Struct:
@@ -99,17 +99,17 @@ func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
 
 // Marshal writes a response body, which transform has encoded.
 func (*RouteAPI) Marshal(w io.Writer, _ string, body any) error {
-	defer buffers.Put(body)
+	defer bufferPool.Put(body)
 	_, err := body.(*bytes.Buffer).WriteTo(w)
 	return err
 }
 
-// buffers hold response bodies between transform and routeAPI.Marshal.
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// bufferPool hold response bodies between transform and routeAPI.Marshal.
+var bufferPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // Encode encodes a response body into a pooled buffer, for RouteAPI.Marshal.
 func Encode(api huma.API, contentType string, body any) (*bytes.Buffer, error) {
-	encoded := buffers.Get().(*bytes.Buffer)
+	encoded := bufferPool.Get().(*bytes.Buffer)
 	encoded.Reset()
 	return encoded, api.Marshal(encoded, contentType, body)
 }
@@ -122,18 +122,18 @@ func Deref(t reflect.Type) reflect.Type {
 }
 
 // eachField calls visit for the fields of each struct within a type that is not in seen. visit says whether to look into the field's type.
-func eachField(t reflect.Type, seen map[reflect.Type]bool, visit func(owner reflect.Type, f reflect.StructField) bool) {
+func eachField(t reflect.Type, seen map[reflect.Type]bool, fn func(owner reflect.Type, f reflect.StructField) bool) {
 	if seen[t] {
 		return
 	}
 	seen[t] = true
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		eachField(t.Elem(), seen, visit)
+		eachField(t.Elem(), seen, fn)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if visit(t, f) {
-				eachField(f.Type, seen, visit)
+			if fn(t, f) {
+				eachField(f.Type, seen, fn)
 			}
 		}
 	}
@@ -145,8 +145,10 @@ func jsonName(f reflect.StructField, fallback string) string {
 	return cmp.Or(name, fallback)
 }
 
-// isMember reports whether a field's tag declares it as a member of a JSON object.
-func isMember(f reflect.StructField) bool { return f.Tag.Get("json") != "" && f.Tag.Get("json") != "-" }
+// isJSONMember reports whether a field's tag declares it as a member of a JSON object.
+func isJSONMember(f reflect.StructField) bool {
+	return f.Tag.Get("json") != "" && f.Tag.Get("json") != "-"
+}
 
 func isNumber(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Float64 }
 
@@ -163,8 +165,8 @@ func setCopy(field, value reflect.Value) {
 	}
 }
 
-// textOf returns a value as a client writes it. It ignores the String method of a string type.
-func textOf(v reflect.Value) string {
+// valueText returns a value as a client writes it. It ignores the String method of a string type.
+func valueText(v reflect.Value) string {
 	if v.Kind() == reflect.String {
 		return v.String()
 	}

@@ -77,15 +77,15 @@ func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool
 		}
 	case map[string]any:
 		for name, member := range value {
-			of := s.Properties[name]
-			if of == nil {
-				of, _ = s.AdditionalProperties.(*huma.Schema)
+			memberSchema := s.Properties[name]
+			if memberSchema == nil {
+				memberSchema, _ = s.AdditionalProperties.(*huma.Schema)
 			}
-			if of == nil && s.AdditionalProperties == false {
+			if memberSchema == nil && s.AdditionalProperties == false {
 				delete(value, name)
 				dropped = true
 			}
-			dropped = dropUnknown(member, of, schemas) || dropped
+			dropped = dropUnknown(member, memberSchema, schemas) || dropped
 		}
 	}
 	return dropped

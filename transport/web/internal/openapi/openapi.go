@@ -51,66 +51,66 @@ func Render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 	if err := d.Decode(&doc); err != nil {
 		return nil, err
 	}
-	schemas := at(doc, "components", "schemas")
-	sent := make(map[string]bool)
-	for _, path := range at(doc, "paths") {
+	schemas := objectAt(doc, "components", "schemas")
+	strictSchemas := make(map[string]bool)
+	for _, path := range objectAt(doc, "paths") {
 		for _, op := range path.(map[string]any) {
 			if op, ok := op.(map[string]any); ok {
 				if id, _ := op["operationId"].(string); !lenient[id] {
-					refer(op["requestBody"], schemas, sent)
+					collectRefs(op["requestBody"], schemas, strictSchemas)
 				}
 			}
 		}
 	}
 	used := make(map[string]bool)
-	refer(doc["paths"], schemas, used)
+	collectRefs(doc["paths"], schemas, used)
 	maps.DeleteFunc(schemas, func(name string, _ any) bool { return !used[name] }) // huma adds Problem whatever the ErrorFormat is
 	for name, schema := range schemas {
-		walk(schema, func(s map[string]any) {
-			if !sent[name] && s["additionalProperties"] == false {
+		walkObjects(schema, func(s map[string]any) {
+			if !strictSchemas[name] && s["additionalProperties"] == false {
 				delete(s, "additionalProperties")
 			}
 		})
 	}
-	walk(doc, func(s map[string]any) {
-		if _, own := s["patternDescription"].(string); own { // else it is a property of that name
+	walkObjects(doc, func(s map[string]any) {
+		if _, isKeyword := s["patternDescription"].(string); isKeyword { // else it is a property of that name
 			delete(s, "patternDescription")
 		}
 	})
 	return json.MarshalIndent(doc, "", "  ")
 }
 
-// at returns an object inside of others, nil where there is none.
-func at(in map[string]any, path ...string) map[string]any {
+// objectAt returns an object inside of others, nil where there is none.
+func objectAt(in map[string]any, path ...string) map[string]any {
 	for _, name := range path {
 		in, _ = in[name].(map[string]any)
 	}
 	return in
 }
 
-// refer notes the names of all schemas that a value refers to, also by others.
-func refer(v any, schemas map[string]any, names map[string]bool) {
-	walk(v, func(s map[string]any) {
+// collectRefs notes the names of all schemas that a value refers to, also by others.
+func collectRefs(v any, schemas map[string]any, names map[string]bool) {
+	walkObjects(v, func(s map[string]any) {
 		ref, _ := s["$ref"].(string)
 		name, found := strings.CutPrefix(ref, SchemaPrefix)
 		if found && !names[name] {
 			names[name] = true
-			refer(schemas[name], schemas, names)
+			collectRefs(schemas[name], schemas, names)
 		}
 	})
 }
 
-// walk shows every object in a value.
-func walk(v any, see func(map[string]any)) {
+// walkObjects shows every object in a value.
+func walkObjects(v any, fn func(map[string]any)) {
 	switch v := v.(type) {
 	case map[string]any:
-		see(v)
+		fn(v)
 		for _, inner := range v {
-			walk(inner, see)
+			walkObjects(inner, fn)
 		}
 	case []any:
 		for _, inner := range v {
-			walk(inner, see)
+			walkObjects(inner, fn)
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 // How many measured requests a route keeps. Failed requests have their own limit, so that a flood of them pushes out no good one.
 const (
-	keptGood   = 64
-	keptFailed = 16
+	maxGoodSamples   = 64
+	maxFailedSamples = 16
 )
 
 // Sample is a measured request, with the tree of its calls.
@@ -46,64 +46,64 @@ type RouteSamples struct {
 // Samples returns the measured requests of each route that has any, sorted by route and method. An API measures only if it has a Recorder.
 func (t *Table) Samples() []RouteSamples {
 	out := []RouteSamples{}
-	for _, m := range t.sorted() {
-		if r := m.samples.list(); len(r.Good)+len(r.Failed) > 0 {
-			r.Method, r.Route, r.Requests = m.key.method, m.key.route, m.answered.Load()
+	for _, m := range t.sortedRoutes() {
+		if r := m.samples.snapshot(); len(r.Good)+len(r.Failed) > 0 {
+			r.Method, r.Route, r.Requests = m.key.method, m.key.route, m.requests.Load()
 			out = append(out, r)
 		}
 	}
 	return out
 }
 
-// samples chooses which requests of a route are measured, and keeps the latest.
-type samples struct {
+// sampleSet chooses which requests of a route are measured, and keeps the latest.
+type sampleSet struct {
 	sampler calltree.Sampler
 
 	mu   sync.Mutex
 	kept RouteSamples
-	// most is the number of calls of kept.Largest.
-	most int
-	// good counts the good samples, and siblings says that a handler has made several calls in some sample.
-	good     int
-	siblings bool
+	// largestCalls is the number of calls of kept.Largest.
+	largestCalls int
+	// goodCount counts the good samples, and siblings says that a handler has made several calls in some sample.
+	goodCount   int
+	sawSiblings bool
 }
 
-// thoroughEvery is how often a route whose calls have no siblings still finds out where they come from.
-const thoroughEvery = 16
+// fullSampleEvery is how often a route whose calls have no siblings still finds out where they come from.
+const fullSampleEvery = 16
 
-// brief reports whether the next request can do with calltree.Brief.
-func (s *samples) brief() bool {
+// canBeBrief reports whether the next request can do with calltree.Brief.
+func (s *sampleSet) canBeBrief() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.siblings && s.good > thoroughEvery && s.good%thoroughEvery != 0
+	return !s.sawSiblings && s.goodCount > fullSampleEvery && s.goodCount%fullSampleEvery != 0
 }
 
 func hasSiblings(t contract.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblings(t.Calls[0].Inside)
 }
 
-func (s *samples) keep(module string, one Sample, brief bool) {
-	calls := one.Tree.Count()
-	s.sampler.Charge(one.Time, one.Took, calls)
+func (s *sampleSet) add(module string, sample Sample, brief bool) {
+	calls := sample.Tree.Count()
+	s.sampler.Charge(sample.Time, sample.Took, calls)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list, limit := &s.kept.Good, keptGood
-	if one.Status >= http.StatusBadRequest {
-		list, limit = &s.kept.Failed, keptFailed
+	list, limit := &s.kept.Good, maxGoodSamples
+	if sample.Status >= http.StatusBadRequest {
+		list, limit = &s.kept.Failed, maxFailedSamples
 	} else {
-		s.good++
+		s.goodCount++
 	}
-	s.siblings = s.siblings || hasSiblings(one.Tree)
+	s.sawSiblings = s.sawSiblings || hasSiblings(sample.Tree)
 	if len(*list) == limit {
 		*list = slices.Delete(*list, 0, 1)
 	}
-	*list, s.kept.Module = append(*list, one), module
-	if calls > s.most || calls == s.most && !brief {
-		s.kept.Largest, s.most = one, calls
+	*list, s.kept.Module = append(*list, sample), module
+	if calls > s.largestCalls || calls == s.largestCalls && !brief {
+		s.kept.Largest, s.largestCalls = sample, calls
 	}
 }
 
-func (s *samples) list() RouteSamples {
+func (s *sampleSet) snapshot() RouteSamples {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.kept
@@ -113,9 +113,9 @@ func (s *samples) list() RouteSamples {
 
 // Sampling is a request that is being measured. The methods of a nil sampling do nothing.
 type Sampling struct {
-	into     *samples
+	samples  *sampleSet
 	module   string
-	began    time.Time
+	start    time.Time
 	journal  *contract.Journal
 	exchange *httpserver.Exchange
 	// mayStream ends the measurement when a successful response begins.
@@ -139,20 +139,20 @@ func (s *Sampling) End(httpStatus int) {
 	if s == nil || s.ended.Swap(true) {
 		return
 	}
-	took := time.Since(s.began)
+	took := time.Since(s.start)
 	if s.exchange != nil {
-		waited, read := s.exchange.Waited()
+		waited, read := s.exchange.ClientWait()
 		took = max(took-waited-read, 0)
 	}
-	s.into.keep(s.module, Sample{Time: s.began, Status: httpStatus, Took: took, Tree: s.journal.End()}, s.brief)
+	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: took, Tree: s.journal.End()}, s.brief)
 }
 
 // StartSampling begins to measure a request. It returns nil if the route has measured enough requests for now.
-func (m *Route) StartSampling(ctx context.Context, journal *contract.Journal, began time.Time, module string, mayStream bool) *Sampling {
-	if journal == nil || !m.samples.sampler.Takes(began) && !journal.Measured() {
+func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, began time.Time, module string, mayStream bool) *Sampling {
+	if journal == nil || !r.samples.sampler.Takes(began) && !journal.Measured() {
 		return nil
 	}
-	brief := !journal.Measured() && m.samples.brief() // a test gets the whole tree
+	brief := !journal.Measured() && r.samples.canBeBrief() // a test gets the whole tree
 	journal.Measure()
-	return &Sampling{into: &m.samples, module: module, began: began, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
+	return &Sampling{samples: &r.samples, module: module, start: began, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
 }

@@ -21,8 +21,8 @@ type Table struct {
 	inFlight *prometheus.GaugeVec
 
 	mu sync.Mutex
-	// bound are the children of the routes that have had a request.
-	bound map[methodRoute]*Route
+	// routes are the children of the routes that have had a request.
+	routes map[methodRoute]*Route
 }
 
 // methodRoute is what children are bound by.
@@ -31,7 +31,7 @@ type methodRoute struct{ method, route string }
 // NewTable returns a table without routes.
 func NewTable() *Table {
 	return &Table{
-		bound: make(map[methodRoute]*Route),
+		routes: make(map[methodRoute]*Route),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_http_requests_total",
 			Help: "Requests answered, by method, route and status; of no method and route where none took them.",
@@ -63,14 +63,14 @@ func (t *Table) CountUnrouted(httpStatus int) {
 
 // NewRoute returns the statistics of a route.
 func (t *Table) NewRoute(method, route string, usualStatus int) *Route {
-	return &Route{families: t, key: methodRoute{method, route}, usual: cmp.Or(usualStatus, http.StatusOK)}
+	return &Route{table: t, key: methodRoute{method, route}, usualStatus: cmp.Or(usualStatus, http.StatusOK)}
 }
 
-// sorted returns the routes that have had a request, by route and method.
-func (t *Table) sorted() []*Route {
+// sortedRoutes returns the routes that have had a request, by route and method.
+func (t *Table) sortedRoutes() []*Route {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.bound), func(x, y *Route) int {
+	return slices.SortedFunc(maps.Values(t.routes), func(x, y *Route) int {
 		return cmp.Or(strings.Compare(x.key.route, y.key.route), strings.Compare(x.key.method, y.key.method))
 	})
 }
@@ -83,58 +83,58 @@ func (t *Table) Remove(method, route string) {
 	t.inFlight.Delete(labels)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.bound, methodRoute{method, route})
+	delete(t.routes, methodRoute{method, route})
 }
 
 // Route are the children of one route, which its first request makes. The common status is bound once; others are looked up.
 type Route struct {
-	families *Table
-	key      methodRoute
-	usual    int
+	table       *Table
+	key         methodRoute
+	usualStatus int
 
-	first     sync.Once
-	usually   prometheus.Counter
-	durations prometheus.Histogram
-	inFlight  prometheus.Gauge
-	recent    recent
-	errors    atomic.Uint64
-	// answered and taken are what durations has seen: they can be read often.
-	answered atomic.Uint64
-	taken    atomic.Int64
-	samples  samples
+	initOnce   sync.Once
+	usualCount prometheus.Counter
+	durations  prometheus.Histogram
+	inFlight   prometheus.Gauge
+	recent     recentRate
+	errors     atomic.Uint64
+	// requests and taken are what durations has seen: they can be read often.
+	requests   atomic.Uint64
+	totalNanos atomic.Int64
+	samples    sampleSet
 }
 
-func (m *Route) makeSeries() {
-	f, labels := m.families, prometheus.Labels{"method": m.key.method, "route": m.key.route}
-	m.usually = f.requests.WithLabelValues(m.key.method, m.key.route, strconv.Itoa(m.usual))
-	m.durations, m.inFlight = f.duration.With(labels).(prometheus.Histogram), f.inFlight.With(labels)
+func (r *Route) createSeries() {
+	f, labels := r.table, prometheus.Labels{"method": r.key.method, "route": r.key.route}
+	r.usualCount = f.requests.WithLabelValues(r.key.method, r.key.route, strconv.Itoa(r.usualStatus))
+	r.durations, r.inFlight = f.duration.With(labels).(prometheus.Histogram), f.inFlight.With(labels)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.bound[m.key] = m
+	f.routes[r.key] = r
 }
 
 // Begin counts a request as in flight.
-func (m *Route) Begin() {
-	m.first.Do(m.makeSeries)
-	m.inFlight.Inc()
+func (r *Route) Begin() {
+	r.initOnce.Do(r.createSeries)
+	r.inFlight.Inc()
 }
 
 // End takes the answer's status, 0 for one that a panic kept from beginning, and when the request began.
-func (m *Route) End(code int, began time.Time, took time.Duration) {
+func (r *Route) End(code int, start time.Time, duration time.Duration) {
 	if code == 0 {
 		code = http.StatusInternalServerError
 	}
-	m.inFlight.Dec()
-	m.durations.Observe(float64(took) * 1e-9)
-	m.answered.Add(1)
-	m.taken.Add(int64(took))
-	m.recent.add(began.Add(took))
+	r.inFlight.Dec()
+	r.durations.Observe(float64(duration) * 1e-9)
+	r.requests.Add(1)
+	r.totalNanos.Add(int64(duration))
+	r.recent.add(start.Add(duration))
 	if code >= http.StatusInternalServerError {
-		m.errors.Add(1)
+		r.errors.Add(1)
 	}
-	if code == m.usual {
-		m.usually.Inc()
+	if code == r.usualStatus {
+		r.usualCount.Inc()
 		return
 	}
-	m.families.requests.WithLabelValues(m.key.method, m.key.route, strconv.Itoa(code)).Inc()
+	r.table.requests.WithLabelValues(r.key.method, r.key.route, strconv.Itoa(code)).Inc()
 }

@@ -28,19 +28,19 @@ type Traffic struct {
 func (t *Table) Traffic() []Traffic {
 	out := []Traffic{}
 	now := time.Now()
-	for _, m := range t.sorted() {
+	for _, m := range t.sortedRoutes() {
 		var h, g dto.Metric
 		if m.durations.Write(&h) != nil || m.inFlight.Write(&g) != nil {
 			continue // they never fail
 		}
 		n := h.GetHistogram().GetSampleCount()
-		flying := int(g.GetGauge().GetValue())
-		if n == 0 && flying == 0 {
+		inFlight := int(g.GetGauge().GetValue())
+		if n == 0 && inFlight == 0 {
 			continue
 		}
 		out = append(out, Traffic{
 			Method: m.key.method, Route: m.key.route, Requests: n, PerSecond: m.recent.rate(now), Errors: m.errors.Load(),
-			InFlight: flying, P50: quantile(h.GetHistogram(), .5), P99: quantile(h.GetHistogram(), .99),
+			InFlight: inFlight, P50: quantile(h.GetHistogram(), .5), P99: quantile(h.GetHistogram(), .99),
 		})
 	}
 	return out
@@ -56,8 +56,8 @@ type Count struct {
 // Counts returns those of the routes that were asked for, each of all its methods. It is made to be asked every second.
 func (t *Table) Counts() []Count {
 	var out []Count
-	for _, m := range t.sorted() {
-		requests := m.answered.Load()
+	for _, m := range t.sortedRoutes() {
+		requests := m.requests.Load()
 		if requests == 0 {
 			continue
 		}
@@ -65,7 +65,7 @@ func (t *Table) Counts() []Count {
 			out = append(out, Count{Route: m.key.route})
 		}
 		sum := &out[len(out)-1]
-		sum.Requests, sum.Errors, sum.Took = sum.Requests+requests, sum.Errors+m.errors.Load(), sum.Took+time.Duration(m.taken.Load())
+		sum.Requests, sum.Errors, sum.Took = sum.Requests+requests, sum.Errors+m.errors.Load(), sum.Took+time.Duration(m.totalNanos.Load())
 	}
 	return out
 }
@@ -88,31 +88,31 @@ func quantile(h *dto.Histogram, q float64) float64 {
 	return from * 1000
 }
 
-// recent counts what happened in this minute and the one before.
-type recent struct{ minute, now, before atomic.Int64 }
+// recentRate counts what happened in this minute and the one before.
+type recentRate struct{ minute, current, previous atomic.Int64 }
 
-const minute = int64(time.Minute / time.Second)
+const secondsPerMinute = int64(time.Minute / time.Second)
 
 // add counts one. Where two see the minute turn at once, one count in a minute may be lost, which nobody minds.
-func (r *recent) add(at time.Time) {
-	r.turn(at.Unix() / minute)
-	r.now.Add(1)
+func (r *recentRate) add(at time.Time) {
+	r.advance(at.Unix() / secondsPerMinute)
+	r.current.Add(1)
 }
 
-func (r *recent) turn(to int64) {
+func (r *recentRate) advance(to int64) {
 	switch was := r.minute.Load(); {
 	case was == to || !r.minute.CompareAndSwap(was, to):
 	case was == to-1:
-		r.before.Store(r.now.Swap(0))
+		r.previous.Store(r.current.Swap(0))
 	default:
-		r.now.Store(0)
-		r.before.Store(0)
+		r.current.Store(0)
+		r.previous.Store(0)
 	}
 }
 
 // rate is per second: this minute, and as much of the one before as is missing.
-func (r *recent) rate(at time.Time) float64 {
-	r.turn(at.Unix() / minute)
-	rest := float64(minute - at.Unix()%minute)
-	return math.Round(100*(float64(r.now.Load())+float64(r.before.Load())*rest/float64(minute))/float64(minute)) / 100
+func (r *recentRate) rate(at time.Time) float64 {
+	r.advance(at.Unix() / secondsPerMinute)
+	secondsLeft := float64(secondsPerMinute - at.Unix()%secondsPerMinute)
+	return math.Round(100*(float64(r.current.Load())+float64(r.previous.Load())*secondsLeft/float64(secondsPerMinute))/float64(secondsPerMinute)) / 100
 }

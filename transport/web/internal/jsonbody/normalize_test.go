@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-func TestPlainJSON(t *testing.T) {
+func TestNormalize(t *testing.T) {
 	t.Parallel()
 	for sent, want := range map[string]string{
 		`{"a":1}`:                              `{"a":1}`,
@@ -44,8 +44,8 @@ func TestPlainJSON(t *testing.T) {
 	}
 }
 
-// FuzzPlainJSON holds that a body means afterwards what it meant before.
-func FuzzPlainJSON(f *testing.F) {
+// FuzzNormalize holds that a body means afterwards what it meant before.
+func FuzzNormalize(f *testing.F) {
 	for _, seed := range []string{`{"a":2.0,"b":[1.50,"x\"3.0"]}`, `-0.0`, `[1.0e2,0.10]`, `"\ud83d\ude00"`} {
 		f.Add([]byte(seed))
 	}

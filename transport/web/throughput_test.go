@@ -18,7 +18,7 @@ import (
 // burst is how a client sends or reads: so many bytes, then a rest.
 type burst struct {
 	bytes int
-	rest  time.Duration
+	pause time.Duration
 }
 
 // TestSlowBodiesArrive whatever their line is like, as long as it is a line: phones make 20 to 60 KB a second, and rest.
@@ -42,21 +42,21 @@ func TestSlowBodiesArrive(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := newEdge(t, func(a *web.API) { web.Add(a, public("POST", "/books"), ok) }, func(p *web.Params) { p.Limits.MaxBody = 4 << 20 })
+				e := newTestAPI(t, func(a *web.API) { web.Add(a, public("POST", "/books"), ok) }, func(p *web.Params) { p.Limits.MaxBody = 4 << 20 })
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c, began := p.dial(t), time.Now()
 				c.send(fmt.Sprintf("POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", row.size))
-				answered := make(chan struct{})
-				defer close(answered)
+				responded := make(chan struct{})
+				defer close(responded)
 				go func() {
 					for left := row.size; left > 0; left -= row.bytes {
 						if _, err := io.WriteString(c, strings.Repeat("x", min(left, row.bytes))); err != nil {
 							return // whoever reads the answer finds out
 						}
 						select {
-						case <-time.After(row.rest):
-						case <-answered:
+						case <-time.After(row.pause):
+						case <-responded:
 							return
 						}
 					}
@@ -70,8 +70,8 @@ func TestSlowBodiesArrive(t *testing.T) {
 	}
 }
 
-// TestSlowReadersGetTheirAnswer: who reads steadily is a customer, who stops or trickles is cut, whatever the route's time is.
-func TestSlowReadersGetTheirAnswer(t *testing.T) {
+// TestSlowReadersGetTheirResponse: who reads steadily is a customer, who stops or trickles is cut, whatever the route's time is.
+func TestSlowReadersGetTheirResponse(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		burst
@@ -86,7 +86,7 @@ func TestSlowReadersGetTheirAnswer(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				recorder := web.NewRecorder(time.Second)
-				e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/large"), large) }, func(p *web.Params) { p.Recorder = recorder })
+				e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/large"), largeResponse) }, func(p *web.Params) { p.Recorder = recorder })
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c := p.dial(t)
@@ -97,7 +97,7 @@ func TestSlowReadersGetTheirAnswer(t *testing.T) {
 					if got += n; err != nil || got > 4<<20 {
 						break
 					}
-					<-time.After(row.rest)
+					<-time.After(row.pause)
 				}
 				require.NoError(t, c.Close())
 				synctest.Wait()
@@ -121,8 +121,8 @@ func TestLateBodiesAreRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		recorder := web.NewRecorder(time.Second)
-		var log record
-		e := newEdge(t, func(a *web.API) { web.Add(a, public("POST", "/books"), ok) }, func(p *web.Params) {
+		var log logBuffer
+		e := newTestAPI(t, func(a *web.API) { web.Add(a, public("POST", "/books"), ok) }, func(p *web.Params) {
 			p.Recorder, p.Log = recorder, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})
 		s, p := serve(t, e, e.limits)
@@ -132,7 +132,7 @@ func TestLateBodiesAreRecorded(t *testing.T) {
 		r, body := c.receive()
 		require.Equal(t, http.StatusRequestTimeout, r.StatusCode)
 		require.Contains(t, body, `"code":"request_timeout"`)
-		c.gone()
+		c.requireClosed()
 		kept := recorder.List(web.Filter{Kind: web.Failed})
 		require.Len(t, kept, 1)
 		require.Equal(t, []any{408, "request_timeout", 30 * time.Second}, []any{kept[0].Status, kept[0].Code, kept[0].Waited})

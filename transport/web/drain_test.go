@@ -14,9 +14,9 @@ import (
 	"holon/transport/web"
 )
 
-// TestLameServerSendsItsClientsAway with their next answers, also with those of requests that were there before, and
+// TestDrainingServerClosesConnections with their next answers, also with those of requests that were there before, and
 // goes on serving who comes.
-func TestLameServerSendsItsClientsAway(t *testing.T) {
+func TestDrainingServerClosesConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		leave := make(chan struct{})
@@ -38,13 +38,13 @@ func TestLameServerSendsItsClientsAway(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, []int{s.InFlight(), s.Connections()})
 
-		s.Lame()
+		s.StartDrain()
 		close(leave)
 		get(kept, "/nothing")
 		for _, c := range []*client{kept, long} {
 			r, _ := c.receive()
 			require.True(t, r.Close)
-			c.gone()
+			c.requireClosed()
 		}
 		fresh := p.dial(t)
 		get(fresh, "/")
@@ -61,7 +61,7 @@ func TestShutdownServesWhatIdleClientsSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, p := serve(t, http.NotFoundHandler(), web.DefaultLimits())
 		c, unused := p.dial(t), p.dial(t)
-		ask(c)
+		requestOK(c)
 		began, stopped := time.Now(), make(chan error)
 		go func() { stopped <- s.Shutdown(t.Context()) }()
 		synctest.Wait()
@@ -69,8 +69,8 @@ func TestShutdownServesWhatIdleClientsSend(t *testing.T) {
 		require.ErrorIs(t, err, net.ErrClosed, "no new connections")
 		<-time.After(900 * time.Millisecond)
 		for _, late := range []*client{c, unused} {
-			ask(late)
-			late.gone()
+			requestOK(late)
+			late.requireClosed()
 		}
 		require.NoError(t, <-stopped)
 		require.Equal(t, 900*time.Millisecond, time.Since(began), "with the last connection there is nothing to wait for")
@@ -87,18 +87,18 @@ func TestIdleConnectionsAreClosedAfterTheGrace(t *testing.T) {
 				l.IdleGrace = grace
 				s, p := serve(t, http.NotFoundHandler(), l)
 				c, began := p.dial(t), time.Now()
-				ask(c)
+				requestOK(c)
 				synctest.Wait() // the answer is there before the connection is idle
 				require.NoError(t, s.Shutdown(t.Context()))
 				require.Equal(t, grace, time.Since(began))
-				c.gone()
+				c.requireClosed()
 			})
 		})
 	}
 }
 
-// TestGraceIsPartOfTheTime that a shutdown has.
-func TestGraceIsPartOfTheTime(t *testing.T) {
+// TestGraceCountsTowardsShutdownTimeout that a shutdown has.
+func TestGraceCountsTowardsShutdownTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, p := serve(t, http.NotFoundHandler(), web.DefaultLimits())
@@ -108,6 +108,6 @@ func TestGraceIsPartOfTheTime(t *testing.T) {
 		defer cancel()
 		require.ErrorIs(t, s.Shutdown(ctx), context.DeadlineExceeded)
 		require.Equal(t, 100*time.Millisecond, time.Since(began))
-		c.gone()
+		c.requireClosed()
 	})
 }

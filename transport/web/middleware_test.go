@@ -15,13 +15,13 @@ import (
 	"holon/transport/web"
 )
 
-// wrappedEdge has routes for those who send the token "ada", inside one middleware.
-func wrappedEdge(t *testing.T, recorder *web.Recorder, middleware func(http.Handler) http.Handler) *edge {
+// middlewareAPI has routes for those who send the token "ada", inside one middleware.
+func middlewareAPI(t *testing.T, recorder *web.Recorder, middleware func(http.Handler) http.Handler) *testAPI {
 	t.Helper()
 	type input struct {
 		ID string `path:"id"`
 	}
-	return newEdge(t, func(a *web.API) {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/books/{id}", ID: "read", Timeout: time.Minute},
 			func(ctx context.Context, in *input) (*struct{ Body string }, error) {
 				if in.ID == "slow" {
@@ -52,7 +52,7 @@ func TestMiddlewareRunsAfterAuthentication(t *testing.T) {
 	t.Parallel()
 	var built int
 	var seen []string
-	e := wrappedEdge(t, nil, func(next http.Handler) http.Handler {
+	e := middlewareAPI(t, nil, func(next http.Handler) http.Handler {
 		built++
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			seen = append(seen, r.Pattern+" "+r.PathValue("id")+" "+contract.PrincipalOf(r.Context()).Subject)
@@ -67,7 +67,7 @@ func TestMiddlewareRunsAfterAuthentication(t *testing.T) {
 
 func TestMiddlewareThatMakesANewRequest(t *testing.T) {
 	t.Parallel()
-	e := wrappedEdge(t, nil, func(next http.Handler) http.Handler {
+	e := middlewareAPI(t, nil, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			ctx := r.Context()
 			if r.PathValue("id") == "lost" {
@@ -85,7 +85,7 @@ func TestMiddlewareThatMakesANewRequest(t *testing.T) {
 func TestTimeoutHandler(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := wrappedEdge(t, web.NewRecorder(time.Hour), func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Second, "late") })
+		e := middlewareAPI(t, web.NewRecorder(time.Hour), func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Second, "late") })
 		require.JSONEq(t, `"1 for ada"`, e.do(t, http.MethodPost, "/books/1", nil, "Authorization", "Bearer ada").Body.String())
 		for _, got := range []interface{ Result() *http.Response }{
 			e.do(t, http.MethodPost, "/books/slow", nil, "Authorization", "Bearer ada"),

@@ -14,7 +14,7 @@ import (
 
 func TestLimitsAreDescribed(t *testing.T) {
 	t.Parallel()
-	e := patient(t, 0)
+	e := slowAPI(t, 0)
 	l := e.limits
 	l.MaxBody, l.MaxURL = 1500, 0
 	byName := make(map[string]web.Limit)
@@ -63,7 +63,7 @@ func TestLimitsAreCounted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := late(t)
+				e := hangingAPI(t)
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c := p.dial(t)
@@ -83,27 +83,27 @@ func TestLimitsAreCounted(t *testing.T) {
 					if l.Name == name {
 						want = 1
 					}
-					require.Equal(t, want, e.met(t, l.Name), l.Name)
+					require.Equal(t, want, e.refusalCount(t, l.Name), l.Name)
 				}
 			})
 		})
 	}
 }
 
-// late is a patient edge with a route that never ends by itself.
-func late(t *testing.T) *edge {
-	return newEdge(t, func(a *web.API) {
+// hangingAPI is a patient edge with a route that never ends by itself.
+func hangingAPI(t *testing.T) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/books"), func(context.Context, *titleIn) (*bookOut, error) { return &bookOut{}, nil })
 		web.Add(a, public("GET", "/late"), func(ctx context.Context, _ *struct{}) (*bookOut, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		web.Add(a, public("GET", "/large"), large)
+		web.Add(a, public("GET", "/large"), largeResponse)
 	})
 }
 
-// large answers with more than a connection that nobody reads from can hold.
-func large(context.Context, *struct{}) (*bookOut, error) {
+// largeResponse answers with more than a connection that nobody reads from can hold.
+func largeResponse(context.Context, *struct{}) (*bookOut, error) {
 	out := &bookOut{}
 	out.Body.Title = strings.Repeat("x", 4<<20)
 	return out, nil
@@ -113,22 +113,22 @@ func large(context.Context, *struct{}) (*bookOut, error) {
 func TestIdleConnectionsMeetNoLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
-		p.dial(t).gone() // a browser connects ahead of what it may want
+		p.dial(t).requireClosed() // a browser connects ahead of what it may want
 		idle, gone := p.dial(t), p.dial(t)
-		ask(idle)
+		requestOK(idle)
 		gone.send("GET / HT")
-		require.Equal(t, 2, e.counted(t, "holon_http_connections", map[string]string{}))
+		require.Equal(t, 2, e.metricValue(t, "holon_http_connections", map[string]string{}))
 		require.Equal(t, 2, s.Connections())
 		require.NoError(t, gone.Close())
-		idle.gone()
+		idle.requireClosed()
 		synctest.Wait()
-		require.Zero(t, e.counted(t, "holon_http_connections", map[string]string{}))
+		require.Zero(t, e.metricValue(t, "holon_http_connections", map[string]string{}))
 		for _, l := range e.limits.Describe() {
 			if l.Name != "malformed" { // half a request line is one
-				require.Zero(t, e.met(t, l.Name), l.Name)
+				require.Zero(t, e.refusalCount(t, l.Name), l.Name)
 			}
 		}
 	})
@@ -137,24 +137,24 @@ func TestIdleConnectionsMeetNoLimit(t *testing.T) {
 func TestConnectionLimitsAreCounted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		l := e.limits
 		l.MaxConns, l.MaxConnsPerAddress = 2, 1
 		s, p := serve(t, e, l)
 		defer stop(t, s)
 		first := p.dialFrom(t, "192.0.2.1:1")
-		ask(first)
-		p.dialFrom(t, "192.0.2.1:2").gone()
-		require.Equal(t, 1, e.met(t, "max_connections_per_address"))
-		require.Zero(t, e.met(t, "max_connections"))
-		ask(p.dialFrom(t, "192.0.2.2:1"))
+		requestOK(first)
+		p.dialFrom(t, "192.0.2.1:2").requireClosed()
+		require.Equal(t, 1, e.refusalCount(t, "max_connections_per_address"))
+		require.Zero(t, e.refusalCount(t, "max_connections"))
+		requestOK(p.dialFrom(t, "192.0.2.2:1"))
 		synctest.Wait()
-		require.Zero(t, e.met(t, "max_connections"), "there is just enough")
+		require.Zero(t, e.refusalCount(t, "max_connections"), "there is just enough")
 		third := p.dialFrom(t, "192.0.2.3:1")
 		synctest.Wait()
-		require.Equal(t, 1, e.met(t, "max_connections"))
+		require.Equal(t, 1, e.refusalCount(t, "max_connections"))
 		require.NoError(t, first.Close())
-		ask(third)
-		require.Equal(t, 1, e.met(t, "max_connections"))
+		requestOK(third)
+		require.Equal(t, 1, e.refusalCount(t, "max_connections"))
 	})
 }

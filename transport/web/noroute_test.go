@@ -9,8 +9,8 @@ import (
 	"holon/transport/web"
 )
 
-func shelf(t *testing.T) *edge {
-	return newEdge(t, func(a *web.API) {
+func booksAPI(t *testing.T) *testAPI {
+	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books"), ok)
 		web.Add(a, public("POST", "/books"), ok)
 		web.Add(a, public("PUT", "/books/cover"), ok)
@@ -21,7 +21,7 @@ func shelf(t *testing.T) *edge {
 func TestNoRoute(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{"/", "/nothing", "/books/1/pages", "/books/"} {
-		p := shelf(t).refused(t, 404, "GET", path, nil)
+		p := booksAPI(t).refused(t, 404, "GET", path, nil)
 		require.Equal(t, "no_route", p.Code)
 		require.Contains(t, p.Hint, "/docs")
 	}
@@ -30,7 +30,7 @@ func TestNoRoute(t *testing.T) {
 // TestFrontIsForBrowsers shows the page at / to whoever asks for HTML. Clients of the API get the problem as at any other path.
 func TestFrontIsForBrowsers(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) }, func(p *web.Params) {
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) }, func(p *web.Params) {
 		p.Front = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("welcome")) })
 	})
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
@@ -58,7 +58,7 @@ func TestWrongMethodNamesTheRightOnes(t *testing.T) {
 	} {
 		t.Run(row.method+" "+row.path, func(t *testing.T) {
 			t.Parallel()
-			w := shelf(t).do(t, row.method, row.path, nil)
+			w := booksAPI(t).do(t, row.method, row.path, nil)
 			require.Equal(t, 405, w.Code)
 			require.Equal(t, row.allow, w.Header().Get("Allow"))
 			if row.method == http.MethodHead {
@@ -74,9 +74,9 @@ func TestWrongMethodNamesTheRightOnes(t *testing.T) {
 
 func TestHeadIsGetWithoutItsBody(t *testing.T) {
 	t.Parallel()
-	e := shelf(t)
+	e := booksAPI(t)
 	require.Equal(t, 204, e.do(t, "HEAD", "/books", nil).Code)
-	require.Equal(t, 1, e.answered(t, "GET", "/books", "204"))
+	require.Equal(t, 1, e.requestCount(t, "GET", "/books", "204"))
 	w := e.do(t, "HEAD", "/nothing", nil)
 	require.Equal(t, 404, w.Code)
 	require.Zero(t, w.Body.Len())

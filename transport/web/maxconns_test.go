@@ -13,10 +13,10 @@ import (
 	"holon/transport/web"
 )
 
-// small is a server of one connection, with its log.
-func small(t *testing.T, h http.Handler) (*web.Server, *pipes, *record) {
+// oneConnServer is a server of one connection, with its log.
+func oneConnServer(t *testing.T, h http.Handler) (*web.Server, *pipes, *logBuffer) {
 	t.Helper()
-	l, log, p := web.DefaultLimits(), &record{}, newPipes()
+	l, log, p := web.DefaultLimits(), &logBuffer{}, newPipes()
 	l.MaxConns = 1
 	s := web.NewServer(h, l, log.logger())
 	s.Start(p, func(err error) { t.Errorf("the server died: %v", err) })
@@ -27,28 +27,28 @@ func small(t *testing.T, h http.Handler) (*web.Server, *pipes, *record) {
 func TestConnectionsOverTheLimitWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, p, _ := small(t, http.NotFoundHandler())
+		s, p, _ := oneConnServer(t, http.NotFoundHandler())
 		defer stop(t, s)
 		require.False(t, s.Full())
 		first := p.dial(t)
-		ask(first)
+		requestOK(first)
 		require.True(t, s.Full())
 		second, third := p.dial(t), make(chan *client)
 		go func() { third <- p.dial(t) }()
-		answered := make(chan struct{})
+		responded := make(chan struct{})
 		go func() {
-			ask(second)
-			close(answered)
+			requestOK(second)
+			close(responded)
 		}()
 		synctest.Wait()
 		require.Empty(t, third, "it is not even accepted")
-		require.Empty(t, answered)
+		require.Empty(t, responded)
 		require.Equal(t, 1, s.Connections())
 		require.NoError(t, first.Close())
-		<-answered
+		<-responded
 		require.NoError(t, second.Close())
 		last := <-third
-		ask(last)
+		requestOK(last)
 		require.NoError(t, last.Close())
 		synctest.Wait()
 		require.False(t, s.Full())
@@ -59,44 +59,44 @@ func TestConnectionsOverTheLimitWait(t *testing.T) {
 func TestWaitingClientIsServedWhenTheServerStops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, p, _ := small(t, http.NotFoundHandler())
+		s, p, _ := oneConnServer(t, http.NotFoundHandler())
 		first := p.dial(t)
-		ask(first)
+		requestOK(first)
 		second := p.dial(t)
 		synctest.Wait()
 		stopped := make(chan error, 1)
 		go func() { stopped <- s.Shutdown(t.Context()) }()
-		ask(second)
-		second.gone()
-		first.gone()
+		requestOK(second)
+		second.requireClosed()
+		first.requireClosed()
 		require.NoError(t, <-stopped)
 		require.Zero(t, s.Connections())
 	})
 }
 
-func TestFullServerSaysSo(t *testing.T) {
+func TestFullServerLogsAWarning(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		handler func(t *testing.T) http.Handler
 		want    string
 	}{
-		{func(t *testing.T) http.Handler { return patient(t, 0) },
+		{func(t *testing.T) http.Handler { return slowAPI(t, 0) },
 			`level=WARN msg="all public connections are in use: new ones wait" connections=1 hint=gateway.max_connections`},
 		{func(*testing.T) http.Handler { return http.NotFoundHandler() },
 			`level=WARN msg="all connections are in use: new ones wait" address=127.0.0.1:80 connections=1`},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, p, log := small(t, row.handler(t))
+			s, p, log := oneConnServer(t, row.handler(t))
 			defer stop(t, s)
 			open := p.dial(t)
-			ask(open)
+			requestOK(open)
 			require.Empty(t, log.String(), "nobody waits")
 			for minute := range 3 {
 				for range 10 {
 					next := p.dial(t)
 					synctest.Wait()
 					require.NoError(t, open.Close())
-					ask(next)
+					requestOK(next)
 					open = next
 				}
 				require.Equal(t, minute+1, strings.Count(log.String(), row.want), "%s", log)
@@ -115,8 +115,8 @@ func TestServerWithoutALimitIsNeverFull(t *testing.T) {
 	require.False(t, s.Full())
 }
 
-// TestIdlestMakesRoom for a client that waits, unless it was just at work.
-func TestIdlestMakesRoom(t *testing.T) {
+// TestLongestIdleConnectionIsEvicted for a client that waits, unless it was just at work.
+func TestLongestIdleConnectionIsEvicted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, p := web.DefaultLimits(), newPipes()
@@ -127,27 +127,27 @@ func TestIdlestMakesRoom(t *testing.T) {
 		silent := p.dial(t)
 		<-time.After(100 * time.Millisecond)
 		old, busy := p.dial(t), p.dial(t)
-		ask(old)
-		ask(busy)
+		requestOK(old)
+		requestOK(busy)
 		<-time.After(500 * time.Millisecond)
-		ask(busy)
+		requestOK(busy)
 		began := time.Now()
 		next := p.dial(t)
-		ask(next)
+		requestOK(next)
 		require.InDelta(t, 400*time.Millisecond, time.Since(began), float64(250*time.Millisecond), "as soon as one has been idle for a second")
-		silent.gone() // it has never asked for anything
-		ask(old)
-		ask(busy)
+		silent.requireClosed() // it has never asked for anything
+		requestOK(old)
+		requestOK(busy)
 		<-time.After(2 * time.Second)
-		ask(busy)
-		ask(next)
+		requestOK(busy)
+		requestOK(next)
 		began = time.Now()
 		last := p.dial(t)
-		ask(last)
+		requestOK(last)
 		require.Zero(t, time.Since(began))
-		old.gone()
+		old.requireClosed()
 		for _, c := range []*client{busy, next, last} {
-			ask(c)
+			requestOK(c)
 			require.NoError(t, c.Close())
 		}
 	})

@@ -31,7 +31,7 @@ func TestMiddlewareAroundEverything(t *testing.T) {
 		})
 	}
 	strip := func(next http.Handler) http.Handler { return http.StripPrefix("/v1", next) }
-	e := newEdge(t, func(a *web.API) { web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, whoAsks) }, withPeople, asFaults,
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, web.Route{Method: "GET", Path: "/me", ID: "me"}, echoCaller) }, withPeople, asFaults,
 		func(p *web.Params) { p.Recorder, p.Middleware = recorder, append(p.Middleware, mark, strip) })
 	for _, c := range []struct {
 		path, token string

@@ -11,8 +11,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestWhatNoHandlerSees is a problem like any other.
-func TestWhatNoHandlerSees(t *testing.T) {
+// TestUnparsableRequestsGetProblems is a problem like any other.
+func TestUnparsableRequestsGetProblems(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		send   string
@@ -33,11 +33,11 @@ func TestWhatNoHandlerSees(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				e := patient(t, 0)
+				e := slowAPI(t, 0)
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c := p.dial(t)
-				ask(c) // a connection that was good up to then
+				requestOK(c) // a connection that was good up to then
 				go func() { _, _ = c.Write([]byte(row.send)) }()
 				r, body := c.receive()
 				require.Equal(t, row.status, r.StatusCode, body)
@@ -49,7 +49,7 @@ func TestWhatNoHandlerSees(t *testing.T) {
 				require.Equal(t, []any{"about:blank", row.status, row.code, row.detail},
 					[]any{problem.Type, problem.Status, problem.Code, problem.Detail})
 				require.NotEmpty(t, problem.Title)
-				c.gone()
+				c.requireClosed()
 			})
 		})
 	}
@@ -58,7 +58,7 @@ func TestWhatNoHandlerSees(t *testing.T) {
 func TestTheServerItselfIsNoRoute(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := patient(t, 0)
+		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
 		c := p.dial(t)

@@ -18,15 +18,15 @@ func Normalize(body []byte) ([]byte, error) {
 		return nil, status.New(status.Malformed, "not_utf8", "the body is UTF-16; JSON is sent in UTF-8")
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
-	if at := notUTF8(body); at >= 0 {
+	if at := invalidUTF8Index(body); at >= 0 {
 		return nil, status.New(status.Malformed, "not_utf8", "byte %d of the body is 0x%02x, which is not UTF-8 there", at+1, body[at]).
 			With(status.DetailHint, "encode the text in UTF-8 before you send it; it may be Latin-1 or Windows-1252")
 	}
-	return wholeNumbers(body)
+	return rewriteWholeNumbers(body)
 }
 
-// notUTF8 returns where text stops to be UTF-8, -1 for nowhere.
-func notUTF8(text []byte) int {
+// invalidUTF8Index returns where text stops to be UTF-8, -1 for nowhere.
+func invalidUTF8Index(text []byte) int {
 	if utf8.Valid(text) {
 		return -1
 	}
@@ -39,9 +39,9 @@ func notUTF8(text []byte) int {
 	}
 }
 
-// wholeNumbers writes numbers such as 2.0 as 2. It copies the body only where there is one, and refuses half of a pair of escapes
+// rewriteWholeNumbers writes numbers such as 2.0 as 2. It copies the body only where there is one, and refuses half of a pair of escapes
 // (\ud83d alone), which stands for no character.
-func wholeNumbers(body []byte) ([]byte, error) {
+func rewriteWholeNumbers(body []byte) ([]byte, error) {
 	var out []byte
 	copied := 0
 	for i := 0; i < len(body); i++ {
@@ -54,10 +54,10 @@ func wholeNumbers(body []byte) ([]byte, error) {
 			i = end
 		case '0' <= c && c <= '9':
 			end := i
-			for end < len(body) && partOfNumber(body[end]) {
+			for end < len(body) && isNumberByte(body[end]) {
 				end++
 			}
-			if n := whole(body[i:end]); n != "" {
+			if n := integerDigits(body[i:end]); n != "" {
 				out, copied = append(append(out, body[copied:i]...), n...), end
 			}
 			i = end - 1
@@ -69,22 +69,22 @@ func wholeNumbers(body []byte) ([]byte, error) {
 	return append(out, body[copied:]...), nil
 }
 
-func partOfNumber(c byte) bool {
+func isNumberByte(c byte) bool {
 	return '0' <= c && c <= '9' || c == '.' || c == 'e' || c == 'E' || c == '+' || c == '-'
 }
 
-// maxDigits is how many an integer may have for anybody here.
-const maxDigits = 20
+// maxIntegerDigits is how many an integer may have for anybody here.
+const maxIntegerDigits = 20
 
-// whole returns the digits of an integer that is written as another number, "" for anything else. Java writes ten million as 1.0E7.
-func whole(number []byte) string {
+// integerDigits returns the digits of an integer that is written as another number, "" for anything else. Java writes ten million as 1.0E7.
+func integerDigits(number []byte) string {
 	if !bytes.ContainsAny(number, ".eE") {
 		return ""
 	}
-	mantissa, exponent, raised := strings.Cut(strings.ToLower(string(number)), "e")
-	digits, fraction, broken := strings.Cut(mantissa, ".")
+	mantissa, exponent, hasExponent := strings.Cut(strings.ToLower(string(number)), "e")
+	digits, fraction, hasFraction := strings.Cut(mantissa, ".")
 	point := 0
-	if raised {
+	if hasExponent {
 		var err error
 		if point, err = strconv.Atoi(exponent); err != nil {
 			return ""
@@ -93,11 +93,11 @@ func whole(number []byte) string {
 	all := digits + fraction
 	point += len(digits) // where it stands in all
 	switch {
-	case digits == "" || broken && fraction == "" || len(digits) > 1 && digits[0] == '0' || strings.Trim(all, "0123456789") != "":
+	case digits == "" || hasFraction && fraction == "" || len(digits) > 1 && digits[0] == '0' || strings.Trim(all, "0123456789") != "":
 		return "" // no JSON, and not for us to mend
 	case strings.Trim(all, "0") == "":
 		return "0"
-	case point < 1 || point > maxDigits || strings.Trim(all[min(point, len(all)):], "0") != "":
+	case point < 1 || point > maxIntegerDigits || strings.Trim(all[min(point, len(all)):], "0") != "":
 		return ""
 	}
 	all = all[:min(point, len(all))]
@@ -111,9 +111,9 @@ func endOfString(body []byte, i int) (int, error) {
 			continue
 		}
 		i++
-		switch first := escaped(body, i); {
+		switch first := unicodeEscape(body, i); {
 		case first < 0xd800 || first > 0xdfff:
-		case first < 0xdc00 && i+5 < len(body) && body[i+5] == '\\' && escaped(body, i+6)>>10 == 0xdc00>>10:
+		case first < 0xdc00 && i+5 < len(body) && body[i+5] == '\\' && unicodeEscape(body, i+6)>>10 == 0xdc00>>10:
 			i += 10
 		default:
 			return 0, status.New(status.Malformed, "not_utf8", `\u%04x in the body is half of a character`, first)
@@ -122,8 +122,8 @@ func endOfString(body []byte, i int) (int, error) {
 	return min(i, len(body)-1), nil
 }
 
-// escaped is the value of uXXXX at i, -1 where that is not there.
-func escaped(body []byte, i int) int {
+// unicodeEscape is the value of uXXXX at i, -1 where that is not there.
+func unicodeEscape(body []byte, i int) int {
 	if i+5 > len(body) || body[i] != 'u' {
 		return -1
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestTargetThatIsTooLong(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) },
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) },
 		func(p *web.Params) { p.Limits.MaxURL = 100 })
 	target := "/books?" + strings.Repeat("x", 100-len("/books?"))
 	require.Equal(t, 422, e.do(t, "GET", target, nil).Code, "the limit itself passes, to be an unknown parameter")
@@ -21,7 +21,7 @@ func TestTargetThatIsTooLong(t *testing.T) {
 
 func TestTooManyHeaderFields(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) },
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) },
 		func(p *web.Params) { p.Limits.MaxHeaderFields = 10 })
 	var headers []string
 	for i := range 5 {
@@ -32,10 +32,10 @@ func TestTooManyHeaderFields(t *testing.T) {
 	require.Equal(t, "request_header_fields_too_large", p.Code)
 }
 
-// TestTargetThatIsNoText: what a database would choke on does not get that far.
-func TestTargetThatIsNoText(t *testing.T) {
+// TestTargetThatIsInvalidText: what a database would choke on does not get that far.
+func TestTargetThatIsInvalidText(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books/{id}"), ok)
 	})
 	for _, target := range []string{
@@ -50,7 +50,7 @@ func TestTargetThatIsNoText(t *testing.T) {
 
 func TestRequestIDIsAlwaysOurs(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) })
+	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) })
 	seen := make(map[string]bool)
 	for _, path := range []string{"/books", "/books", "/nothing", "/docs/", "/books?no=such"} {
 		w := e.do(t, "GET", path, nil, web.RequestIDHeader, "mine\tlevel=ERROR")

@@ -9,10 +9,10 @@ import (
 	"holon/transport/web"
 )
 
-// TestKeyLeftByItsSurface: a route that promises to do nothing twice must not forget the key.
-func TestKeyLeftByItsSurface(t *testing.T) {
+// TestKeyIgnoredByHandlerFailsTheRequest: a route that promises to do nothing twice must not forget the key.
+func TestKeyIgnoredByHandlerFailsTheRequest(t *testing.T) {
 	t.Parallel()
-	e := newEdge(t, func(a *web.API) {
+	e := newTestAPI(t, func(a *web.API) {
 		r := public("POST", "/books")
 		r.Keyed = true
 		web.Add(a, r, ok)
@@ -40,7 +40,7 @@ func TestTypesOfOneName(t *testing.T) {
 			web.Add(a, public("GET", "/books"), func(context.Context, *struct{}) (*pageOut, error) { return &pageOut{}, nil })
 		}}
 	}
-	api, err := mounting(films(), books())
+	api, err := mountSurfaces(films(), books())
 	require.NoError(t, err)
 	require.Contains(t, string(api.Document()), `"FilmsPageOutBody"`)
 	require.Contains(t, string(api.Document()), `"BooksPageOutBody"`)

@@ -1,0 +1,82 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"regexp"
+	"sync/atomic"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"holon/transport/internal/httpchain"
+	"holon/transport/status"
+)
+
+// suspendedChain is the rest of a route's chain, while the request passes through the Middleware of its surface.
+type suspendedChain struct {
+	operation *huma.Operation
+	next      func(huma.Context)
+	// request is the original, and wildcards are the names of its path values.
+	request   *http.Request
+	wildcards []string
+	// state is what the rest has noted. It is set when the rest returns, which may be after the response and in another goroutine.
+	state atomic.Pointer[requestState]
+}
+
+type suspendedChainKey struct{}
+
+// buildSurfaceMiddleware builds the middleware of a surface once for all its routes. It returns nil for a surface without any.
+func buildSurfaceMiddleware(s Surface, errs errorWriter) http.Handler {
+	if len(s.Middleware) == 0 {
+		return nil
+	}
+	return httpchain.Wrap(chainResumer{errs}, s.Middleware)
+}
+
+var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
+
+// middlewareStep is the step of a route's chain that leads through its surface's middleware.
+func middlewareStep(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
+	var wildcards []string
+	for _, found := range wildcardPattern.FindAllStringSubmatch(route.Path, -1) {
+		wildcards = append(wildcards, found[1])
+	}
+	return func(c huma.Context, next func(huma.Context)) {
+		r, w := humago.Unwrap(c)
+		s := &suspendedChain{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
+		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), suspendedChainKey{}, s)))
+		if result := s.state.Load(); result != nil {
+			v := stateOf(w)
+			v.subject, v.reason, v.denialCode = cmp.Or(result.subject, v.subject), cmp.Or(result.reason, v.reason), cmp.Or(result.denialCode, v.denialCode)
+		}
+	}
+}
+
+var errContextReplaced = errors.New("an HTTP middleware replaced the request's context: derive the new context from r.Context()")
+
+// chainResumer is the handler at the end of a surface's middleware.
+type chainResumer struct{ errors errorWriter }
+
+// ServeHTTP goes on with the route, with the request and the writer that the middleware has passed on.
+func (h chainResumer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
+	if !ok {
+		writeProblem(w, r, h.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
+		return
+	}
+	r = r.WithContext(r.Context()) // the rest changes its fields
+	if r.Pattern == "" {           // a new request, and not a copy
+		for _, name := range s.wildcards {
+			r.SetPathValue(name, s.request.PathValue(name))
+		}
+	}
+	if r.Body == nil {
+		r.Body = http.NoBody
+	}
+	resp := &response{ResponseWriter: w}
+	s.next(humago.NewContext(s.operation, r, resp))
+	s.state.Store(&resp.state)
+}

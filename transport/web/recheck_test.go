@@ -1,0 +1,81 @@
+package web
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/status"
+)
+
+// fakeAccess answers what he is told to.
+type fakeAccess struct {
+	mu     sync.Mutex
+	result error
+	checks int
+	ended  []error
+}
+
+func (b *fakeAccess) check(context.Context) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.checks++
+	return b.result
+}
+
+func (b *fakeAccess) onDenied(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.ended = append(b.ended, err)
+}
+
+// after has the answer be so for a time, and returns how often he was asked by then, and what he has ended.
+func (b *fakeAccess) after(d time.Duration, result error) (int, []error) {
+	b.mu.Lock()
+	b.result = result
+	b.mu.Unlock()
+	<-time.After(d)
+	synctest.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.checks, b.ended
+}
+
+// TestRecheckAccess holds that a request goes on as long as its caller may, or nobody can tell, and that nobody asks behind its end.
+func TestRecheckAccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b fakeAccess
+		RecheckAccess(t.Context(), b.check, b.onDenied)()
+		checks, _ := b.after(time.Minute, nil)
+		require.Zero(t, checks, "most requests end before")
+
+		stop := RecheckAccess(t.Context(), b.check, b.onDenied)
+		for i, answer := range []error{nil, status.New(status.Unavailable, "", "away"), context.DeadlineExceeded, nil} {
+			checks, ended := b.after(2*recheckInterval, answer)
+			require.Equal(t, 2*i+2, checks)
+			require.Empty(t, ended)
+		}
+		revoked := status.New(status.Unauthenticated, "", "revoked")
+		checks, ended := b.after(time.Minute, revoked)
+		require.Equal(t, 9, checks)
+		require.Equal(t, []error{revoked}, ended)
+		stop()
+		stop()
+
+		asking := make(chan struct{})
+		stop = RecheckAccess(t.Context(), func(ctx context.Context) error {
+			close(asking)
+			<-ctx.Done()
+			return b.check(ctx)
+		}, b.onDenied)
+		<-asking
+		stop()
+		checks, ended = b.after(0, nil)
+		require.Equal(t, 10, checks, "it waits for the question")
+		require.Len(t, ended, 1, "the request was over")
+	})
+}
