@@ -121,9 +121,9 @@ func BodyTimedOut(r *http.Request) bool {
 
 // WriteBodyTimeout answers such a request.
 func WriteBodyTimeout(w http.ResponseWriter, r *http.Request) {
-	rule := "it may rest for " + httpserver.MaxBodyStall.String() + " and has to come at " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
+	rule := "it may pause for " + httpserver.MaxBodyStall.String() + " and must average " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
 	if x := httpserver.Of(r.Context()); x != nil && x.IsStreaming() {
-		rule = "each piece may take " + httpserver.StreamChunkTimeout.String()
+		rule = "each chunk may take " + httpserver.StreamChunkTimeout.String()
 	}
 	WriteRefusal(w, r, http.StatusRequestTimeout, "request_timeout", "the request body did not arrive in time: "+rule)
 }

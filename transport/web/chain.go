@@ -119,7 +119,7 @@ func (ch *routeChain) setDeadline(c huma.Context, next func(huma.Context)) {
 	defer cancel()
 	next(huma.WithContext(c, ctx))
 	if _, w := humago.Unwrap(c); ctx.Err() != nil && w.(*response).status == http.StatusGatewayTimeout {
-		w.(*response).state.reason = "the work was not done within " + ch.route.Timeout.String() + " (gateway.request_timeout, or the route's own Timeout)"
+		w.(*response).state.reason = "the handler did not finish within " + ch.route.Timeout.String() + " (gateway.request_timeout, or the route's own Timeout)"
 	}
 }
 

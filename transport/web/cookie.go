@@ -158,7 +158,7 @@ func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *Pro
 			return r, nil
 		}
 		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
-		refusal.Code, refusal.denialReason = "cross_origin", fmt.Sprintf("a page of %.100q sent it", w.origin)
+		refusal.Code, refusal.denialReason = "cross_origin", fmt.Sprintf("the untrusted origin %.100q sent the request", w.origin)
 		refusal.Hint = "add the origin to gateway.cors.origins and set gateway.cors.credentials, or send the token in the Authorization header"
 		return r, refusal
 	}

@@ -213,7 +213,7 @@ func allowedMethods(r *http.Request, matches func(probe *http.Request) bool) (al
 // methodNotAllowed is the answer to a request that only other methods are for.
 func methodNotAllowed(w http.ResponseWriter, r *http.Request, allow []string) *Problem {
 	w.Header().Set("Allow", strings.Join(allow, ", "))
-	return newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not for this path").withHint("use " + strings.Join(allow, " or "))
+	return newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not allowed for this path").withHint("use " + strings.Join(allow, " or "))
 }
 
 // rejectUnrouted answers a request that comes to no route, and counts it: of such come the storms.

@@ -34,7 +34,7 @@ func OnceOf(ctx context.Context) contract.Once {
 }
 
 // errKeyIgnored is the fault of a surface that declares a route keyed and does not look at the key.
-var errKeyIgnored = errors.New("the route takes an Idempotency-Key and its surface leaves it: use web.OnceOf")
+var errKeyIgnored = errors.New("the route accepts an Idempotency-Key, but its handler ignores the key: use web.OnceOf")
 
 // keyIgnored reports whether the request has a key that nobody took.
 func keyIgnored(ctx context.Context) bool {

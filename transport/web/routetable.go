@@ -104,7 +104,7 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	for _, y := range t.yieldingRoutes {
 		t.module, t.middleware = y.module, y.middleware
 		if conflict := t.findConflict(y.route, prefixes); conflict != "" {
-			t.log.Info("a route is left out, because another module has its place",
+			t.log.Info("a route is left out, because it conflicts with a route of another module",
 				"route", y.route.Method+" "+y.route.Path, "of", y.module, "taken_by", conflict)
 			continue
 		}

@@ -84,8 +84,8 @@ func (f *framingScanner) validate(r *http.Request) *Refusal {
 	case f.hasTransferEncoding && beforeHTTP11:
 		return malformedRequest("an HTTP/1.0 request cannot have Transfer-Encoding", "")
 	case f.pipelined && (beforeHTTP11 || len(r.TransferEncoding) > 0):
-		return malformedRequest("a request of HTTP/1.0 or with Transfer-Encoding came before the one ahead of it was answered",
-			"wait for the answer, or send a Content-Length by HTTP/1.1")
+		return malformedRequest("a request of HTTP/1.0 or with Transfer-Encoding arrived before the response to the previous request",
+			"wait for the response, or send a Content-Length by HTTP/1.1")
 	default:
 		return nil
 	}
