@@ -62,7 +62,7 @@ func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read f
 	}
 	err = read(r.changes)
 	for _, f := range followers {
-		f.changed.finish(err == nil)
+		f.changed.Finish(err == nil)
 	}
 	return err
 }
@@ -84,7 +84,7 @@ func (r *reading) begin(ctx context.Context) error {
 		}
 		behind, err := r.take(ctx)
 		for _, f := range r.open {
-			f.file.tail.unlock()
+			f.file.tail.Unlock()
 		}
 		if behind == nil || err != nil {
 			return err
@@ -104,14 +104,14 @@ func (r *reading) stopCommits(ctx context.Context) error {
 		if held > 0 {
 			wait, cancel = context.WithTimeout(ctx, patience)
 		}
-		err := r.open[held].file.tail.lockWithin(wait)
+		err := r.open[held].file.tail.LockContext(wait)
 		cancel()
 		if err == nil {
 			held++
 			continue
 		}
 		for _, f := range r.open[:held] {
-			f.file.tail.unlock()
+			f.file.tail.Unlock()
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -133,7 +133,7 @@ func (r *reading) take(ctx context.Context) (behind *file, err error) {
 		if sizes[i], err = f.begin(quick); err != nil {
 			return nil, f.file.explain(err)
 		}
-		if !f.file.tail.ended && f.file.tail.behind() {
+		if f.file.tail.HasUnreadCommit() {
 			return f.file, nil
 		}
 	}
@@ -149,7 +149,7 @@ func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, page
 	if r.limit > 0 {
 		limit = int(max(r.limit/int64(f.pageSize), 1))
 	}
-	numbers, since, left := f.changed.take(pages, limit)
+	numbers, since, left := f.changed.Take(pages, limit)
 	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages}
 	if i, found := slices.BinarySearch(numbers, uint32(lockOffset/f.pageSize+1)); found {
 		numbers = slices.Concat(numbers[:i], numbers[i+1:])

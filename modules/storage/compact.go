@@ -2,9 +2,12 @@ package storage
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // Compacted is what Compact has done to a file, which had Before bytes with its journal and has After now.
@@ -36,11 +39,11 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := errors.Join(f.checkRestored(), f.checkWhole(ctx)); err != nil {
 		return c, err
 	}
-	c = Compacted{Module: module, Before: sizeOf(f.path) + sizeOf(journalOf(f.path))}
+	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
 	if err := f.spill(ctx); err != nil {
 		return c, err
 	}
-	if f.write, err = openPool(writerDSN(f.path), 1); err != nil {
+	if f.write, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
 		return c, err
 	}
 	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {
@@ -48,11 +51,11 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 			return c, fmt.Errorf("%s: %w", statement, err)
 		}
 	}
-	c.After = sizeOf(f.path)
+	c.After = sqlitefile.Size(f.path)
 	return c, nil
 }
 
 // checkWhole refuses a file that is damaged or belongs to another store: rewriting it would hide that.
 func (f *file) checkWhole(ctx context.Context) error {
-	return f.peek(ctx, func(ctx context.Context, db DBTX) error { return findDamage(ctx, db, "integrity_check") })
+	return f.peek(ctx, func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") })
 }

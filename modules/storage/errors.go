@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 
+	"holon/modules/storage/internal/disk"
+	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
 )
@@ -59,26 +60,18 @@ func IsUnique(err error) bool {
 	if postgres.IsUnique(err) {
 		return true
 	}
-	switch code(err) {
+	switch sqlitefile.Code(err) {
 	case codes.SQLITE_CONSTRAINT_UNIQUE, codes.SQLITE_CONSTRAINT_PRIMARYKEY, codes.SQLITE_CONSTRAINT_ROWID:
 		return true
 	}
 	return false
 }
 
-// code returns the database's extended result code, 0 when err has none.
-func code(err error) int {
-	if e, ok := errors.AsType[*sqlite.Error](err); ok {
-		return e.Code()
-	}
-	return 0
-}
-
 // explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
 // store has put into the closed set already among them, are returned as they are.
 func (f *file) explain(err error) error {
 	var full bool
-	switch c := code(err); c & 0xff {
+	switch c := sqlitefile.Code(err); c & 0xff {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
 		return cmp.Or(f.denied(), err)
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
@@ -90,11 +83,11 @@ func (f *file) explain(err error) error {
 		full = true
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
 		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
-		if full = f.noRoom(); !full {
+		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
 			return cmp.Or(f.denied(), err)
 		}
 	default:
-		full = isFull(err)
+		full = disk.IsFullError(err)
 	}
 	if _, known := errors.AsType[*status.Error](err); full && !known {
 		return f.db.full(err)
@@ -123,8 +116,8 @@ func (f *file) refuse(err error) error {
 
 // corrupt makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
 func corrupt(module, path string, err error) error {
-	c := code(err) & 0xff
-	_, found := errors.AsType[*damage](err)
+	c := sqlitefile.Code(err) & 0xff
+	_, found := errors.AsType[*sqlitefile.DamageError](err)
 	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
 		return err
 	}

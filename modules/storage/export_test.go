@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
@@ -23,7 +25,7 @@ func CheckUnclean(db *DB, ctx context.Context, bytes int64) error {
 func Probed(db *DB) time.Time { return *db.engine.(*file).probed.Load() }
 
 // JournalLimit is how large a journal may become.
-const JournalLimit = journalLimit
+const JournalLimit = sqlitefile.MaxJournalSize
 
 // Shrinks reports whether the file of db can give space back.
 func Shrinks(db *DB) bool { return db.engine.(*file).shrinks }

@@ -3,13 +3,14 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"io/fs"
 	"os"
 	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/wal"
 )
 
 // queueLimit is how many writes may wait before the next waits for room: far more than there are callers in a healthy
@@ -27,11 +28,12 @@ type file struct {
 	twice bool
 	batch int
 
-	writerCache, readerCache cacheSize
+	writerCache, readerCache sqlitefile.CacheSize
 
-	own   *Queries[ownQueries]
-	queue chan *request
-	tail  *tail
+	own       *Queries[ownQueries]
+	queue     chan *request
+	tail      *wal.Tail
+	followers followerSet
 
 	// DB.life guards the fields up to the next comment.
 	lock   *Lock
@@ -66,7 +68,8 @@ type file struct {
 }
 
 func newFile(d *DB, twice bool) *file {
-	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit), tail: newTail()}
+	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit), tail: wal.NewTail()}
+	f.followers.tail = f.tail
 	f.own = Bind(d, prepareOwn)
 	f.limitCache(defaultCache)
 	return f
@@ -97,7 +100,7 @@ func (f *file) look(ctx context.Context, work func(context.Context) error) error
 }
 
 func (f *file) stats() Stats {
-	s := Stats{File: sizeOf(f.path), Journal: sizeOf(journalOf(f.path)), Queued: len(f.queue)}
+	s := Stats{File: sqlitefile.Size(f.path), Journal: sqlitefile.Size(sqlitefile.JournalPath(f.path)), Queued: len(f.queue)}
 	var err error
 	if s.Free, err = f.diskFree(); err != nil {
 		s.Free = -1
@@ -121,14 +124,5 @@ const defaultCache = 48 << 20
 
 func (f *file) limitCache(bytes int64) {
 	// The writer has a third of it, and the readers share the rest.
-	f.writerCache, f.readerCache = cacheSize(bytes/3), cacheSize(bytes*2/3/readers)
+	f.writerCache, f.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/readers)
 }
-
-// cacheSize is how many bytes a connection takes for its pages.
-type cacheSize int64
-
-// onceThrough is for a connection that reads every page once, and gains nothing by keeping it.
-const onceThrough cacheSize = 4 << 20
-
-// pragma counts a page twice: SQLite keeps 4 KiB and a little, for which the allocator takes 8.
-func (c cacheSize) pragma() string { return fmt.Sprintf("cache_size(-%d)", c/2/1024) }

@@ -3,22 +3,19 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
-	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 func (f *file) claim() (err error) {
@@ -44,7 +41,7 @@ func (f *file) start(ctx context.Context) (err error) {
 	if err := f.spill(ctx); err != nil {
 		return err
 	}
-	if f.write, err = f.openForModule(writerDSN(f.path), 1); err != nil {
+	if f.write, err = f.openForModule(sqlitefile.WriterDSN(f.path), 1); err != nil {
 		return err
 	}
 	if err := f.identify(ctx, known); err != nil {
@@ -66,7 +63,7 @@ func (f *file) start(ctx context.Context) (err error) {
 			return fmt.Errorf("set up the writer's connection: %s: %w", pragma, err)
 		}
 	}
-	if _, err := f.conn.ExecContext(ctx, "PRAGMA "+f.writerCache.pragma()); err != nil {
+	if _, err := f.conn.ExecContext(ctx, "PRAGMA "+f.writerCache.Pragma()); err != nil {
 		return fmt.Errorf("limit the writer's cache: %w", err)
 	}
 	if _, err := f.conn.ExecContext(ctx, "PRAGMA wal_autocheckpoint = "+strconv.Itoa(journalPages)); err != nil {
@@ -75,9 +72,9 @@ func (f *file) start(ctx context.Context) (err error) {
 	if err := f.lookAtSpace(ctx); err != nil {
 		return err
 	}
-	f.disk = filepath.Dir(resolve(f.path))
+	f.disk = filepath.Dir(sqlitefile.Resolve(f.path))
 	f.lookAtRoom()
-	if f.read, err = f.openForModule(readerDSN(f.path, f.readerCache), readers); err != nil {
+	if f.read, err = f.openForModule(sqlitefile.ReaderDSN(f.path, f.readerCache), readers); err != nil {
 		return err
 	}
 	for _, b := range f.db.binds {
@@ -106,7 +103,7 @@ func (f *file) start(ctx context.Context) (err error) {
 func (f *file) stop(ctx context.Context) error {
 	close(f.queue)
 	<-f.writer.stopped
-	f.tail.end(ctx, f.checkpoint)
+	f.followers.end(ctx, f.checkpoint)
 	if err := f.release(); err != nil {
 		return fmt.Errorf("close storage of %s: %w", f.db.module, err)
 	}
@@ -144,73 +141,17 @@ func (f *file) release() error {
 	return errors.Join(errs...)
 }
 
-// busyTimeout is how long a statement waits for another program that looks into the file.
-const busyTimeout = 5 * time.Second
-
-// writerDSN describes the one connection that writes, as it is while it migrates; settled is what changes
-// afterwards. The file is not made here: one that vanished must not come back empty.
-func writerDSN(path string) string {
-	v := url.Values{
-		"mode":          {"rw"},
-		"_txlock":       {"immediate"},
-		"_journal_mode": {"WAL"},
-		"_synchronous":  {"FULL"}, // NORMAL would lose the last commits with the machine's power
-		"_foreign_keys": {"0"},
-		"_pragma": {
-			"cache_size(-4096)", // 4 MiB, and as much for each sort
-			"journal_size_limit(" + strconv.Itoa(journalLimit) + ")", // of one that a long read made grow beyond
-		},
-	}
-	if sizeOf(path) <= 1 { // one that holds something keeps what it has, and would be written to
-		v.Set("_auto_vacuum", "INCREMENTAL")
-	}
-	return dsn(path, v)
-}
-
 // settled are the settings of the writer's connection once it has migrated. Before that, runMigration turns foreign keys on or
 // off for each migration. Migrations sort and undo more than fits into memory;
 // later the writer would make a file whenever many writes share a transaction, only to be able to undo each alone.
 var settled = [...]string{"PRAGMA foreign_keys = ON", "PRAGMA temp_store = MEMORY"}
 
-// readerDSN describes the connections that read; they cannot write by their mode and by their own refusal.
-func readerDSN(path string, cache cacheSize) string {
-	return dsn(path, url.Values{
-		"mode":        {"ro"},
-		"_query_only": {"1"},
-		"_pragma":     {cache.pragma()},
-	})
-}
-
-func dsn(path string, v url.Values) string {
-	v.Set("_busy_timeout", strconv.FormatInt(busyTimeout.Milliseconds(), 10))
-	v.Set("_dqs", "0")      // a misspelt column in double quotes is an error and not a string
-	v.Set("_error_rc", "1") // an error's text is its own and not that of the one before
-	file := url.URL{Scheme: "file", OmitHost: true, Path: path}
-	// SQLite reads the query too, and knows %20 but not +.
-	return file.String() + "?" + strings.ReplaceAll(v.Encode(), "+", "%20")
-}
-
 // openForModule opens connections that the module's own statements run on.
 func (f *file) openForModule(dsn string, size int) (*sql.DB, error) {
 	if f.db.portable() {
-		return openPool(dsn, size, portable.Wrap)
+		return sqlitefile.OpenPool(dsn, size, portable.Wrap)
 	}
-	return openPool(dsn, size)
-}
-
-func openPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
-	portable.Register()
-	c, err := sqlite.NewConnector(dsn)
-	if err != nil {
-		return nil, fmt.Errorf("open database: %w", err)
-	}
-	for _, wrap := range wrappers {
-		c = wrap(c)
-	}
-	db := sql.OpenDB(c)
-	db.SetMaxOpenConns(size)
-	db.SetMaxIdleConns(size)
-	return db, nil
+	return sqlitefile.OpenPool(dsn, size)
 }
 
 const (
@@ -228,7 +169,7 @@ const (
 // lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
 // was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
 func (f *file) checkUnclean(ctx context.Context, bytes int64) error {
-	switch journal, err := os.Stat(journalOf(f.path)); {
+	switch journal, err := os.Stat(sqlitefile.JournalPath(f.path)); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
@@ -242,19 +183,19 @@ func (f *file) checkUnclean(ctx context.Context, bytes int64) error {
 		f.db.log.Info("checking the database, which was not closed", "bytes", bytes)
 	}
 	began := time.Now()
-	pool, err := openPool(readerDSN(f.path, onceThrough), 1)
+	pool, err := sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
 	if err != nil {
 		return err
 	}
 	f.db.doing("checking", bytes)
-	err = errors.Join(findDamage(ctx, pool, "quick_check"), pool.Close())
-	if code(err)&0xff == codes.SQLITE_READONLY {
+	err = errors.Join(sqlitefile.FindDamage(ctx, pool, "quick_check"), pool.Close())
+	if sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY {
 		return nil // as in inspectFile
 	}
 	if took := time.Since(began); err == nil && (bytes > largeFile || took > longCheck) {
 		f.db.log.Info("database checked", "bytes", bytes, "took", took.String())
 	}
-	if _, found := errors.AsType[*damage](err); found {
+	if _, found := errors.AsType[*sqlitefile.DamageError](err); found {
 		return f.spoil(err)
 	}
 	return err

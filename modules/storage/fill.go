@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
@@ -22,7 +24,7 @@ func Look(ctx context.Context, dataDir, module string, fn func(context.Context, 
 // between rows are not looked at: Examine does so afterwards. The file is on disk when Fill returns nil; else it is of no more use.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
 	path := fileIn(dataDir, module)
-	pool, err := openPool(dsn(path, url.Values{
+	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(path, url.Values{
 		"mode": {"rw"}, "_txlock": {"immediate"}, "_foreign_keys": {"0"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"},
 		"_pragma": {"cache_size(-65536)"}, // of which each index takes a part
 	}), 1)

@@ -12,6 +12,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/wal"
 )
 
 const (
@@ -20,7 +23,7 @@ const (
 	// pagesAtOnce is how many pages one query reads.
 	pagesAtOnce = 256
 	// followerCache is small, because a follower reads each page once.
-	followerCache cacheSize = 512 << 10
+	followerCache sqlitefile.CacheSize = 512 << 10
 )
 
 // ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
@@ -33,7 +36,7 @@ var errFollowerClosed = errors.New("the follower is closed")
 type Follower struct {
 	module   string
 	pageSize int
-	changed  pageSet
+	changed  wal.PageSet
 	// awaited is set while the store waits for a read to end, to close or to start again.
 	awaited atomic.Bool
 
@@ -93,7 +96,7 @@ func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
 }
 
 func (f *Follower) start(ctx context.Context, closed string) (err error) {
-	if f.pool, err = openPool(readerDSN(f.file.path, followerCache), 1); err != nil {
+	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCache), 1); err != nil {
 		return err
 	}
 	if f.conn, err = f.pool.Conn(ctx); err != nil {
@@ -103,22 +106,22 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&pageSize); err != nil {
 		return err
 	}
-	if err := f.file.tail.lockWithin(ctx); err != nil {
+	if err := f.file.tail.LockContext(ctx); err != nil {
 		return err
 	}
-	defer f.file.tail.unlock()
+	defer f.file.tail.Unlock()
 	if f.pageSize == 0 {
 		// The pages of the file itself are the known ones. Those beyond it are in the journal.
 		f.pageSize = pageSize
-		f.changed.begin(uint32(sizeOf(f.file.path) / int64(pageSize)))
+		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
 		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
 	}
-	if err := f.file.tail.add(f); err != nil {
+	if err := f.file.followers.add(f); err != nil {
 		return err
 	}
 	if closed != stampOf(f.file.path) || closed == unknownStamp {
-		f.changed.addAll()
+		f.changed.AddAll()
 	}
 	return nil
 }
@@ -141,7 +144,7 @@ func stampOf(path string) string {
 // Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change. The time is zero
 // while only [DB.Check] has written.
 func (f *Follower) Pending() (bytes int64, since time.Time) {
-	count, since := f.changed.pending()
+	count, since := f.changed.Pending()
 	if count == 0 {
 		return 0, time.Time{}
 	}
@@ -157,7 +160,7 @@ func (f *Follower) Close() error {
 }
 
 func (f *Follower) disconnect() (err error) {
-	f.file.tail.remove(f)
+	f.file.followers.remove(f)
 	if f.conn != nil {
 		err = f.conn.Close()
 	}
@@ -235,8 +238,8 @@ func (f *Follower) readLast(ctx context.Context) (err error) {
 	if f.lastSize, err = f.begin(ctx); err != nil {
 		return err
 	}
-	numbers, _, _ := f.changed.take(f.lastSize, 0)
-	defer f.changed.finish(false)
+	numbers, _, _ := f.changed.Take(f.lastSize, 0)
+	defer f.changed.Finish(false)
 	f.last = make(map[uint32][]byte, len(numbers))
 	for some := range slices.Chunk(numbers, pagesAtOnce) {
 		if err := f.readPages(ctx, some, func(n uint32, page []byte) error { f.last[n] = slices.Clone(page); return nil }); err != nil {
@@ -244,4 +247,47 @@ func (f *Follower) readLast(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+// followerSet is the followers of one open database file.
+type followerSet struct {
+	tail *wal.Tail
+	// followers is guarded by the lock of tail.
+	followers []*Follower
+}
+
+// add starts to record changed pages for f. The caller holds the lock of the tail.
+func (s *followerSet) add(f *Follower) error {
+	if err := s.tail.Add(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
+		return err
+	}
+	s.followers = append(s.followers, f)
+	return nil
+}
+
+func (s *followerSet) remove(f *Follower) {
+	s.tail.Lock()
+	defer s.tail.Unlock()
+	s.followers = slices.DeleteFunc(s.followers, func(other *Follower) bool { return other == f })
+	s.tail.Remove(&f.changed)
+}
+
+// end is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
+func (s *followerSet) end(ctx context.Context, checkpoint func(context.Context)) {
+	s.tail.Lock()
+	s.tail.End()
+	followers := slices.Clone(s.followers)
+	s.tail.Unlock()
+	for _, f := range followers {
+		f.awaited.Store(true)
+	}
+	for _, f := range followers {
+		f.reading.Lock()
+		defer f.reading.Unlock()
+		f.keepLast(context.WithoutCancel(ctx))
+	}
+	checkpoint(ctx)
+	for _, f := range followers {
+		f.closed = stampOf(f.file.path)
+	}
 }

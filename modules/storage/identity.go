@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/uuid"
 	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // identity is what a file says of itself.
@@ -67,7 +69,7 @@ func (f *file) inspect(ctx context.Context, known *note) error {
 		what = "is empty"
 	}
 	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
-	journal := sizeOf(journalOf(f.path)) > 0
+	journal := sqlitefile.Size(sqlitefile.JournalPath(f.path)) > 0
 	switch {
 	case known != nil:
 		return f.lost(known, what, journal)
@@ -79,16 +81,16 @@ func (f *file) inspect(ctx context.Context, known *note) error {
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(made.Close(), SyncDir(filepath.Dir(resolve(f.path))))
+	return errors.Join(made.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(f.path))))
 }
 
 // openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
 // one that may be refused.
 func (f *file) openToLook() (*sql.DB, error) {
-	if sizeOf(journalOf(f.path)) == 0 && sizeOf(resolve(f.path)+"-journal") == 0 {
-		return openPool(imageDSN(f.path), 1)
+	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
+		return sqlitefile.OpenPool(sqlitefile.ImmutableDSN(f.path), 1)
 	}
-	return openPool(readerDSN(f.path, onceThrough), 1)
+	return sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
 }
 
 func (f *file) inspectFile(ctx context.Context, known *note) error {
@@ -99,7 +101,7 @@ func (f *file) inspectFile(ctx context.Context, known *note) error {
 	defer func() { _ = pool.Close() }() // it only read
 	id, err := readIdentity(ctx, pool, f.path, f.db.module)
 	switch {
-	case code(err)&0xff == codes.SQLITE_READONLY:
+	case sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY:
 		return nil // a crash left a rollback journal that only a writer can play back; identify looks again
 	case err != nil:
 		return err

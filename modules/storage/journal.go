@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 const (
-	// journalLimit is what a journal has in bytes at most, as a rule. The database moves its content into the file after
-	// every 12 MiB, but starts it over only when no read uses it at that moment; where reads never pause it would grow for
-	// ever.
-	journalLimit = 16 << 20
 	// journalPages is after how many pages, of 4 KiB each, its content is moved. The database's own 1000 would write pages that change all
 	// the time to the file three times as often.
 	journalPages = 3000
@@ -60,7 +58,7 @@ func (w *writer) boundJournal(ctx context.Context, now time.Time) {
 		return
 	}
 	w.journal.next = now.Add(journalLook)
-	if sizeOf(w.journal.path) <= journalLimit || w.file.snapshots.Load() > 0 || w.file.corrupt.Load() != nil {
+	if sqlitefile.Size(w.journal.path) <= sqlitefile.MaxJournalSize || w.file.snapshots.Load() > 0 || w.file.corrupt.Load() != nil {
 		return
 	}
 	wait := max(w.journal.wait, resetWait)
@@ -82,7 +80,7 @@ func (w *writer) reset(ctx context.Context, wait time.Duration) (busy bool, err 
 	}
 	var inJournal, moved int
 	err = w.file.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
-	if again := w.setPatience(ctx, busyTimeout); err == nil {
+	if again := w.setPatience(ctx, sqlitefile.BusyTimeout); err == nil {
 		err = again
 	}
 	return busy, err

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"os"
 	"sync"
 	"sync/atomic"
 
@@ -162,12 +161,3 @@ type ServerStats struct {
 
 // Stats returns the state of the database now. It may be asked at any time and waits for nobody.
 func (d *DB) Stats() Stats { return d.engine.stats() }
-
-// sizeOf asks for the file by its name: opening and closing it would drop the database's locks.
-func sizeOf(path string) int64 {
-	info, err := os.Stat(path)
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}

@@ -20,6 +20,7 @@ import (
 
 	"holon/modules/storage/internal/foreignkeys"
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // part is something with tables of its own in a module's database.
@@ -259,7 +260,7 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pen
 	return err
 }
 
-// reconnect closes the writer's connection, so that the next statement gets a new one with the settings of writerDSN.
+// reconnect closes the writer's connection, so that the next statement gets a new one with the settings of sqlitefile.WriterDSN.
 func (f *file) reconnect(ctx context.Context) error {
 	_, err := f.write.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
 	f.write.SetMaxIdleConns(0)
@@ -371,7 +372,7 @@ func (f *file) takeIn(ctx context.Context) {
 	if f.corrupt.Load() != nil {
 		return
 	}
-	pool, err := openPool(dsn(f.path, url.Values{
+	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(f.path, url.Values{
 		"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"},
 	}), 1)
 	if err == nil {

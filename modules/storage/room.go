@@ -3,51 +3,16 @@ package storage
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"path/filepath"
-	"syscall"
+
+	"holon/modules/storage/internal/disk"
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // Free returns how many bytes the disk that holds the database has left for this process.
 func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 
-func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(resolve(f.path))) }
-
-// Free returns how many bytes the disk that holds dir has left for this process.
-func Free(dir string) (int64, error) {
-	s, err := statfs(dir)
-	if err != nil {
-		return 0, err
-	}
-	return room(s), nil
-}
-
-// roomLimit is the free space, in bytes, under which an unexplained error is taken for a full disk.
-const roomLimit = 1 << 20
-
-// noRoom reports whether the disk has no room for what the database needs: space or, where they are counted, files.
-func (f *file) noRoom() bool {
-	s, err := statfs(filepath.Dir(resolve(f.path)))
-	if err != nil {
-		return false
-	}
-	return room(s) < roomLimit || s.Files > 0 && s.Ffree == 0 || f.overQuota()
-}
-
-// overQuota finds out whether this user may write no more, of which the disk's free space says nothing: it tries.
-func (f *file) overQuota() bool {
-	trial, err := os.CreateTemp(filepath.Dir(resolve(f.path)), spillPrefix+"*")
-	if err == nil {
-		err = os.Remove(trial.Name()) // first: so nothing is left of it in whatever way this ends
-		_, written := trial.Write(make([]byte, roomLimit))
-		// Shares say so late: when it is synced, or closed.
-		err = errors.Join(err, written, trial.Sync(), trial.Close())
-	}
-	return isFull(err)
-}
-
-func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(sqlitefile.Resolve(f.path))) }
 
 const (
 	// reserve is how many bytes of the disk are left to writes that make room, or a sixteenth of a small disk. Removing rows
@@ -97,11 +62,11 @@ func (w *writer) watchRoom(ctx context.Context) {
 // lookAtRoom reports whether nothing is left but the reserve. What the file has free is room too, as long as the journal
 // has some.
 func (f *file) lookAtRoom() bool {
-	s, err := statfs(f.disk)
+	free, size, err := disk.Space(f.disk)
 	if err != nil {
 		return false // the write itself will tell
 	}
-	free, kept := room(s), min(reserve, int64(s.Blocks)*int64(s.Bsize)/reserveShare) //nolint:unconvert // as in room
+	kept := min(reserve, size/reserveShare)
 	cramped := free+f.fileFree() < kept || free < kept/4
 	f.nearReserve.Store(free < nearReserve)
 	f.cramped.Store(cramped)
@@ -116,15 +81,4 @@ func (f *file) hasRoom() {
 	if f.db.wasFull.Load() && f.db.wasFull.CompareAndSwap(true, false) {
 		f.db.log.Info("the disk has room again: writes are taken")
 	}
-}
-
-func room(s syscall.Statfs_t) int64 {
-	return int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // its type differs between systems
-}
-
-func statfs(dir string) (s syscall.Statfs_t, err error) {
-	if err := syscall.Statfs(dir, &s); err != nil {
-		return s, fmt.Errorf("ask for the free space below %s: %w", dir, err)
-	}
-	return s, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pressly/goose/v3/lock"
 
 	"holon/modules/storage/internal/presence"
+	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/postgres"
 )
 
@@ -120,7 +121,7 @@ func (s *server) refusal(ctx context.Context, db querier, f found, known *note) 
 		return &UnfinishedCopyError{Module: module, Where: where}
 	case f.owner != "" && f.owner != s.owner(), f.has(goose.DefaultTablename) && !f.has("holon_store"):
 		return &ForeignError{Path: where, Module: module, Owner: f.owner}
-	case other && sizeOf(path) > 0:
+	case other && sqlitefile.Size(path) > 0:
 		return &InFileError{Module: module, Path: path, Where: where}
 	case other:
 		return &OtherStoreError{Module: module, Path: where, StoreID: f.storeID, Known: known.StoreID, Since: known.Since}

@@ -5,10 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 
 	"modernc.org/sqlite"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // Snapshot is a database as it was when its Cut was taken, whatever is written since. It is for one goroutine.
@@ -32,7 +33,7 @@ func (f *file) connect(ctx context.Context) (_ *Snapshot, err error) {
 			err = errors.Join(f.explain(err), s.Close(ctx))
 		}
 	}()
-	if s.pool, err = openPool(readerDSN(f.path, onceThrough), 1); err != nil {
+	if s.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1); err != nil {
 		return nil, err
 	}
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
@@ -150,7 +151,7 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 	if !ok {
 		return fmt.Errorf("the driver's connection %T makes no copies", driver)
 	}
-	b, err := source.NewBackup(copyDSN(f.Name()))
+	b, err := source.NewBackup(sqlitefile.CopyDSN(f.Name()))
 	if err != nil {
 		return err
 	}
@@ -182,9 +183,3 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 const versionsAt = 18
 
 var detached = []byte{1, 1}
-
-// copyDSN describes a connection to a copy that nobody else has yet, so that it needs no locks: many shares have none.
-// What it writes is synced by its user.
-func copyDSN(path string) string {
-	return dsn(path, url.Values{"mode": {"rw"}, "nolock": {"1"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"}})
-}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 const (
@@ -78,7 +80,7 @@ func (w *writer) giveBack(ctx context.Context) {
 	w.space.idle = err == nil && spare <= 0
 	var gave bool
 	// What is moved goes through the journal, which only grows while a backup holds it.
-	if err == nil && spare > 0 && w.file.shrinks && sizeOf(w.journal.path) <= journalLimit {
+	if err == nil && spare > 0 && w.file.shrinks && sqlitefile.Size(w.journal.path) <= sqlitefile.MaxJournalSize {
 		gave, err = w.vacuum(ctx)
 	}
 	switch {

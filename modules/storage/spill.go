@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 const (
@@ -34,7 +36,7 @@ func SpillTo(ctx context.Context, dir string) error {
 			return fmt.Errorf("remove what a crash left in the folder for large sorts: %w", err)
 		}
 	}
-	pool, err := openPool("file::memory:", 1)
+	pool, err := sqlitefile.OpenPool("file::memory:", 1)
 	if err != nil {
 		return err
 	}

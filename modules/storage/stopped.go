@@ -2,12 +2,15 @@ package storage
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // CutStopped is TakeCut for modules of a data dir that no node has open. It holds their locks while use runs, so no node can start
@@ -61,10 +64,10 @@ func (f *file) checkStopped(ctx context.Context) error {
 	if err := f.checkRestored(); err != nil {
 		return err
 	}
-	if err := f.peek(ctx, func(context.Context, DBTX) error { return nil }); err != nil {
+	if err := f.peek(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
 		return err
 	}
-	return f.checkUnclean(ctx, sizeOf(f.path))
+	return f.checkUnclean(ctx, sqlitefile.Size(f.path))
 }
 
 // Peek runs fn on the file of a module in a data dir, with all that was committed to it. A node may have the file open, or may have
@@ -72,10 +75,10 @@ func (f *file) checkStopped(ctx context.Context) error {
 //
 // Errors: fs.ErrNotExist when the module has no file there, *ForeignError, *OtherStoreError, *CorruptError, fn's and ctx's.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return unopened(dataDir, module).peek(ctx, fn)
+	return unopened(dataDir, module).peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-func (f *file) peek(ctx context.Context, fn func(context.Context, DBTX) error) (err error) {
+func (f *file) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) (err error) {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"modernc.org/sqlite"
+
+	"holon/modules/storage/internal/wal"
 )
 
 // errLost is the error of a member whose transaction the database gave up.
@@ -21,7 +23,7 @@ var errLost = errors.New("the database gave up the transaction")
 type transaction struct {
 	begins, commits, rollbacks, savepoint, release, undo *sql.Stmt
 
-	tail       *tail
+	tail       *wal.Tail
 	twice      bool // see Params.Twice
 	lost       bool // a rollback happened since begin
 	committing bool // the commit that comes is ours
@@ -33,7 +35,7 @@ type hooks interface {
 	RegisterRollbackHook(sqlite.RollbackHookFn)
 }
 
-func newTransaction(ctx context.Context, conn *pinned, tail *tail, twice bool) (*transaction, error) {
+func newTransaction(ctx context.Context, conn *pinned, tail *wal.Tail, twice bool) (*transaction, error) {
 	t := &transaction{tail: tail, twice: twice}
 	for text, stmt := range map[string]**sql.Stmt{
 		"BEGIN IMMEDIATE":    &t.begins,
@@ -74,7 +76,7 @@ func (t *transaction) begin(ctx context.Context) error {
 	}
 	t.lost = false
 	if err == nil {
-		t.tail.begun()
+		t.tail.Began()
 	}
 	return err
 }
@@ -82,7 +84,7 @@ func (t *transaction) begin(ctx context.Context) error {
 // member runs r within the transaction and undoes it alone when it fails. The first error is r's own; the second says
 // why the transaction cannot go on.
 func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, fatal error) {
-	t.tail.members++
+	t.tail.Writes++
 	twice := t.twice && !r.once
 	alone = alone && !twice
 	if !alone {
@@ -116,7 +118,7 @@ func (t *transaction) member(ctx context.Context, r *request, alone bool) (own, 
 // commit commits, or rolls back and returns an error. There is no third way: a commit that failed for a reason that
 // leaves the transaction open is rolled back here.
 func (t *transaction) commit(ctx context.Context) error {
-	return t.tail.finish(func() error {
+	return t.tail.Finish(func() error {
 		t.committing = true
 		_, err := t.commits.ExecContext(ctx)
 		t.committing = false
@@ -130,7 +132,7 @@ func (t *transaction) commit(ctx context.Context) error {
 
 // rollback ends the transaction if it still is one. An error is left to the next begin, which tries again.
 func (t *transaction) rollback(ctx context.Context) {
-	_ = t.tail.finish(func() error { t.undoAll(ctx); return nil })
+	_ = t.tail.Finish(func() error { t.undoAll(ctx); return nil })
 }
 
 func (t *transaction) undoAll(ctx context.Context) {

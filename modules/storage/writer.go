@@ -8,6 +8,8 @@ import (
 	"time"
 
 	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/sqlitefile"
 )
 
 // errExited is the error of the members of a transaction whose last function called runtime.Goexit, which a failed
@@ -34,7 +36,7 @@ type writer struct {
 
 func newWriter(f *file, tx *transaction) *writer {
 	return &writer{
-		db: f.db, file: f, tx: tx, journal: journal{path: journalOf(f.path)}, space: newSpace(),
+		db: f.db, file: f, tx: tx, journal: journal{path: sqlitefile.JournalPath(f.path)}, space: newSpace(),
 		gathered: make([]*request, 0, f.batch), members: make([]*request, 0, f.batch),
 		stopped: make(chan struct{}),
 	}
@@ -172,7 +174,7 @@ func (w *writer) begin(ctx context.Context) error {
 		return err
 	}
 	err := w.tx.begin(ctx)
-	if code(err)&0xff == codes.SQLITE_BUSY {
+	if sqlitefile.Code(err)&0xff == codes.SQLITE_BUSY {
 		return w.file.busy(err)
 	}
 	return err

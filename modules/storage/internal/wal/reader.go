@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"encoding/binary"
@@ -14,8 +14,8 @@ const (
 	framesAtOnce = 16
 )
 
-// frames reads the commits in a journal, and remembers how far it has come. It is a value, so a copy can look ahead.
-type frames struct {
+// Reader reads the commits in a journal, and remembers how far it has come. It is a value, so a copy can look ahead.
+type Reader struct {
 	journal  io.ReaderAt
 	pageSize int
 	// salt changes whenever the journal starts over. It is 0 for an empty one.
@@ -33,15 +33,15 @@ type frames struct {
 	numbers []uint32
 }
 
-func newFrames(journal io.ReaderAt, pageSize int) frames {
-	return frames{journal: journal, pageSize: pageSize, buffer: make([]byte, framesAtOnce*(frameHeader+pageSize))}
+func NewReader(journal io.ReaderAt, pageSize int) Reader {
+	return Reader{journal: journal, pageSize: pageSize, buffer: make([]byte, framesAtOnce*(frameHeader+pageSize))}
 }
 
-// read calls commit for each commit since the last call, with the pages that it wrote and the size of the file after it, in pages. It
+// Read calls commit for each commit since the last call, with the pages that it wrote and the size of the file after it, in pages. It
 // reports whether the journal has started over.
 //
 // The checksums say where the commits end. A transaction that was undone leaves frames behind that look right without them.
-func (f *frames) read(commit func(numbers []uint32, pages uint32)) (startedOver bool, err error) {
+func (f *Reader) Read(commit func(numbers []uint32, pages uint32)) (startedOver bool, err error) {
 	var header [journalHeader]byte
 	if _, err := f.readAt(header[:], 0); err != nil {
 		return false, err
@@ -57,9 +57,9 @@ func (f *frames) read(commit func(numbers []uint32, pages uint32)) (startedOver 
 	return startedOver, f.readFrames(header[3]&1 == 1, commit)
 }
 
-// ended is called after each transaction of the writer, before read. A commit whose sync has failed looks whole in the journal, and a
+// TransactionEnded is called after each transaction of the writer, before read. A commit whose sync has failed looks whole in the journal, and a
 // shorter one may replace it and leave its last frame in place. So after a failure, read tells the last commit again.
-func (f *frames) ended(failed bool) {
+func (f *Reader) TransactionEnded(failed bool) {
 	if f.doubtful {
 		f.end, f.sum = f.begin, f.beginSum
 	}
@@ -67,7 +67,7 @@ func (f *frames) ended(failed bool) {
 }
 
 // endsAsBefore reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
-func (f *frames) endsAsBefore() (bool, error) {
+func (f *Reader) endsAsBefore() (bool, error) {
 	if f.end <= journalHeader {
 		return false, nil
 	}
@@ -76,7 +76,7 @@ func (f *frames) endsAsBefore() (bool, error) {
 	return sumAt(last[16:]) == f.sum, err
 }
 
-func (f *frames) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
+func (f *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
 	size, at, sum := frameHeader+f.pageSize, f.end, f.sum
 	f.numbers = f.numbers[:0]
 	// One frame first: often there is none.
@@ -106,7 +106,7 @@ func (f *frames) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 }
 
 // readAt takes the end of the journal for no error.
-func (f *frames) readAt(into []byte, at int64) (int, error) {
+func (f *Reader) readAt(into []byte, at int64) (int, error) {
 	n, err := f.journal.ReadAt(into, at)
 	if errors.Is(err, io.EOF) {
 		err = nil

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package storage
+package disk
 
 // NetworkOf returns what kind of network disk holds dir, which only Linux tells.
 func NetworkOf(string) string { return "" }

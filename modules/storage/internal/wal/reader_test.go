@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"bytes"
@@ -36,9 +36,9 @@ func journalOfCommits(commits ...[]uint32) []byte {
 	return journal
 }
 
-func numbersOf(t *testing.T, f *frames) (all []uint32) {
+func numbersOf(t *testing.T, f *Reader) (all []uint32) {
 	t.Helper()
-	_, err := f.read(func(numbers []uint32, _ uint32) { all = append(all, numbers...) })
+	_, err := f.Read(func(numbers []uint32, _ uint32) { all = append(all, numbers...) })
 	require.NoError(t, err)
 	return all
 }
@@ -46,7 +46,7 @@ func numbersOf(t *testing.T, f *frames) (all []uint32) {
 func TestFramesOfAFailedCommitAreWrittenOver(t *testing.T) {
 	t.Parallel()
 	journal := bytes.NewReader(journalWith(1, 2))
-	f := newFrames(journal, smallPage)
+	f := NewReader(journal, smallPage)
 	require.Equal(t, []uint32{1, 2}, numbersOf(t, &f))
 	journal.Reset(journalWith(1, 3, 4))
 	require.Subset(t, numbersOf(t, &f), []uint32{3, 4})
@@ -56,19 +56,19 @@ func TestShorterCommitReplacesAFailedOne(t *testing.T) {
 	t.Parallel()
 	failed := journalOfCommits([]uint32{1}, []uint32{2, 3, 4})
 	journal := bytes.NewReader(failed)
-	f := newFrames(journal, smallPage)
-	f.ended(true)
+	f := NewReader(journal, smallPage)
+	f.TransactionEnded(true)
 	require.Equal(t, []uint32{1, 2, 3, 4}, numbersOf(t, &f))
 	require.Empty(t, numbersOf(t, &f))
 	copy(failed, journalOfCommits([]uint32{1}, []uint32{2, 5}))
-	f.ended(false)
+	f.TransactionEnded(false)
 	require.Equal(t, []uint32{2, 5}, numbersOf(t, &f))
 }
 
 func FuzzFrames(f *testing.F) {
 	f.Add(journalWith(1, 2, 3))
 	f.Fuzz(func(t *testing.T, journal []byte) {
-		frames := newFrames(bytes.NewReader(journal), smallPage)
+		frames := NewReader(bytes.NewReader(journal), smallPage)
 		require.LessOrEqual(t, len(numbersOf(t, &frames)), len(journal)/(frameHeader+smallPage))
 		require.Empty(t, numbersOf(t, &frames), "each commit is told once")
 	})

@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"math/bits"
@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// pageSet has the numbers of the pages that a follower has still to read: one bit for each page of the file.
-type pageSet struct {
+// PageSet has the numbers of the pages that a follower has still to read: one bit for each page of the file.
+type PageSet struct {
 	mu    sync.Mutex
 	words []uint64
 	count int
@@ -20,11 +20,11 @@ type pageSet struct {
 	takenSince time.Time
 }
 
-// begin makes it the empty set of a file with so many pages.
-func (s *pageSet) begin(pages uint32) { s.pages, s.words = pages, make([]uint64, pages/64+1) }
+// Init makes it the empty set of a file with so many pages.
+func (s *PageSet) Init(pages uint32) { s.pages, s.words = pages, make([]uint64, pages/64+1) }
 
 // add notes a commit that has left the file with so many pages.
-func (s *pageSet) add(numbers []uint32, pages uint32, matters bool) {
+func (s *PageSet) add(numbers []uint32, pages uint32, matters bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
@@ -36,13 +36,13 @@ func (s *pageSet) add(numbers []uint32, pages uint32, matters bool) {
 	}
 }
 
-func (s *pageSet) touch() {
+func (s *PageSet) touch() {
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
 }
 
-func (s *pageSet) addAll() {
+func (s *PageSet) AddAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := range s.pages {
@@ -52,7 +52,7 @@ func (s *pageSet) addAll() {
 }
 
 // resize counts new pages as changed: a free page is added to the file without being written.
-func (s *pageSet) resize(pages uint32) {
+func (s *PageSet) resize(pages uint32) {
 	for n := s.pages; n > pages; n-- {
 		s.clear(n)
 	}
@@ -64,7 +64,7 @@ func (s *pageSet) resize(pages uint32) {
 	}
 }
 
-func (s *pageSet) set(n uint32) {
+func (s *PageSet) set(n uint32) {
 	if n == 0 || n > s.pages || s.words[n/64]&(1<<(n%64)) != 0 {
 		return
 	}
@@ -72,7 +72,7 @@ func (s *pageSet) set(n uint32) {
 	s.count++
 }
 
-func (s *pageSet) clear(n uint32) {
+func (s *PageSet) clear(n uint32) {
 	if s.words[n/64]&(1<<(n%64)) != 0 {
 		s.words[n/64] &^= 1 << (n % 64)
 		s.count--
@@ -80,7 +80,7 @@ func (s *pageSet) clear(n uint32) {
 }
 
 // first returns the first page of the set from n on, 0 for none.
-func (s *pageSet) first(n uint32) uint32 {
+func (s *PageSet) first(n uint32) uint32 {
 	for ; int(n/64) < len(s.words); n = (n/64 + 1) * 64 {
 		if word := s.words[n/64] >> (n % 64); word != 0 {
 			return n + uint32(bits.TrailingZeros64(word))
@@ -89,9 +89,9 @@ func (s *pageSet) first(n uint32) uint32 {
 	return 0
 }
 
-// take removes pages of a file of that size from the set, until finish. With a limit it goes round the file, so that pages that change
+// Take removes pages of a file of that size from the set, until finish. With a limit it goes round the file, so that pages that change
 // all the time do not keep the others from their turn. It returns them in ascending order, and how many are left.
-func (s *pageSet) take(pages uint32, limit int) (numbers []uint32, since time.Time, left int) {
+func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Time, left int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
@@ -109,8 +109,8 @@ func (s *pageSet) take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// finish ends a take.
-func (s *pageSet) finish(read bool) {
+// Finish ends a take.
+func (s *PageSet) Finish(read bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !read && len(s.taken) > 0 {
@@ -122,14 +122,14 @@ func (s *pageSet) finish(read bool) {
 	s.taken, s.takenSince = nil, time.Time{}
 }
 
-func (s *pageSet) pending() (count int, since time.Time) {
+func (s *PageSet) Pending() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count + len(s.taken), s.oldest()
 }
 
 // oldest includes the pages that are being read.
-func (s *pageSet) oldest() time.Time {
+func (s *PageSet) oldest() time.Time {
 	if s.takenSince.IsZero() {
 		return s.since
 	}

@@ -1,0 +1,56 @@
+// Package disk has the file system tools of package storage: a lock that one process holds at a time ([Acquire]), directory changes that
+// survive a power loss ([SyncDir]), the ownership of files that root creates ([FileOwner]), and free space ([Space], [IsFull]).
+//
+// The package is holon's machinery. Package storage exports the tools that holon's commands need.
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// Space returns how many bytes the disk that holds dir has left for this process, and its whole size.
+func Space(dir string) (free, size int64, err error) {
+	s, err := statfs(dir)
+	return freeBytes(s), int64(s.Blocks) * int64(s.Bsize), err //nolint:unconvert // the types differ between systems
+}
+
+// roomLimit is the free space, in bytes, under which an unexplained error is taken for a full disk.
+const roomLimit = 1 << 20
+
+// IsFull reports whether the disk that holds dir has no more space or no more inodes for this user. The free space does not show a
+// quota, so IsFull also writes a temporary file, whose name begins with tempPrefix.
+func IsFull(dir, tempPrefix string) bool {
+	s, err := statfs(dir)
+	if err != nil {
+		return false
+	}
+	if freeBytes(s) < roomLimit || s.Files > 0 && s.Ffree == 0 {
+		return true
+	}
+	trial, err := os.CreateTemp(dir, tempPrefix+"*")
+	if err == nil {
+		err = os.Remove(trial.Name()) // first: so nothing is left of it in whatever way this ends
+		_, written := trial.Write(make([]byte, roomLimit))
+		// Shares say so late: when it is synced, or closed.
+		err = errors.Join(err, written, trial.Sync(), trial.Close())
+	}
+	return IsFullError(err)
+}
+
+func IsFullError(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+func freeBytes(s syscall.Statfs_t) int64 {
+	return int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // its type differs between systems
+}
+
+func statfs(dir string) (s syscall.Statfs_t, err error) {
+	if err := syscall.Statfs(dir, &s); err != nil {
+		return s, fmt.Errorf("ask for the free space below %s: %w", dir, err)
+	}
+	return s, nil
+}

@@ -1,0 +1,29 @@
+package wal
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestFailedCommitIsRememberedBetweenFollowers(t *testing.T) {
+	t.Parallel()
+	path, tail := filepath.Join(t.TempDir(), "order.db-wal"), NewTail()
+	journal := journalOfCommits([]uint32{2, 3, 4})
+	write := func() error { return os.WriteFile(path, journal, 0o600) }
+	require.Error(t, tail.Finish(func() error { return errors.Join(write(), errors.New("the sync has failed")) }))
+	var first, second PageSet
+	require.NoError(t, tail.Add(&first, path, smallPage))
+	tail.Remove(&first)
+	require.NoError(t, tail.Add(&second, path, smallPage))
+	defer tail.Remove(&second)
+	second.Take(100, 0)
+
+	copy(journal, journalOfCommits([]uint32{2, 5}))
+	require.NoError(t, tail.Finish(write))
+	numbers, _, _ := second.Take(100, 0)
+	require.Equal(t, []uint32{2, 5}, numbers)
+}
