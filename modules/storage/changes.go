@@ -84,7 +84,7 @@ func (r *reading) begin(ctx context.Context) error {
 		}
 		behind, err := r.take(ctx)
 		for _, f := range r.open {
-			f.file.tail.Unlock()
+			f.set.tail.Unlock()
 		}
 		if behind == nil || err != nil {
 			return err
@@ -104,14 +104,14 @@ func (r *reading) stopCommits(ctx context.Context) error {
 		if held > 0 {
 			wait, cancel = context.WithTimeout(ctx, patience)
 		}
-		err := r.open[held].file.tail.LockContext(wait)
+		err := r.open[held].set.tail.LockContext(wait)
 		cancel()
 		if err == nil {
 			held++
 			continue
 		}
 		for _, f := range r.open[:held] {
-			f.file.tail.Unlock()
+			f.set.tail.Unlock()
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -123,7 +123,7 @@ func (r *reading) stopCommits(ctx context.Context) error {
 }
 
 // take begins the transactions and takes the changed pages, unless it returns a file that another program has written to.
-func (r *reading) take(ctx context.Context) (behind *file, err error) {
+func (r *reading) take(ctx context.Context) (behind *Follower, err error) {
 	quick := context.WithoutCancel(ctx) // a context that can end costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
 	for i, f := range r.followers {
@@ -133,8 +133,8 @@ func (r *reading) take(ctx context.Context) (behind *file, err error) {
 		if sizes[i], err = f.begin(quick); err != nil {
 			return nil, f.file.explain(err)
 		}
-		if f.file.tail.HasUnreadCommit() {
-			return f.file, nil
+		if f.set.tail.HasUnreadCommit() {
+			return f, nil
 		}
 	}
 	at := time.Now().UTC()
@@ -175,7 +175,7 @@ func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, page
 func (r *reading) yield(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > keptAtClose/4 && f.awaited.Load() {
-			return f.file.db.notOpen()
+			return f.db.notOpen()
 		}
 	}
 	return nil

@@ -19,10 +19,10 @@ const probeEvery = time.Second
 // disk like every write, because nothing less notices a disk that is full, read-only or stuck. It also notices a file
 // that was moved away or replaced while open. A good answer holds for a second.
 func (d *DB) Check(ctx context.Context) error {
-	if !d.gate.enter() {
+	if !d.inFlight.Begin() {
 		return d.notOpen()
 	}
-	defer d.gate.leave()
+	defer d.inFlight.End()
 	return d.engine.check(ctx)
 }
 
@@ -31,14 +31,14 @@ func (f *file) check(ctx context.Context) error {
 	if last := f.probed.Load(); last != nil && now.Sub(*last) < probeEvery {
 		return nil
 	}
-	switch info, err := os.Stat(f.path); {
+	switch info, err := os.Stat(f.file.path); {
 	case err != nil:
 		return fmt.Errorf("look at database file: %w", err)
 	case !os.SameFile(info, f.opened):
-		return errors.New("database file " + f.path + " was replaced while open")
+		return errors.New("database file " + f.file.path + " was replaced while open")
 	}
 	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
-		f.tail.HasProbe = true
+		f.followers.tail.HasProbe = true
 		_, err := q.probe.ExecContext(ctx, now.UnixMicro())
 		return err
 	})

@@ -24,16 +24,17 @@ type Compacted struct {
 // Errors: *LockedError when a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError,
 // StorageFull, ctx's, and those of the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
-	f := unopened(dataDir, module)
+	_, e := unopened(dataDir, module)
+	f := e.file
 	defer func() {
-		if err = errors.Join(err, f.release()); err != nil {
+		if err = errors.Join(err, e.release()); err != nil {
 			err = fmt.Errorf("compact the storage of %s: %w", module, f.explain(err))
 		}
 	}()
 	if _, err := os.Stat(f.path); err != nil {
 		return c, err
 	}
-	if f.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
+	if err := e.claim(); err != nil {
 		return c, err
 	}
 	if err := errors.Join(f.checkRestored(), f.checkWhole(ctx)); err != nil {
@@ -43,11 +44,11 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := f.spill(ctx); err != nil {
 		return c, err
 	}
-	if f.write, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
+	if e.write, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
 		return c, err
 	}
 	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {
-		if _, err := f.write.ExecContext(ctx, statement); err != nil {
+		if _, err := e.write.ExecContext(ctx, statement); err != nil {
 			return c, fmt.Errorf("%s: %w", statement, err)
 		}
 	}
@@ -56,6 +57,6 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 }
 
 // checkWhole refuses a file that is damaged or belongs to another store: rewriting it would hide that.
-func (f *file) checkWhole(ctx context.Context) error {
+func (f *sqliteFile) checkWhole(ctx context.Context) error {
 	return f.peek(ctx, func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") })
 }

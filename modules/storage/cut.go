@@ -41,7 +41,7 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 		}
 	}()
 	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
-		s, err := d.engine.connect(ctx) // all that takes time is done before anybody is held up
+		s, err := newSnapshot(ctx, d) // all that takes time is done before anybody is held up
 		if err != nil {
 			return nil, err
 		}
@@ -66,7 +66,7 @@ func (c *Cut) Close(ctx context.Context) error {
 // closing returns a database of the cut that is told to close, nil when none is.
 func (c *Cut) closing() *DB {
 	for _, d := range c.dbs {
-		if d.gate.closing() {
+		if d.inFlight.Closed() {
 			return d
 		}
 	}
@@ -82,14 +82,14 @@ func (c *Cut) hold(ctx context.Context) error {
 	pauses := make([]*pause, 0, len(c.Snapshots))
 	defer func() {
 		for i, p := range pauses {
-			c.Snapshots[i].file.endPause(p)
+			c.Snapshots[i].queue.endPause(p)
 		}
 		c.Held = time.Since(began)
 	}()
 	for _, s := range c.Snapshots {
 		p := newPause()
-		if !s.file.askPause(p) {
-			return s.db.unpaused(errors.New("another backup is being taken"))
+		if !s.queue.askPause(p) {
+			return unpaused(s.db.module, errors.New("another backup is being taken"))
 		}
 		pauses = append(pauses, p)
 	}
@@ -97,7 +97,7 @@ func (c *Cut) hold(ctx context.Context) error {
 		select {
 		case <-p.begun:
 		case <-ctx.Done():
-			return c.Snapshots[i].db.unpaused(fmt.Errorf("wait for its writer: %w", ctx.Err()))
+			return unpaused(c.Snapshots[i].db.module, fmt.Errorf("wait for its writer: %w", ctx.Err()))
 		}
 	}
 	c.At = time.Now().UTC()
@@ -109,8 +109,8 @@ func (c *Cut) hold(ctx context.Context) error {
 	return nil
 }
 
-func (d *DB) unpaused(cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s cannot be copied just now", d.module).
+func unpaused(module string, cause error) error {
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s cannot be copied just now", module).
 		With(status.DetailRetryAfter, "1").
 		WithCause(cause)
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,12 +8,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"sync"
-	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/storage/internal/portable"
 	"holon/transport/contract"
+	"holon/transport/wake"
 )
 
 // Params are what New needs.
@@ -48,34 +47,25 @@ type Params struct {
 // The kernel makes it with New, and calls its methods. It works between Open and Close. After Close a new DB can open the same data, also
 // in the same process.
 type DB struct {
-	module, dir, node, version string
-	newStore                   bool
-	placed                     atomic.Bool
+	module string
+	log    *slog.Logger
 
 	engine     engine
-	migrations fs.FS
-	log        *slog.Logger
+	migrations migrationSet
+	store      storeTracker
 	metrics    *metrics
-	// portable reports whether a migration has portable.Directive. Then both engines return the same Go values.
-	portable func() bool
+	progress   openProgress
+	diskFull   diskFullState
+	ownership  ownershipCheck
 
 	binds []binding
-	parts []part
-	gate  gate
 	sql   sqlHandle
+	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
+	inFlight wake.InFlight
 
 	// life is held, as a token, by whoever opens or closes. It guards phase, and what the engine opens.
 	life  chan struct{}
 	phase phase
-
-	identity atomic.Pointer[identity]
-	// wasFull is set by the first error that says there is no room, until a commit shows that there is.
-	wasFull atomic.Bool
-	// confirmation is what Confirm was given, nil for nobody.
-	confirmation atomic.Pointer[func(context.Context) error]
-	// progress is what Open is at, nil when it is not at work.
-	progress atomic.Pointer[progress]
-	problems atomic.Pointer[[]Problem]
 }
 
 // FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
@@ -107,27 +97,13 @@ func New(p Params) (*DB, error) {
 	case p.Log == nil:
 		return nil, errors.New("storage of " + p.Module + ": no logger is given")
 	}
-	p.Migrations = portable.InUTF8(p.Migrations)
-	d := &DB{
-		module:     p.Module,
-		dir:        p.Dir,
-		node:       p.Node,
-		version:    p.Release,
-		newStore:   p.NewStore,
-		migrations: p.Migrations,
-		portable:   sync.OnceValue(func() bool { return portable.Asked(p.Migrations) }),
-		log:        p.Log,
-		life:       make(chan struct{}, 1),
-	}
 	if p.Server != nil {
+		p.Server = new(*p.Server) // the caller may change its own
 		if _, err := p.Server.Schema(p.Module); err != nil {
 			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
 		}
-		d.engine = newServer(d, *p.Server)
-	} else {
-		d.engine = newFile(d, p.Twice)
 	}
-	d.metrics = newMetrics(d)
+	d := newDB(p)
 	if err := d.metrics.register(p.Metrics); err != nil {
 		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
@@ -135,25 +111,38 @@ func New(p Params) (*DB, error) {
 }
 
 // Shared reports whether the data is on a database server, where several nodes may use it at once.
-func (d *DB) Shared() bool {
-	_, shared := d.engine.(*server)
-	return shared
-}
+func (d *DB) Shared() bool { return d.store.server != nil }
 
 // Module returns the name of the module whose data this is.
 func (d *DB) Module() string { return d.module }
 
 // Dir returns the data dir.
-func (d *DB) Dir() string { return d.dir }
+func (d *DB) Dir() string { return d.store.dir }
 
 // StoreID returns the UUIDv7 that was given to the file when it was made, "" before Open.
-func (d *DB) StoreID() string {
-	if id := d.identity.Load(); id != nil {
-		return id.storeID
-	}
-	return ""
-}
+func (d *DB) StoreID() string { return d.store.current().storeID }
 
 // LimitCache sets how many bytes of memory all connections together take to keep pages of the file. It must be called before
 // Open. Go does not count that memory.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
+
+// newDB connects the parts of a DB. It does not validate p, and registers no metrics.
+func newDB(p Params) *DB {
+	d := &DB{
+		module: p.Module, log: p.Log, life: make(chan struct{}, 1),
+		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, own: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
+		store:      storeTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
+		diskFull:   diskFullState{module: p.Module, log: p.Log},
+		ownership:  ownershipCheck{module: p.Module},
+	}
+	d.inFlight.Close()
+	d.migrations.location = d.store.location
+	d.migrations.portable = sync.OnceValue(func() bool { return portable.Asked(d.migrations.own) })
+	d.metrics = newMetrics(d)
+	if p.Server != nil {
+		d.engine = newServer(d, p)
+	} else {
+		d.engine = newFile(d, p)
+	}
+	return d
+}

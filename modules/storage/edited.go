@@ -19,33 +19,33 @@ const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest T
 
 // warnEdited warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
 // where it counts on it. The store opens nevertheless, as it may be what an earlier release has left.
-func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
+func (s *migrationSet) warnEdited(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
 	has, _, err := p.GetVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}
-	key := d.digestKey(part)
+	key := s.digestKey(part)
 	known, err := digestsOf(ctx, db, key)
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}
-	for _, s := range p.ListSources() {
-		if s.Version > has {
+	for _, source := range p.ListSources() {
+		if source.Version > has {
 			continue
 		}
-		text, err := fs.ReadFile(migrations, s.Path)
+		text, err := fs.ReadFile(migrations, source.Path)
 		if err != nil {
 			return err
 		}
-		was, noted := known[s.Version]
+		was, noted := known[source.Version]
 		switch now := digest(string(text)); {
 		case !noted:
-			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, s.Version, now)
+			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, source.Version, now)
 			if err != nil {
-				return fmt.Errorf("note the digest of migration %s: %w", s.Path, err)
+				return fmt.Errorf("note the digest of migration %s: %w", source.Path, err)
 			}
 		case was != now:
-			d.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", s.Path, "of", part,
+			s.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", source.Path, "of", part,
 				"hint", "undo the change, and put it into a new file with the next number")
 		}
 	}
@@ -53,8 +53,8 @@ func (d *DB) warnEdited(ctx context.Context, db *sql.DB, part string, migrations
 }
 
 // digestKey is the name under which digests are kept. Under the name that a module shares with a part, earlier releases have mixed those of both.
-func (d *DB) digestKey(name string) string {
-	if slices.ContainsFunc(d.parts, func(p part) bool { return p.name == namesake+name }) {
+func (s *migrationSet) digestKey(name string) string {
+	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == namesake+name }) {
 		return "module " + name
 	}
 	return name

@@ -3,7 +3,6 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"io/fs"
 	"sync/atomic"
 	"time"
 
@@ -15,11 +14,8 @@ import (
 type engine interface {
 	// claim takes what keeps other processes out. A second call does nothing.
 	claim() error
-	// vetStart is DB.Vet, and admitProgram DB.Admit.
-	vetStart(context.Context) error
-	admitProgram(ctx context.Context, shared bool) error
 	// start migrates the data and prepares the bound queries. explain gives its error a meaning for callers.
-	start(context.Context) error
+	start(context.Context, []binding) error
 	explain(error) error
 	// stop closes a started engine that nobody uses any more. release gives back what claim or a failed start has taken.
 	stop(context.Context) error
@@ -35,16 +31,9 @@ type engine interface {
 	sqlReaders() (sqldriver.Conn, *sql.DB)
 	// settle is DB.Settle.
 	settle(ctx context.Context, since time.Time, mark string) error
-	// connect returns a snapshot that has not begun.
-	connect(context.Context) (*Snapshot, error)
 	// transactions counts those that have ended. It is nil where other nodes write too.
 	transactions() *atomic.Uint64
 
-	// location names the file or the database, for errors. serverAt is the server's address, "" for a file.
-	location() string
-	serverAt() string
-	// migrationsIn returns the migrations that this engine runs.
-	migrationsIn(all fs.FS) fs.FS
 	limitCache(bytes int64)
 
 	stats() Stats

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -69,7 +71,7 @@ func IsUnique(err error) bool {
 
 // explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
 // store has put into the closed set already among them, are returned as they are.
-func (f *file) explain(err error) error {
+func (f *sqliteFile) explain(err error) error {
 	var full bool
 	switch c := sqlitefile.Code(err); c & 0xff {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
@@ -90,13 +92,13 @@ func (f *file) explain(err error) error {
 		full = disk.IsFullError(err)
 	}
 	if _, known := errors.AsType[*status.Error](err); full && !known {
-		return f.db.full(err)
+		return f.diskFull.full(err)
 	}
 	return err
 }
 
 // denied finds out which of the files this user may not write to, nil for none: the database says only that it could not.
-func (f *file) denied() error {
+func (f *sqliteFile) denied() error {
 	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
 		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
 			return &fs.PathError{Op: "write to", Path: path, Err: err}
@@ -106,10 +108,10 @@ func (f *file) denied() error {
 }
 
 // spoil remembers that the file is damaged, so that nothing is written to it any more.
-func (f *file) spoil(err error) error { return f.refuse(corrupt(f.db.module, f.path, err)) }
+func (f *sqliteFile) spoil(err error) error { return f.refuse(corrupt(f.module, f.path, err)) }
 
 // refuse remembers what is wrong with the file.
-func (f *file) refuse(err error) error {
+func (f *sqliteFile) refuse(err error) error {
 	f.corrupt.CompareAndSwap(nil, &err)
 	return err
 }
@@ -127,19 +129,19 @@ func corrupt(module, path string, err error) error {
 // fullRetryAfter is how long a client should leave a full disk alone: nobody makes room faster.
 const fullRetryAfter = 30 * time.Second
 
-func (d *DB) full(cause error) error {
-	if d.wasFull.CompareAndSwap(false, true) {
-		d.log.Error("the disk is full: writes are refused until there is space", "err", cause)
+func (s *diskFullState) full(cause error) error {
+	if s.wasFull.CompareAndSwap(false, true) {
+		s.log.Error("the disk is full: writes are refused until there is space", "err", cause)
 	}
-	return status.New(status.StorageFull, "", "the disk of module %s is full", d.module).
+	return status.New(status.StorageFull, "", "the disk of module %s is full", s.module).
 		With(status.DetailRetryAfter, strconv.Itoa(int(fullRetryAfter.Seconds()))).
 		With(status.DetailHint, "free space on the disk that holds the data dir; all confirmed data is safe").
 		WithCause(cause)
 }
 
 // busy is the error of a write that could not begin because another process holds the file's write lock.
-func (f *file) busy(cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.db.module).
+func (f *sqliteFile) busy(cause error) error {
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.module).
 		With(status.DetailRetryAfter, "1").
 		WithCause(cause)
 }
@@ -152,4 +154,18 @@ func (d *DB) notOpen() error {
 	}
 	return status.New(status.Unavailable, "storage_closed", "%s", text).
 		With(status.DetailRetryAfter, "1")
+}
+
+// diskFullState creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
+type diskFullState struct {
+	module  string
+	log     *slog.Logger
+	wasFull atomic.Bool
+}
+
+// recovered records that a commit has reached the disk.
+func (s *diskFullState) recovered() {
+	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
+		s.log.Info("the disk has room again: writes are taken")
+	}
 }

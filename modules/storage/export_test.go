@@ -8,17 +8,17 @@ import (
 )
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
-func SetBatch(db *DB, n int) { db.engine.(*file).batch = n }
+func SetBatch(db *DB, n int) { db.engine.(*file).queue.batch = n }
 
 // Queued returns how many writes wait in the queue of db.
-func Queued(db *DB) int { return len(db.engine.(*file).queue) }
+func Queued(db *DB) int { return len(db.engine.(*file).queue.requests) }
 
 // QueueLimit is how many may.
 const QueueLimit = queueLimit
 
 // CheckUnclean looks for damage in the file of db, of which it is told the size.
 func CheckUnclean(db *DB, ctx context.Context, bytes int64) error {
-	return db.engine.(*file).checkUnclean(ctx, bytes)
+	return db.engine.(*file).file.checkUnclean(ctx, bytes)
 }
 
 // Probed returns when Check last saw a write reach the disk.
@@ -28,7 +28,7 @@ func Probed(db *DB) time.Time { return *db.engine.(*file).probed.Load() }
 const JournalLimit = sqlitefile.MaxJournalSize
 
 // Shrinks reports whether the file of db can give space back.
-func Shrinks(db *DB) bool { return db.engine.(*file).shrinks }
+func Shrinks(db *DB) bool { return db.engine.(*file).writer.vacuumer.shrinks }
 
 // KnownKeys returns for how many keys k has something.
 func KnownKeys[V any](k *Known[V]) int {

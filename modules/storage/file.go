@@ -3,7 +3,7 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"io/fs"
+	"log/slog"
 	"os"
 	"sync/atomic"
 	"time"
@@ -23,17 +23,20 @@ const batchLimit = 128
 
 // file is the engine for SQLite: a database in one file, with one writer.
 type file struct {
-	db    *DB
-	path  string
-	twice bool
-	batch int
+	// These belong to the DB.
+	migrations *migrationSet
+	store      *storeTracker
+	ownership  *ownershipCheck
 
+	node                     string
+	twice                    bool
 	writerCache, readerCache sqlitefile.CacheSize
 
-	own       *Queries[ownQueries]
-	queue     chan *request
-	tail      *wal.Tail
+	file      *sqliteFile
+	queue     writeQueue
+	space     freeSpaceWatcher
 	followers followerSet
+	own       *Queries[ownQueries]
 
 	// DB.life guards the fields up to the next comment.
 	lock   *Lock
@@ -43,69 +46,68 @@ type file struct {
 	writer *writer
 	// preparedWrite and preparedRead are conn and read for the handle of SQL.
 	preparedWrite, preparedRead sqldriver.Conn
+	// opened is the opened file.
+	opened os.FileInfo
 
-	// opened is the opened file, and shrinks whether it can give space back; set before the gate opens.
-	opened  os.FileInfo
-	shrinks bool
-
-	// corrupt is set once by the first error that says the file is damaged.
-	corrupt atomic.Pointer[error]
-	// disk is the folder that the file is in, set before the gate opens. cramped says that nothing was left there but the
-	// reserve, nearReserve that it was not far.
-	disk                 string
-	cramped, nearReserve atomic.Bool
-	// snapshots is how many are open. Each keeps the journal.
-	snapshots atomic.Int32
 	// ended is how many transactions of the writer have been committed or undone.
 	ended atomic.Uint64
-	// reusable is how many bytes were free in the file when the writer last looked.
-	reusable atomic.Int64
 	// probed is when Check last saw a write reach the disk. It carries the monotonic clock: after the other was set back
 	// a good answer must not hold for as long.
 	probed atomic.Pointer[time.Time]
-	// pause is what asks the writer to stand still, nil when nobody does.
-	pause atomic.Pointer[pause]
 }
 
-func newFile(d *DB, twice bool) *file {
-	f := &file{db: d, path: fileIn(d.dir, d.module), twice: twice, batch: batchLimit, queue: make(chan *request, queueLimit), tail: wal.NewTail()}
-	f.followers.tail = f.tail
-	f.own = Bind(d, prepareOwn)
+// sqliteFile is the SQLite file of a module on disk. It checks the file, records damage, and translates SQLite's errors. It keeps no
+// connection, so it also serves commands that work on the data of a stopped node.
+type sqliteFile struct {
+	module, dir, path string
+	log               *slog.Logger
+	progress          *openProgress
+	diskFull          *diskFullState
+
+	// corrupt is set once by the first error that says the file is damaged.
+	corrupt atomic.Pointer[error]
+	// snapshots is how many are open. Each keeps the journal.
+	snapshots atomic.Int32
+}
+
+func newFile(d *DB, p Params) *file {
+	f := &file{
+		migrations: &d.migrations, store: &d.store, ownership: &d.ownership, node: p.Node, twice: p.Twice,
+		file:      &sqliteFile{module: p.Module, dir: p.Dir, path: fileIn(p.Dir, p.Module), log: p.Log, progress: &d.progress, diskFull: &d.diskFull},
+		queue:     writeQueue{module: p.Module, metrics: d.metrics, batch: batchLimit, requests: make(chan *request, queueLimit)},
+		space:     freeSpaceWatcher{log: p.Log, diskFull: &d.diskFull},
+		followers: followerSet{tail: wal.NewTail()},
+		own:       Bind(d, prepareOwn),
+	}
 	f.limitCache(defaultCache)
 	return f
 }
 
-func (f *file) location() string             { return f.path }
 func (f *file) querier() querier             { return f.read }
 func (f *file) transactions() *atomic.Uint64 { return &f.ended }
-func (f *file) uses() (used, limit int)      { return len(f.queue), cap(f.queue) }
+func (f *file) uses() (used, limit int)      { return len(f.queue.requests), cap(f.queue.requests) }
 
 func (f *file) sqlWriter(*request) sqldriver.Conn     { return f.preparedWrite }
 func (f *file) sqlReaders() (sqldriver.Conn, *sql.DB) { return f.preparedRead, f.read }
 
 // No server is involved, and no other program.
 
-func (*file) serverAt() string                         { return "" }
-func (*file) migrationsIn(all fs.FS) fs.FS             { return all }
-func (*file) vetStart(context.Context) error           { return nil }
-func (*file) admitProgram(context.Context, bool) error { return nil }
-
 // look runs reads.
 func (f *file) look(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
-	if replaced := f.db.confirm(ctx); replaced != nil {
+	if replaced := f.ownership.confirm(ctx); replaced != nil {
 		return replaced // also where nothing was found: the other store may have it
 	}
 	return f.explain(err)
 }
 
 func (f *file) stats() Stats {
-	s := Stats{File: sqlitefile.Size(f.path), Journal: sqlitefile.Size(sqlitefile.JournalPath(f.path)), Queued: len(f.queue)}
+	s := Stats{File: sqlitefile.Size(f.file.path), Journal: sqlitefile.Size(sqlitefile.JournalPath(f.file.path)), Queued: len(f.queue.requests)}
 	var err error
 	if s.Free, err = f.diskFree(); err != nil {
 		s.Free = -1
 	}
-	if err := f.corrupt.Load(); err != nil {
+	if err := f.file.corrupt.Load(); err != nil {
 		s.Corrupt = (*err).Error()
 	}
 	return s
@@ -126,3 +128,5 @@ func (f *file) limitCache(bytes int64) {
 	// The writer has a third of it, and the readers share the rest.
 	f.writerCache, f.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/readers)
 }
+
+func (f *file) explain(err error) error { return f.file.explain(err) }

@@ -12,7 +12,8 @@ import (
 
 // Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
 func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	f := unopened(dataDir, module)
+	_, e := unopened(dataDir, module)
+	f := e.file
 	pool, err := f.openToLook()
 	if err != nil {
 		return err

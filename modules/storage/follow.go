@@ -42,7 +42,11 @@ type Follower struct {
 
 	// reading is held during a read, and guards the fields below.
 	reading sync.Mutex
-	file    *file
+	db      *DB
+	file    *sqliteFile
+	set     *followerSet
+	// own are the queries with which an empty write is made.
+	own *Queries[ownQueries]
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
@@ -77,20 +81,21 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 }
 
 func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
-	file, ok := d.engine.(*file)
+	e, ok := d.engine.(*file)
 	if !ok {
 		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
 	}
-	if !d.gate.enter() {
+	if !d.inFlight.Begin() {
 		return d.notOpen()
 	}
-	defer d.gate.leave()
+	defer d.inFlight.End()
 	f.reading.Lock()
 	defer f.reading.Unlock()
-	f.file, f.closed, f.last, f.lost = file, "", nil, nil
+	f.db, f.file, f.set, f.own = d, e.file, &e.followers, e.own
+	f.closed, f.last, f.lost = "", nil, nil
 	f.awaited.Store(false)
 	if err := f.start(ctx, closed); err != nil {
-		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(file.explain(err), f.disconnect()))
+		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.explain(err), f.disconnect()))
 	}
 	return f.lost
 }
@@ -106,10 +111,10 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&pageSize); err != nil {
 		return err
 	}
-	if err := f.file.tail.LockContext(ctx); err != nil {
+	if err := f.set.tail.LockContext(ctx); err != nil {
 		return err
 	}
-	defer f.file.tail.Unlock()
+	defer f.set.tail.Unlock()
 	if f.pageSize == 0 {
 		// The pages of the file itself are the known ones. Those beyond it are in the journal.
 		f.pageSize = pageSize
@@ -117,7 +122,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	} else if f.pageSize != pageSize {
 		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
 	}
-	if err := f.file.followers.add(f); err != nil {
+	if err := f.set.add(f); err != nil {
 		return err
 	}
 	if closed != stampOf(f.file.path) || closed == unknownStamp {
@@ -160,7 +165,7 @@ func (f *Follower) Close() error {
 }
 
 func (f *Follower) disconnect() (err error) {
-	f.file.followers.remove(f)
+	f.set.remove(f)
 	if f.conn != nil {
 		err = f.conn.Close()
 	}
@@ -207,7 +212,7 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	var page sql.RawBytes
 	for _, n := range numbers {
 		if !rows.Next() {
-			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.file.db.module, errors.Join(f.file.explain(rows.Err()), sql.ErrNoRows))
+			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.module, errors.Join(f.file.explain(rows.Err()), sql.ErrNoRows))
 		}
 		if err := rows.Scan(&page); err != nil {
 			return err
@@ -226,7 +231,7 @@ func (f *Follower) keepLast(ctx context.Context) {
 		return
 	}
 	if err := errors.Join(f.readLast(ctx), f.disconnect()); err != nil {
-		f.last, f.lost = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.file.db.module, err)
+		f.last, f.lost = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.module, err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/upkeep"
@@ -43,21 +44,16 @@ func (f *file) settle(ctx context.Context, since time.Time, mark string) error {
 	if err != nil {
 		return err
 	}
-	t := Tenure{Since: time.UnixMicro(first).UTC(), Marks: slices.Clone(f.db.Tenure().Marks)}
+	t := Tenure{Since: time.UnixMicro(first).UTC(), Marks: slices.Clone(f.store.current().tenure.Marks)}
 	if !slices.Contains(t.Marks, mark) {
 		t.Marks = append(t.Marks, mark)
 	}
-	f.db.identity.Store(&identity{storeID: f.db.StoreID(), tenure: t})
+	f.store.identity.Store(&identity{storeID: f.store.current().storeID, tenure: t})
 	return nil
 }
 
 // Tenure returns what was settled up to now, nothing before Open.
-func (d *DB) Tenure() Tenure {
-	if id := d.identity.Load(); id != nil {
-		return id.tenure
-	}
-	return Tenure{}
-}
+func (d *DB) Tenure() Tenure { return d.store.current().tenure }
 
 // readMarks returns those that a file has kept.
 func readMarks(ctx context.Context, db querier) (marks []string, err error) {
@@ -77,14 +73,14 @@ func readMarks(ctx context.Context, db querier) (marks []string, err error) {
 }
 
 // Placed reports whether somebody has put the store here on purpose, in the place of another, and it was not Accepted since.
-func (d *DB) Placed() bool { return d.placed.Load() }
+func (d *DB) Placed() bool { return d.store.placed.Load() }
 
 // Accepted notes that all know this store as the module's. From now on it has no more right than any other.
 func (d *DB) Accepted() {
-	if !d.placed.Swap(false) {
+	if !d.store.placed.Swap(false) {
 		return
 	}
-	if err := remember(d.dir, d.note(false)); err != nil {
+	if err := d.store.write(false); err != nil {
 		d.log.Warn("it is not noted that the store was taken", "err", err) // it is taken for new once more, and no worse
 	}
 }
@@ -92,16 +88,23 @@ func (d *DB) Accepted() {
 // Confirm has every outcome confirmed before anybody is told of it, and every transaction before it begins: with returns an error once
 // this store is not the module's any more, because another one has taken its place elsewhere. From then on reads and writes get
 // Unavailable, and nothing is written. It is called for each transaction and each read, so it must be quick while all is well.
-func (d *DB) Confirm(with func(context.Context) error) { d.confirmation.Store(&with) }
+func (d *DB) Confirm(with func(context.Context) error) { d.ownership.check.Store(&with) }
 
-func (d *DB) confirm(ctx context.Context) error {
-	with := d.confirmation.Load()
+func (o *ownershipCheck) confirm(ctx context.Context) error {
+	with := o.check.Load()
 	if with == nil {
 		return nil
 	}
 	if err := (*with)(ctx); err != nil {
-		return status.New(status.Unavailable, "module_unavailable", "module %s is served by another node now", d.module).
+		return status.New(status.Unavailable, "module_unavailable", "module %s is served by another node now", o.module).
 			With(status.DetailRetryAfter, "1").WithCause(err)
 	}
 	return nil
+}
+
+// ownershipCheck runs the function that was passed to DB.Confirm, which fails once another node has taken over the module.
+type ownershipCheck struct {
+	module string
+	// check is nil until DB.Confirm is called.
+	check atomic.Pointer[func(context.Context) error]
 }

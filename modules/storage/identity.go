@@ -53,86 +53,86 @@ type querier interface {
 
 // inspect looks at the file before anything may write to it, and makes it when it is not there and never was. It
 // refuses a damaged file, another module's and another store than the one that is known.
-func (f *file) inspect(ctx context.Context, known *note) error {
-	info, err := os.Stat(f.path)
+func (s *sqliteSetup) inspect(ctx context.Context) error {
+	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("look at database file: %w", err)
 	}
 	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
-		if err := f.inspectFile(ctx, known); err != nil {
+		if err := s.inspectFile(ctx); err != nil {
 			return err
 		}
-		return f.checkUnclean(ctx, info.Size())
+		return s.file.checkUnclean(ctx, info.Size())
 	}
 	what := "is missing"
 	if err == nil {
 		what = "is empty"
 	}
 	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
-	journal := sqlitefile.Size(sqlitefile.JournalPath(f.path)) > 0
+	journal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
 	switch {
-	case known != nil:
-		return f.lost(known, what, journal)
+	case s.known != nil:
+		return s.file.lost(s.known, what, journal)
 	case journal:
-		return f.refuse(&CorruptError{Module: f.db.module, Path: f.path,
+		return s.file.refuse(&CorruptError{Module: s.file.module, Path: s.file.path,
 			Err: errors.New("it " + what + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
 	}
-	made, err := os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600)
+	made, err := os.OpenFile(s.file.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(made.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(f.path))))
+	return errors.Join(made.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
 }
 
 // openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
 // one that may be refused.
-func (f *file) openToLook() (*sql.DB, error) {
+func (f *sqliteFile) openToLook() (*sql.DB, error) {
 	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
 		return sqlitefile.OpenPool(sqlitefile.ImmutableDSN(f.path), 1)
 	}
 	return sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
 }
 
-func (f *file) inspectFile(ctx context.Context, known *note) error {
-	pool, err := f.openToLook()
+func (s *sqliteSetup) inspectFile(ctx context.Context) error {
+	pool, err := s.file.openToLook()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = pool.Close() }() // it only read
-	id, err := readIdentity(ctx, pool, f.path, f.db.module)
+	id, err := readIdentity(ctx, pool, s.file.path, s.file.module)
 	switch {
 	case sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY:
 		return nil // a crash left a rollback journal that only a writer can play back; identify looks again
 	case err != nil:
 		return err
 	default:
-		return errors.Join(f.recognise(known, id), f.db.checkNeeds(id))
+		return s.validate(id)
 	}
 }
 
 // identify gives a new file its identity, or reads that of a file that has one.
-func (f *file) identify(ctx context.Context, known *note) error {
-	tx, err := f.write.BeginTx(ctx, nil)
+func (s *sqliteSetup) identify(ctx context.Context, pool *sql.DB) error {
+	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("open database file: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-	id, err := readIdentity(ctx, tx, f.path, f.db.module)
+	id, err := readIdentity(ctx, tx, s.file.path, s.file.module)
 	if err == nil {
-		err = errors.Join(f.recognise(known, id), f.db.checkNeeds(id))
+		err = s.validate(id)
 	}
 	if err != nil {
 		return err
 	}
 	whole := id != nil && !id.early && !id.unasking
 	if id == nil {
-		id, err = f.writeIdentity(ctx, tx)
+		id, err = s.writeIdentity(ctx, tx)
 	}
 	if err == nil && id.early {
 		_, err = tx.ExecContext(ctx, marksTable)
 	}
 	if err == nil && id.unasking {
-		err = f.writeNeeds(ctx, tx)
+		err = s.writeNeeds(ctx, tx)
 	}
 	if err == nil && !whole {
 		err = tx.Commit()
@@ -140,10 +140,7 @@ func (f *file) identify(ctx context.Context, known *note) error {
 	if err != nil {
 		return fmt.Errorf("give the database file its identity: %w", err)
 	}
-	f.db.identity.Store(id)
-	if f.opened, err = os.Stat(f.path); err != nil {
-		return fmt.Errorf("look at database file: %w", err)
-	}
+	s.store.identity.Store(id)
 	return nil
 }
 
@@ -205,7 +202,7 @@ func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, e
 	return id.String(), err
 }
 
-func (f *file) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
+func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return nil, err
@@ -214,16 +211,16 @@ func (f *file) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error)
 		return nil, err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
-		f.db.module, id.String(), time.Now().UnixMicro())
+		s.file.module, id.String(), time.Now().UnixMicro())
 	return &identity{storeID: id.String(), early: true, unasking: true}, err
 }
 
 // writeNeeds gives a file its format.
-func (f *file) writeNeeds(ctx context.Context, tx *sql.Tx) error {
+func (s *sqliteSetup) writeNeeds(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, needsTable); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, f.db.version)
+	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, s.migrations.release)
 	return err
 }
 
@@ -244,4 +241,23 @@ func prepareOwn(ctx context.Context, db DBTX) (q ownQueries, err error) {
 	}
 	q.forget, err = db.PrepareContext(ctx, `DELETE FROM holon_marks WHERE id <= (SELECT max(id) FROM holon_marks) - $1`)
 	return q, err
+}
+
+// sqliteSetup makes sure at a start that the file is the store that the data dir expects. It creates the file and its identity if the
+// store is new.
+type sqliteSetup struct {
+	file       *sqliteFile
+	migrations *migrationSet
+	store      *storeTracker
+	// known is the data dir's record of the store, or nil if any store is accepted.
+	known *note
+}
+
+// validate rejects an unexpected store, and a store that requires a later release. id is nil for an unused file.
+func (s *sqliteSetup) validate(id *identity) error {
+	err := s.file.recognise(s.known, id)
+	if id == nil {
+		return err
+	}
+	return errors.Join(err, s.migrations.checkNeeds(id.needs))
 }

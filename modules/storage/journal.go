@@ -23,8 +23,10 @@ const (
 	resetRest   = 20
 )
 
-// journal is what the writer remembers of its journal.
-type journal struct {
+// checkpointer keeps the journal of an SQLite file small. It runs on the writer's goroutine, between transactions.
+type checkpointer struct {
+	file *sqliteFile
+	conn *pinned
 	path string
 	// next is when to look again.
 	next time.Time
@@ -35,59 +37,59 @@ type journal struct {
 }
 
 // moveSooner has the journal moved as often as the room on the disk asks for. The caller is between two transactions.
-func (w *writer) moveSooner(ctx context.Context, near bool) {
-	if near == w.journal.near {
+func (c *checkpointer) moveSooner(ctx context.Context, near bool) {
+	if near == c.near {
 		return
 	}
 	pages := journalPages
 	if near {
 		pages = journalPagesNear
 	}
-	if _, err := w.file.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA wal_autocheckpoint = %d", pages)); err != nil {
-		w.db.log.Debug("it stays as it was when the journal is moved", "err", err)
+	if _, err := c.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA wal_autocheckpoint = %d", pages)); err != nil {
+		c.file.log.Debug("it stays as it was when the journal is moved", "err", err)
 		return
 	}
-	w.journal.near = near
+	c.near = near
 }
 
 // boundJournal has the journal start over when it has become too large. Reads go on: those that begin once all of it is
 // in the file do not use it any more, so only the writer waits, for those that began before. The caller is between two
 // transactions, and now may be a little while ago.
-func (w *writer) boundJournal(ctx context.Context, now time.Time) {
-	if now.Before(w.journal.next) {
+func (c *checkpointer) boundJournal(ctx context.Context, now time.Time) {
+	if now.Before(c.next) {
 		return
 	}
-	w.journal.next = now.Add(journalLook)
-	if sqlitefile.Size(w.journal.path) <= sqlitefile.MaxJournalSize || w.file.snapshots.Load() > 0 || w.file.corrupt.Load() != nil {
+	c.next = now.Add(journalLook)
+	if sqlitefile.Size(c.path) <= sqlitefile.MaxJournalSize || c.file.snapshots.Load() > 0 || c.file.corrupt.Load() != nil {
 		return
 	}
-	wait := max(w.journal.wait, resetWait)
-	busy, err := w.reset(ctx, wait)
+	wait := max(c.wait, resetWait)
+	busy, err := c.reset(ctx, wait)
 	if err != nil {
-		w.db.log.Debug("journal not started over", "err", err)
+		c.file.log.Debug("journal not started over", "err", err)
 	}
-	w.journal.wait = 0
+	c.wait = 0
 	if busy || err != nil {
-		w.journal.wait = min(2*wait, longestWait)
-		w.journal.next = time.Now().Add(resetRest * wait)
+		c.wait = min(2*wait, longestWait)
+		c.next = time.Now().Add(resetRest * wait)
 	}
 }
 
 // reset reports whether a read still uses the journal.
-func (w *writer) reset(ctx context.Context, wait time.Duration) (busy bool, err error) {
-	if err := w.setPatience(ctx, wait); err != nil {
+func (c *checkpointer) reset(ctx context.Context, wait time.Duration) (busy bool, err error) {
+	if err := c.setPatience(ctx, wait); err != nil {
 		return false, err
 	}
 	var inJournal, moved int
-	err = w.file.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
-	if again := w.setPatience(ctx, sqlitefile.BusyTimeout); err == nil {
+	err = c.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
+	if again := c.setPatience(ctx, sqlitefile.BusyTimeout); err == nil {
 		err = again
 	}
 	return busy, err
 }
 
 // setPatience sets how long the writer's connection waits for locks of others.
-func (w *writer) setPatience(ctx context.Context, d time.Duration) error {
+func (c *checkpointer) setPatience(ctx context.Context, d time.Duration) error {
 	var set int
-	return w.file.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
+	return c.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
 }

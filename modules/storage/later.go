@@ -21,20 +21,20 @@ func (e *LaterSchemaError) Error() string {
 // CheckSchema returns a *LaterSchemaError when a later release has migrated the open database. This one can work with it, but does not
 // know all that it holds.
 func (d *DB) CheckSchema(ctx context.Context) error {
-	if !d.gate.enter() {
+	if !d.inFlight.Begin() {
 		return d.notOpen()
 	}
-	defer d.gate.leave()
-	_, err := d.behind(ctx, d.engine.querier())
+	defer d.inFlight.End()
+	_, err := d.migrations.behind(ctx, d.engine.querier())
 	return err
 }
 
 // Behind reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.
-func (d *DB) Behind(ctx context.Context, db DBTX) (bool, error) { return d.behind(ctx, db) }
+func (d *DB) Behind(ctx context.Context, db DBTX) (bool, error) { return d.migrations.behind(ctx, db) }
 
-func (d *DB) behind(ctx context.Context, db querier) (behind bool, err error) {
-	for _, h := range d.partsAndModule() {
-		knows := d.knows(h.name)
+func (s *migrationSet) behind(ctx context.Context, db querier) (behind bool, err error) {
+	for _, h := range s.partsAndModule() {
+		knows := s.knows(h.name)
 		if knows == 0 {
 			continue // a module that only listens has no tables of its own
 		}
@@ -43,7 +43,7 @@ func (d *DB) behind(ctx context.Context, db querier) (behind bool, err error) {
 			return false, fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			return false, &LaterSchemaError{Module: d.module, Part: h.name, Path: d.engine.location(), Has: has, Knows: knows}
+			return false, &LaterSchemaError{Module: s.module, Part: h.name, Path: s.location(), Has: has, Knows: knows}
 		}
 		behind = behind || has < knows
 	}

@@ -30,41 +30,39 @@ const (
 // *LostStoreError and *OtherStoreError for a store that is not there any more, the three with ErrCorrupt in their chain,
 // StorageFull, and those of the file system and of migrations.
 func (d *DB) Open(ctx context.Context) error {
-	if err := d.takeLife(ctx); err != nil {
-		return err
-	}
-	defer d.giveLife()
-	if d.phase != phaseNew {
-		return fmt.Errorf("open storage of %s: it was opened before", d.module)
-	}
-	defer d.progress.Store(nil)
-	if err := d.start(ctx); err != nil {
-		return fmt.Errorf("open storage of %s: %w", d.module, errors.Join(d.engine.explain(err), d.engine.release()))
-	}
-	d.phase = phaseOpen
-	d.gate.unlock()
-	d.sql.opened.Store(true)
-	return nil
+	return d.whileNew(ctx, "open", func() error {
+		if err := d.start(ctx); err != nil {
+			return errors.Join(d.engine.explain(err), d.engine.release())
+		}
+		d.phase = phaseOpen
+		d.inFlight.Open()
+		d.sql.opened.Store(true)
+		return nil
+	})
 }
 
-// Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
-// dir. Close gives the lock back. Errors: *LockedError and those of the file system.
-func (d *DB) Claim(ctx context.Context) error {
+// whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close, and fails after a successful Open.
+func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error {
 	if err := d.takeLife(ctx); err != nil {
 		return err
 	}
 	defer d.giveLife()
 	if d.phase != phaseNew {
-		return fmt.Errorf("claim storage of %s: it was opened before", d.module)
+		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
 	}
-	if err := d.claim(); err != nil {
+	defer d.progress.step.Store(nil)
+	if err := step(); err != nil {
 		return fmt.Errorf("open storage of %s: %w", d.module, err)
 	}
 	return nil
 }
 
+// Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
+// dir. Close gives the lock back. Errors: *LockedError and those of the file system.
+func (d *DB) Claim(ctx context.Context) error { return d.whileNew(ctx, "claim", d.claim) }
+
 func (d *DB) claim() error {
-	if err := MkdirAllSynced(d.dir); err != nil {
+	if err := MkdirAllSynced(d.store.dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}
 	return d.engine.claim()
@@ -74,17 +72,23 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.claim(); err != nil {
 		return err
 	}
-	for _, p := range d.partsAndModule() {
+	for _, p := range d.migrations.partsAndModule() {
 		warnOfIgnored(d.log, p)
 	}
-	d.warnNotOnServer()
-	return d.explainTaken(d.engine.start(ctx))
+	d.migrations.warnNotOnServer()
+	return d.migrations.explainTaken(d.engine.start(ctx, d.binds))
 }
 
 // Vet returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
 // modules calls it for all before it opens the first, so that a refusal leaves no new schemas behind. It waits for a server as Open
 // does. For a file it does nothing.
-func (d *DB) Vet(ctx context.Context) error { return d.engine.vetStart(ctx) }
+func (d *DB) Vet(ctx context.Context) error {
+	s, ok := d.engine.(*server)
+	if !ok {
+		return nil
+	}
+	return d.whileNew(ctx, "vet", func() error { return s.vetStart(ctx) })
+}
 
 // Close refuses new work, finishes what was begun or queued, moves the journal into the file, closes it, gives the
 // lock back and unregisters the metrics. When ctx ends before the work does, Close returns its error with the database
@@ -99,16 +103,10 @@ func (d *DB) Close(ctx context.Context) error {
 		d.end()
 		return d.engine.release() // of what was only claimed
 	}
-	idle := d.gate.shut()
+	d.inFlight.Close()
 	d.sql.end((*sqldriver.Handle).Stop)
-	select {
-	case <-idle: // also for one who comes with an ended ctx: there is nothing to wait for
-	default:
-		select {
-		case <-idle:
-		case <-ctx.Done():
-			return fmt.Errorf("close storage of %s: work is still running: %w", d.module, ctx.Err())
-		}
+	if err := d.inFlight.Wait(ctx); err != nil {
+		return fmt.Errorf("close storage of %s: work is still running: %w", d.module, err)
 	}
 	defer d.end()
 	d.sql.end((*sqldriver.Handle).Shutdown)

@@ -120,7 +120,7 @@ func newMetrics(d *DB) *metrics {
 	}
 	m.all = collectors{
 		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
-		capacity.Of("writes", d.module, d.engine.uses), // no label module, as it shares its families with other packages
+		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.uses() }), // no label module, as it shares its families with other packages
 	}
 	return m
 }

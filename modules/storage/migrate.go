@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/pressly/goose/v3"
@@ -45,12 +46,12 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 	if name == d.module {
 		p.name = namesake + name
 	}
-	d.parts = append(d.parts, p)
+	d.migrations.parts = append(d.migrations.parts, p)
 }
 
 // partsAndModule returns all that has migrations, in the order in which they run.
-func (d *DB) partsAndModule() []part {
-	return append(slices.Clone(d.parts), part{d.module, goose.DefaultTablename, d.migrations})
+func (s *migrationSet) partsAndModule() []part {
+	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.own})
 }
 
 // history is the migrations of the module or of a part, and what the database has of them.
@@ -120,7 +121,7 @@ func (h history) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, r
 // migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
 // accepted: releases first add and only later remove, so the one before can still work on it. Where it cannot, the file says so
 // (see needs.go) and was refused before.
-func (f *file) migrate(ctx context.Context) error {
+func (f *sqliteMigrator) migrate(ctx context.Context) error {
 	histories, err := f.histories()
 	if err != nil {
 		return err
@@ -139,12 +140,12 @@ func (f *file) migrate(ctx context.Context) error {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
 		if has > knows {
-			f.db.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
+			f.file.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
 		}
-		if _, err := f.write.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
+		if _, err := f.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
 			return fmt.Errorf("make the table of migrations: %w", err)
 		}
-		if err := f.db.warnEdited(ctx, f.write, h.name, h.migrations, h.provider); err != nil {
+		if err := f.migrations.warnEdited(ctx, f.pool, h.name, h.migrations, h.provider); err != nil {
 			return err
 		}
 	}
@@ -156,10 +157,10 @@ func (f *file) migrate(ctx context.Context) error {
 const moduleHistory = "goose_db"
 
 // histories returns those of the parts and then the module's.
-func (f *file) histories() ([]history, error) {
+func (f *sqliteMigrator) histories() ([]history, error) {
 	var all []history
 	tables := map[string]bool{goose.DefaultTablename: true}
-	for _, p := range f.db.parts {
+	for _, p := range f.migrations.parts {
 		if !snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table] {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
@@ -170,14 +171,14 @@ func (f *file) histories() ([]history, error) {
 		}
 		all = append(all, h)
 	}
-	own, err := f.history(f.db.module, f.db.migrations, goose.DefaultTablename)
+	own, err := f.history(f.migrations.module, f.migrations.own, goose.DefaultTablename)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return all, nil // a module that only listens keeps no tables but those of its parts
 	}
 	return append(all, own), err
 }
 
-func (f *file) history(name string, migrations fs.FS, table string) (history, error) {
+func (f *sqliteMigrator) history(name string, migrations fs.FS, table string) (history, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, table)
 	if err != nil {
 		return history{}, fmt.Errorf("note the migrations of %s: %w", name, err)
@@ -187,34 +188,34 @@ func (f *file) history(name string, migrations fs.FS, table string) (history, er
 		text, err := fs.ReadFile(migrations, m.Path)
 		return err == nil && hasServerFolder(migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
 	}}
-	h.provider, err = newProvider(f.write, portable.ForFile(migrations), versions)
+	h.provider, err = newProvider(f.pool, portable.ForFile(migrations), versions)
 	if err != nil {
 		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
 	}
 	return h, nil
 }
 
-func (f *file) apply(ctx context.Context, h history) error {
-	pending, _, err := h.pending(ctx, f.write)
+func (f *sqliteMigrator) apply(ctx context.Context, h history) error {
+	pending, _, err := h.pending(ctx, f.pool)
 	if err == nil && len(pending) > 0 {
 		err = f.setUnchecked(ctx, true)
 	}
 	if err == nil { // before the migrations, so that no older binary finds a store that is migrated and does not say so
-		err = f.db.demandFor(ctx, f.write, f.db.module, h, len(pending) > 0)
+		err = f.migrations.demandFor(ctx, f.pool, f.migrations.module, h, len(pending) > 0)
 	}
 	if err != nil || len(pending) == 0 {
 		return err
 	}
 	all := inOrder(h.migrations)
-	err = h.runPending(ctx, f.write, f.db.log, func(m *goose.Source, _ string) error {
-		f.db.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
-		if _, err := h.versions.GetMigration(ctx, f.write, m.Version); !errors.Is(err, database.ErrVersionNotFound) {
+	err = h.runPending(ctx, f.pool, f.file.log, func(m *goose.Source, _ string) error {
+		f.file.progress.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
+		if _, err := h.versions.GetMigration(ctx, f.pool, m.Version); !errors.Is(err, database.ErrVersionNotFound) {
 			return err // nil if runUntilWhole has run it
 		}
 		return f.runMigration(ctx, h, m, pending, true)
 	})
 	if err != nil { // also when ctx has ended: nothing breaking was done
-		err = errors.Join(err, f.db.demandFor(context.WithoutCancel(ctx), f.write, f.db.module, h, false))
+		err = errors.Join(err, f.migrations.demandFor(context.WithoutCancel(ctx), f.pool, f.migrations.module, h, false))
 	}
 	return err
 }
@@ -228,7 +229,7 @@ var (
 
 // runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
 // A migration that violates a foreign key is tried again with foreign keys off, because only the state at its end has to be consistent.
-func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pending []*goose.Source, enforce bool) error {
+func (f *sqliteMigrator) runMigration(ctx context.Context, h history, m *goose.Source, pending []*goose.Source, enforce bool) error {
 	files := portable.ForFile(h.migrations)
 	text, err := fs.ReadFile(files, m.Path)
 	if err != nil {
@@ -236,7 +237,7 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pen
 	}
 	up, atomic, versions := portable.Up(string(text)), !portable.NoTransaction.Match(text), h.versions
 	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
-		guard, err := foreignkeys.NewGuard(ctx, f.write, up, atomic)
+		guard, err := foreignkeys.NewGuard(ctx, f.pool, up, atomic)
 		if err != nil {
 			return err
 		}
@@ -244,9 +245,9 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pen
 			versions = guardedVersions{versions, guard, files, pending, &up}
 		}
 	}
-	provider, err := newProvider(f.write, files, versions)
+	provider, err := newProvider(f.pool, files, versions)
 	if err == nil {
-		_, err = f.write.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
+		_, err = f.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
 	}
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
@@ -261,10 +262,10 @@ func (f *file) runMigration(ctx context.Context, h history, m *goose.Source, pen
 }
 
 // reconnect closes the writer's connection, so that the next statement gets a new one with the settings of sqlitefile.WriterDSN.
-func (f *file) reconnect(ctx context.Context) error {
-	_, err := f.write.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
-	f.write.SetMaxIdleConns(0)
-	f.write.SetMaxIdleConns(1)
+func (f *sqliteMigrator) reconnect(ctx context.Context) error {
+	_, err := f.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
+	f.pool.SetMaxIdleConns(0)
+	f.pool.SetMaxIdleConns(1)
 	return err
 }
 
@@ -312,7 +313,7 @@ func (v guardedVersions) runUntilWhole(ctx context.Context, db database.DBTxConn
 }
 
 // demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
-func (d *DB) demandFor(ctx context.Context, db *sql.DB, owner string, h history, all bool) error {
+func (s *migrationSet) demandFor(ctx context.Context, db *sql.DB, owner string, h history, all bool) error {
 	has, knows, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return err
@@ -327,27 +328,27 @@ func (d *DB) demandFor(ctx context.Context, db *sql.DB, owner string, h history,
 	if err != nil {
 		return err
 	}
-	return d.demand(ctx, db, owner, h.name, version)
+	return s.demand(ctx, db, owner, h.name, version)
 }
 
 // checkReferences looks for what migrations may have left behind, if they could not be rolled back or an earlier release ran them.
 // It looks again at every start until all is well, and then not before the next migration, because it reads every row that refers.
-func (f *file) checkReferences(ctx context.Context) error {
-	f.db.doing("checking references", 0)
+func (f *sqliteMigrator) checkReferences(ctx context.Context) error {
+	f.file.progress.doing("checking references", 0)
 	var unchecked bool
-	if err := f.write.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
+	if err := f.pool.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
 		return fmt.Errorf("check references: %w", err)
 	}
 	if !unchecked {
 		return nil
 	}
-	err := foreignkeys.Guard{}.Check(ctx, f.write)
+	err := foreignkeys.Guard{}.Check(ctx, f.pool)
 	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
-		all := append([]string{"none"}, inOrder(f.db.migrations)...)
+		all := append([]string{"none"}, inOrder(f.migrations.own)...)
 		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
 			"Add a migration with the next number, or run its SQL with sqlite3 on %s while the node is stopped. "+
 			"To keep the rows, insert what they refer to or update their keys. If what they refer to was meant to be deleted, run: %s",
-			err, all[len(all)-1], f.path, orphans.Repair)
+			err, all[len(all)-1], f.file.path, orphans.Repair)
 	}
 	if err != nil {
 		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
@@ -355,8 +356,8 @@ func (f *file) checkReferences(ctx context.Context) error {
 	return f.setUnchecked(ctx, false)
 }
 
-func (f *file) setUnchecked(ctx context.Context, unchecked bool) error {
-	if _, err := f.write.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
+func (f *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
+	if _, err := f.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("note the state of references: %w", err)
 	}
 	return nil
@@ -368,7 +369,7 @@ func (f *file) setUnchecked(ctx context.Context, unchecked bool) error {
 // connection, which would remove the journal when it closes.
 //
 // A failure changes nothing but the time of that commit.
-func (f *file) takeIn(ctx context.Context) {
+func (f *sqliteFile) takeIn(ctx context.Context) {
 	if f.corrupt.Load() != nil {
 		return
 	}
@@ -380,6 +381,39 @@ func (f *file) takeIn(ctx context.Context) {
 		err = errors.Join(err, pool.Close())
 	}
 	if err != nil {
-		f.db.log.Debug("journal not moved into the database file after a snapshot", "err", err)
+		f.log.Debug("journal not moved into the database file after a snapshot", "err", err)
 	}
+}
+
+// migrationSet is all migrations that this binary has for one store: those of the module and those of its parts. Both engines use it
+// to compare a database with this binary.
+type migrationSet struct {
+	module, release string
+	// own are the migrations of the module itself.
+	own        fs.FS
+	parts      []part
+	onPostgres bool
+	log        *slog.Logger
+	// location returns where the store is, for error messages.
+	location func() string
+	// portable reports whether a migration has portable.Directive. Then both engines return the same Go values.
+	portable func() bool
+	// problems is the result of DB.Problems.
+	problems atomic.Pointer[[]Problem]
+}
+
+// forEngine returns the migrations of a part that the store's engine runs.
+func (s *migrationSet) forEngine(all fs.FS) fs.FS {
+	if s.onPostgres {
+		return forServer(all)
+	}
+	return all
+}
+
+// sqliteMigrator runs the pending migrations on an SQLite file, and checks the foreign keys afterwards.
+type sqliteMigrator struct {
+	file       *sqliteFile
+	migrations *migrationSet
+	// pool has the one connection that writes.
+	pool *sql.DB
 }

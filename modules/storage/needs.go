@@ -68,14 +68,11 @@ func named(release string) string {
 }
 
 // checkNeeds refuses a store that needs a later binary than this one.
-func (d *DB) checkNeeds(id *identity) error {
-	if id == nil {
-		return nil
-	}
-	for _, n := range id.needs {
-		if knows := d.knows(n.part); n.part != layout && n.version > knows { // readNeeds has checked the layout
+func (s *migrationSet) checkNeeds(needs []need) error {
+	for _, n := range needs {
+		if knows := s.knows(n.part); n.part != layout && n.version > knows { // readNeeds has checked the layout
 			return &NewerStoreError{
-				Module: d.module, Path: d.engine.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: d.version,
+				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: s.release,
 			}
 		}
 	}
@@ -85,17 +82,17 @@ func (d *DB) checkNeeds(id *identity) error {
 // Versions returns the last migration that this binary has of the module and of each part, by name. It may be called before Open.
 func (d *DB) Versions() (map[string]int64, error) {
 	versions := make(map[string]int64)
-	for _, p := range d.partsAndModule() {
-		versions[p.name] = d.knows(p.name)
+	for _, p := range d.migrations.partsAndModule() {
+		versions[p.name] = d.migrations.knows(p.name)
 	}
 	return versions, nil
 }
 
 // knows returns the number of the last migration that this binary has of the module or a part, 0 for a part that it lacks.
-func (d *DB) knows(part string) (last int64) {
-	for _, p := range d.partsAndModule() {
+func (s *migrationSet) knows(part string) (last int64) {
+	for _, p := range s.partsAndModule() {
 		if p.name == part {
-			for _, name := range inOrder(d.engine.migrationsIn(p.migrations)) {
+			for _, name := range inOrder(s.forEngine(p.migrations)) {
 				last = versionOf(name)
 			}
 		}
@@ -127,7 +124,7 @@ func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (las
 //
 // Release 0.1 does not look at holon_needs, nor does 0.2 on a server, but they refuse a store that is
 // another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
-func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
+func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var was int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
 	if err != nil || was == version {
@@ -143,7 +140,7 @@ func (d *DB) demand(ctx context.Context, db *sql.DB, owner, part string, version
 	} else {
 		_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
 			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
-			WHERE holon_needs.version <> excluded.version`, part, version, d.version)
+			WHERE holon_needs.version <> excluded.version`, part, version, s.release)
 	}
 	if err == nil && owner != "" {
 		_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||

@@ -29,32 +29,32 @@ func (p Problem) String() string {
 
 // Problems returns what Open has found in the schema of a file, and has logged as warnings. It returns nil on a server.
 func (d *DB) Problems() []Problem {
-	if found := d.problems.Load(); found != nil {
+	if found := d.migrations.problems.Load(); found != nil {
 		return slices.Clone(*found)
 	}
 	return nil
 }
 
 // warnOfProblems looks at the module's tables in a migrated file. It refuses nothing: the module may never meet the problem.
-func (d *DB) warnOfProblems(ctx context.Context, db querier) error {
-	found, err := d.columnProblems(ctx, db)
+func (s *migrationSet) warnOfProblems(ctx context.Context, db querier) error {
+	found, err := s.columnProblems(ctx, db)
 	if err != nil {
 		return fmt.Errorf("check the types of columns: %w", err)
 	}
-	found = append(found, d.takenNames()...)
+	found = append(found, s.takenNames()...)
 	for _, p := range found {
 		if p.Column == "" {
-			d.log.Warn("a table has a name that holon uses", "table", p.Table, "effect", p.Effect, "hint", p.Remedy)
+			s.log.Warn("a table has a name that holon uses", "table", p.Table, "effect", p.Effect, "hint", p.Remedy)
 			continue
 		}
-		d.log.Warn("a column is not portable between SQLite and PostgreSQL", "table", p.Table, "column", p.Column, "type", p.Type,
+		s.log.Warn("a column is not portable between SQLite and PostgreSQL", "table", p.Table, "column", p.Column, "type", p.Type,
 			"effect", p.Effect, "hint", p.Remedy)
 	}
-	d.problems.Store(&found)
+	s.problems.Store(&found)
 	return nil
 }
 
-func (d *DB) columnProblems(ctx context.Context, db querier) (found []Problem, err error) {
+func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []Problem, err error) {
 	rows, err := db.QueryContext(ctx, `SELECT t.name, c.name, lower(c.type),
 			c.pk = 1 AND NOT t.wr AND NOT EXISTS (SELECT 1 FROM pragma_index_list(t.name) WHERE origin = 'pk')
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
@@ -65,7 +65,7 @@ func (d *DB) columnProblems(ctx context.Context, db querier) (found []Problem, e
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
-	others, oneSet := d.tablesOfHolon(), !hasServerFolder(d.migrations)
+	others, oneSet := s.tablesOfHolon(), !hasServerFolder(s.own)
 	for rows.Next() {
 		var p Problem
 		var c portable.Column
@@ -81,11 +81,11 @@ func (d *DB) columnProblems(ctx context.Context, db querier) (found []Problem, e
 }
 
 // tablesOfHolon returns those that holon keeps among the module's on either engine, except those whose names begin with holon_.
-func (d *DB) tablesOfHolon() (names []string) {
-	for _, p := range d.partsAndModule() {
+func (s *migrationSet) tablesOfHolon() (names []string) {
+	for _, p := range s.partsAndModule() {
 		names = append(names, p.table)
 	}
-	for _, p := range d.parts {
+	for _, p := range s.parts {
 		names = append(names, portable.Tables(p.migrations, ".", serverFolder)...)
 	}
 	for _, t := range serverTables {
@@ -99,9 +99,9 @@ func (d *DB) tablesOfHolon() (names []string) {
 const ownPrefix = "holon_"
 
 // takenNames returns the tables of the module that have the name of one of holon's. Some of those exist only on a server.
-func (d *DB) takenNames() (found []Problem) {
-	taken := d.tablesOfHolon()
-	for _, table := range portable.Tables(d.migrations, ".", serverFolder) {
+func (s *migrationSet) takenNames() (found []Problem) {
+	taken := s.tablesOfHolon()
+	for _, table := range portable.Tables(s.own, ".", serverFolder) {
 		if slices.Contains(taken, table) {
 			found = append(found, Problem{
 				Table: table, Effect: "holon keeps a table of its own with this name in the module's database",
@@ -113,11 +113,11 @@ func (d *DB) takenNames() (found []Problem) {
 }
 
 // explainTaken adds to the error of a migration whose table holon has made before.
-func (d *DB) explainTaken(err error) error {
+func (s *migrationSet) explainTaken(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "already exists") {
 		return err
 	}
-	for _, p := range d.takenNames() {
+	for _, p := range s.takenNames() {
 		err = fmt.Errorf("%w: %v", err, p)
 	}
 	return err

@@ -37,11 +37,8 @@ type Queries[Q any] struct {
 
 // binding is any Queries, as Open sees them.
 type binding interface {
-	// room makes room for a number of connections that write.
-	room(writers int)
-	bindWriter(ctx context.Context, slot int, on DBTX) error
-	// bindReaders is called last. loose is where the queries of a part read, beside the order of all else.
-	bindReaders(ctx context.Context, on, loose DBTX) error
+	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
+	bind(ctx context.Context, writers []DBTX, readers, loose DBTX) error
 }
 
 // Bind makes queries usable on db. Open calls prepare twice: with the writer's connection and with the read pool,
@@ -96,10 +93,10 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
 	}
-	if !q.db.gate.enter() {
+	if !q.db.inFlight.Begin() {
 		return q.db.notOpen()
 	}
-	defer q.db.gate.leave()
+	defer q.db.inFlight.End()
 	if !q.ready {
 		return q.unbound()
 	}
@@ -117,16 +114,13 @@ func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	return q
 }
 
-func (q *Queries[Q]) room(writers int) { q.writers = make([]Q, writers) }
-
-func (q *Queries[Q]) bindWriter(ctx context.Context, slot int, on DBTX) (err error) {
-	if q.writers[slot], err = q.prepare(ctx, on); err != nil {
-		return fmt.Errorf("prepare queries for the writer: %w", err)
+func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, on, loose DBTX) (err error) {
+	q.writers = make([]Q, len(writers))
+	for slot, conn := range writers {
+		if q.writers[slot], err = q.prepare(ctx, conn); err != nil {
+			return fmt.Errorf("prepare queries for the writer: %w", err)
+		}
 	}
-	return nil
-}
-
-func (q *Queries[Q]) bindReaders(ctx context.Context, on, loose DBTX) (err error) {
 	if q.loose {
 		on = loose
 	}

@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"holon/transport/formats"
@@ -65,15 +68,15 @@ func (e *OtherStoreError) Error() string {
 func (e *OtherStoreError) Is(target error) bool { return target == ErrCorrupt }
 
 // recall returns what the data dir remembers and Open has to find, nil when anything will do.
-func (d *DB) recall() (*note, error) {
-	if d.newStore {
+func (t *storeTracker) recall() (*note, error) {
+	if t.newStore {
 		return nil, nil
 	}
-	return readNote(d.dir, d.module)
+	return readNote(t.dir, t.module)
 }
 
 // recognise refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
-func (f *file) recognise(known *note, id *identity) error {
+func (f *sqliteFile) recognise(known *note, id *identity) error {
 	switch {
 	case known == nil:
 		return nil
@@ -81,40 +84,71 @@ func (f *file) recognise(known *note, id *identity) error {
 		return f.lost(known, "holds no store", false)
 	case id.storeID != known.StoreID:
 		return f.refuse(&OtherStoreError{
-			Module: f.db.module, Path: f.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
+			Module: f.module, Path: f.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
 		})
 	}
 	return nil
 }
 
-// mark is what a note says of this release.
-func (d *DB) mark() formats.Mark { return formats.Mark{Release: d.version} }
-
-func (f *file) lost(known *note, what string, journal bool) error {
+func (f *sqliteFile) lost(known *note, what string, journal bool) error {
 	return f.refuse(&LostStoreError{
-		Module: f.db.module, Path: f.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
+		Module: f.module, Path: f.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
 		Server: known.Server,
 	})
 }
 
 // remember notes which store this is when the data dir does not know. A disk without room for that keeps no node from
 // starting, unless another store is noted: then the next Open would refuse what this one takes.
-func (d *DB) remember() error {
-	known, unreadable := readNote(d.dir, d.module)
-	same := known != nil && known.StoreID == d.StoreID()
-	d.placed.Store(d.newStore || same && known.Placed)
-	if same && known.Server == d.engine.serverAt() {
+func (t *storeTracker) remember() error {
+	known, unreadable := readNote(t.dir, t.module)
+	same := known != nil && known.StoreID == t.current().storeID
+	t.placed.Store(t.newStore || same && known.Placed)
+	if same && known.Server == t.serverAddress() {
 		return nil
 	}
-	err := remember(d.dir, d.note(d.Placed()))
+	err := t.write(t.placed.Load())
 	if err != nil && (same || known == nil && unreadable == nil) {
-		d.log.Warn("if the database file vanishes the next start will not notice", "err", err)
+		t.log.Warn("if the database file vanishes the next start will not notice", "err", err)
 		return nil
 	}
 	return err
 }
 
-// note is what the data dir is to remember of the open store.
-func (d *DB) note(placed bool) note {
-	return note{Mark: d.mark(), Module: d.module, StoreID: d.StoreID(), Placed: placed, Server: d.engine.serverAt()}
+// storeTracker holds the identity of the open store, and keeps the data dir's record of that store up to date.
+type storeTracker struct {
+	module, dir, release string
+	// newStore and server are Params.NewStore and Params.Server.
+	newStore bool
+	server   *Server
+	log      *slog.Logger
+
+	// identity is nil until Open has read it. placed is the result of DB.Placed.
+	identity atomic.Pointer[identity]
+	placed   atomic.Bool
+}
+
+// current returns the identity of the open store, or the zero identity before Open.
+func (t *storeTracker) current() identity {
+	if id := t.identity.Load(); id != nil {
+		return *id
+	}
+	return identity{}
+}
+
+// serverAddress returns the address of the PostgreSQL database, or "" on SQLite.
+func (t *storeTracker) serverAddress() string {
+	if t.server == nil {
+		return ""
+	}
+	return t.server.Database.Where()
+}
+
+// location returns the address of the PostgreSQL database or the path of the SQLite file, for error messages.
+func (t *storeTracker) location() string { return cmp.Or(t.serverAddress(), fileIn(t.dir, t.module)) }
+
+// write replaces the data dir's record with one for the open store.
+func (t *storeTracker) write(placed bool) error {
+	return remember(t.dir, note{
+		Mark: formats.Mark{Release: t.release}, Module: t.module, StoreID: t.current().storeID, Placed: placed, Server: t.serverAddress(),
+	})
 }

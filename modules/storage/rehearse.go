@@ -22,7 +22,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range d.partsAndModule() {
+	for _, p := range d.migrations.partsAndModule() {
 		files := forServer(p.migrations)
 		for _, name := range inOrder(files) {
 			text, err := fs.ReadFile(files, name)

@@ -119,49 +119,45 @@ func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) 
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
 	}
 	if err := ctx.Err(); err != nil {
-		return true, d.left(err)
+		return true, left(d.module, err)
 	}
-	if !d.gate.enter() {
+	if !d.inFlight.Begin() {
 		return true, d.notOpen()
 	}
-	defer d.gate.leave()
+	defer d.inFlight.End()
 	d.metrics.note(ctx)
 	r.db = d
 	return d.engine.submit(ctx, r)
 }
 
 // submit queues r for the writer.
-func (f *file) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	if err := f.admit(ctx); err != nil {
-		return true, err
-	}
-
+func (q *writeQueue) submit(ctx context.Context, r *request) (reusable bool, err error) {
 	// The transaction outlives the caller's patience, so it must not feel it.
 	r.ctx = transactionOf(context.WithoutCancel(ctx), r)
 	r.after, r.early = r.after[:0], interruptible.Is(ctx)
 	r.state.Store(waiting)
 	r.queued = time.Now()
 	select {
-	case f.queue <- r:
+	case q.requests <- r:
 	default: // full
 		select {
-		case f.queue <- r:
+		case q.requests <- r:
 		case <-ctx.Done():
-			f.db.metrics.abandoned.Inc()
-			return true, f.db.left(ctx.Err())
+			q.metrics.abandoned.Inc()
+			return true, left(q.module, ctx.Err())
 		}
 	}
 	select {
 	case <-r.done:
 	case <-ctx.Done():
 		if r.abandon() {
-			f.db.metrics.abandoned.Inc()
-			return false, f.db.left(ctx.Err())
+			q.metrics.abandoned.Inc()
+			return false, left(q.module, ctx.Err())
 		}
 		<-r.done
 	}
-	f.db.metrics.wait.Observe(r.begun.Sub(r.queued).Seconds())
-	return true, f.explain(r.err)
+	q.metrics.wait.Observe(r.begun.Sub(r.queued).Seconds())
+	return true, r.err
 }
 
 // transactionOf marks a context as that of a request's write function, for its next run.
@@ -170,6 +166,25 @@ func transactionOf(ctx context.Context, r *request) context.Context {
 }
 
 // left wraps the context error of a caller whose function has not run.
-func (d *DB) left(err error) error {
-	return fmt.Errorf("write to the storage of %s was not begun: %w", d.module, err)
+func left(module string, err error) error {
+	return fmt.Errorf("write to the storage of %s was not begun: %w", module, err)
+}
+
+// writeQueue passes writes, and requests to pause, from their callers to the writer of an SQLite file.
+type writeQueue struct {
+	module   string
+	metrics  *metrics
+	requests chan *request
+	// batch is how many writes the writer takes for one transaction at most.
+	batch int
+	// pause is what asks the writer to stand still, nil when nobody does.
+	pause atomic.Pointer[pause]
+}
+
+func (f *file) submit(ctx context.Context, r *request) (reusable bool, err error) {
+	if err := f.space.admit(ctx); err != nil {
+		return true, err
+	}
+	reusable, err = f.queue.submit(ctx, r)
+	return reusable, f.explain(err)
 }

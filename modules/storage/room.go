@@ -3,7 +3,10 @@ package storage
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
+	"sync/atomic"
+	"time"
 
 	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/sqlitefile"
@@ -12,7 +15,7 @@ import (
 // Free returns how many bytes the disk that holds the database has left for this process.
 func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 
-func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(sqlitefile.Resolve(f.path))) }
+func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(sqlitefile.Resolve(f.file.path))) }
 
 const (
 	// reserve is how many bytes of the disk are left to writes that make room, or a sixteenth of a small disk. Removing rows
@@ -34,51 +37,72 @@ type freeing struct{}
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeing{}, true) }
 
 // admit refuses a write that would take what is reserved.
-func (f *file) admit(ctx context.Context) error {
-	if !f.cramped.Load() || ctx.Value(freeing{}) != nil || !f.lookAtRoom() {
+func (s *freeSpaceWatcher) admit(ctx context.Context) error {
+	if !s.cramped.Load() || ctx.Value(freeing{}) != nil || !s.lookAtRoom() {
 		return nil
 	}
-	return f.db.full(errReserved)
+	return s.diskFull.full(errReserved)
 }
 
 // watchRoom is called by the writer after each transaction. The closer the reserve is the more often it looks.
-func (w *writer) watchRoom(ctx context.Context) {
-	if w.began.Before(w.nextRoom) {
-		return
+func (s *freeSpaceWatcher) watchRoom(ctx context.Context, now time.Time) (near, checked bool) {
+	if now.Before(s.nextRoom) {
+		return false, false
 	}
-	if w.file.nearReserve.Load() { // free pages that were used meanwhile must not count as room
-		if _, err := w.file.countSpace(ctx); err != nil {
-			w.db.log.Debug("free pages not counted", "err", err)
+	if s.nearReserve.Load() { // free pages that were used meanwhile must not count as room
+		if _, err := s.countSpace(ctx); err != nil {
+			s.log.Debug("free pages not counted", "err", err)
 		}
 	}
-	w.file.lookAtRoom()
-	near := w.file.nearReserve.Load()
-	if !near {
-		w.nextRoom = w.began.Add(journalLook)
+	s.lookAtRoom()
+	if near = s.nearReserve.Load(); !near {
+		s.nextRoom = now.Add(journalLook)
 	}
-	w.moveSooner(ctx, near)
+	return near, true
+}
+
+// freeSpaceWatcher measures the free space on the disk and in an SQLite file, and rejects writes that would use the disk's reserve.
+type freeSpaceWatcher struct {
+	log      *slog.Logger
+	diskFull *diskFullState
+	// conn is the writer's connection, and disk the folder that holds the file. Both are set by start.
+	conn *pinned
+	disk string
+	// nextRoom is when to look at the disk again.
+	nextRoom time.Time
+	// cramped says that nothing was left there but the reserve, nearReserve that it was not far.
+	cramped, nearReserve atomic.Bool
+	// reusable is how many bytes were free in the file when the writer last looked.
+	reusable atomic.Int64
+}
+
+// start takes the first measurements, before the first write.
+func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinned, path string) error {
+	s.conn, s.disk = conn, filepath.Dir(sqlitefile.Resolve(path))
+	if _, err := s.countSpace(ctx); err != nil {
+		return err
+	}
+	s.lookAtRoom()
+	return nil
 }
 
 // lookAtRoom reports whether nothing is left but the reserve. What the file has free is room too, as long as the journal
 // has some.
-func (f *file) lookAtRoom() bool {
-	free, size, err := disk.Space(f.disk)
+func (s *freeSpaceWatcher) lookAtRoom() bool {
+	free, size, err := disk.Space(s.disk)
 	if err != nil {
 		return false // the write itself will tell
 	}
 	kept := min(reserve, size/reserveShare)
-	cramped := free+f.fileFree() < kept || free < kept/4
-	f.nearReserve.Store(free < nearReserve)
-	f.cramped.Store(cramped)
+	cramped := free+s.reusable.Load() < kept || free < kept/4
+	s.nearReserve.Store(free < nearReserve)
+	s.cramped.Store(cramped)
 	return cramped
 }
 
 // hasRoom notes that something reached the disk.
-func (f *file) hasRoom() {
-	if f.cramped.Load() {
-		return
-	}
-	if f.db.wasFull.Load() && f.db.wasFull.CompareAndSwap(true, false) {
-		f.db.log.Info("the disk has room again: writes are taken")
+func (s *freeSpaceWatcher) hasRoom() {
+	if !s.cramped.Load() {
+		s.diskFull.recovered()
 	}
 }

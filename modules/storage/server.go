@@ -5,13 +5,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
 )
@@ -51,45 +50,50 @@ func (p Server) Schema(module string) (string, error) {
 // server is the engine for PostgreSQL: a database on a server, as one module of one node has it. All transactions are in one order,
 // as if there were one writer; the server refuses what would break it, and then the work is run again.
 type server struct {
-	db    *DB
-	where postgres.Config
-	// copying is Server.Copy.
-	copying bool
-	// prefix, program and joining are those of Server.
-	prefix, program string
-	joining         bool
+	// These belong to the DB.
+	log      *slog.Logger
+	progress *openProgress
+	diskFull *diskFullState
+
 	// id names this node in its lease and in the lock for migrations.
-	id    string
-	lease lease
-	// undecided is set while Admit has to decide.
-	undecided *OtherProgramError
-	sessions
+	id, node string
+	schema   *postgresSchema
+	pools    sessions
+	setup    postgresSetup
+	lease    lease
+	writer   postgresWriter
+	retrier  conflictRetrier
 	// serving says that start has succeeded: from then on errors go to clients.
 	serving atomic.Bool
 }
 
-func newServer(d *DB, p Server) *server {
-	s := &server{db: d, where: p.Database, copying: p.Copy, prefix: p.Prefix, program: p.Program, joining: p.Joining, id: rand.Text()}
-	s.makeSlots(p.Writers)
+// postgresSchema is a module's schema in a PostgreSQL database. It names the schema's tables, and queries the catalog about them.
+type postgresSchema struct {
+	where        postgres.Config
+	module, name string
+	// owner is whom the schema must belong to.
+	owner      string
+	migrations *migrationSet
+}
+
+func newServer(d *DB, p Params) *server {
+	schema := &postgresSchema{where: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, migrations: &d.migrations}
+	if p.Server.Copy {
+		schema.owner += unfinished
+	}
+	s := &server{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, id: rand.Text(), node: p.Node, schema: schema}
+	s.setup = postgresSetup{schema: schema, pools: &s.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
+	s.lease = lease{schema: schema, pools: &s.pools, id: s.id, node: p.Node}
+	s.retrier.metric = d.metrics.retries
+	s.writer = postgresWriter{module: p.Module, pools: &s.pools, lease: &s.lease, retrier: &s.retrier, metrics: d.metrics}
+	s.writer.init(p.Server.Writers)
 	return s
 }
 
-// sessionName is how the server lists the module's sessions of a node.
-func (s *server) sessionName(node string) string {
-	return presence.SessionName(s.schema(), presence.Leased+node)
-}
-
-// schema is the name of the module's schema.
-func (s *server) schema() string { return s.prefix + s.db.module }
-
 // table returns the name of a table in the schema, as SQL takes it.
-func (s *server) table(name string) string { return quoted(s.schema()) + "." + quoted(name) }
+func (s *postgresSchema) table(name string) string { return quoted(s.name) + "." + quoted(name) }
 
-func (s *server) location() string { return s.where.Where() }
-func (s *server) serverAt() string { return s.where.Where() }
-func (s *server) querier() querier { return s.upkeep }
-
-func (*server) migrationsIn(all fs.FS) fs.FS { return forServer(all) }
+func (s *server) querier() querier { return s.pools.upkeep }
 
 // errNotOurs is the error of asking for the disk of a server.
 var errNotOurs = errors.New("the data is on a server, whose disk is not known here")
@@ -102,10 +106,6 @@ func (*server) limitCache(int64)                                {}
 func (*server) transactions() *atomic.Uint64                    { return nil }
 func (*server) settle(context.Context, time.Time, string) error { return nil }
 
-func (s *server) connect(context.Context) (*Snapshot, error) {
-	return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", s.db.module)
-}
-
 func (s *server) stop(context.Context) error { return s.release() }
 
 // release ends the node's use of the schema.
@@ -113,7 +113,7 @@ func (s *server) release() error {
 	if s.lease.end != nil {
 		s.lease.end()
 	}
-	return s.closeSessions()
+	return errors.Join(s.writer.disconnect(), s.pools.close())
 }
 
 // serverRetryAfter is when to come back to a server that is away, in seconds.
@@ -128,13 +128,13 @@ func (s *server) explain(err error) error {
 		return err
 	}
 	unavailable := func(reason, text string, after int) error {
-		return status.New(status.Unavailable, reason, "the storage of module %s %s", s.db.module, text).
+		return status.New(status.Unavailable, reason, "the storage of module %s %s", s.schema.module, text).
 			With(status.DetailRetryAfter, strconv.Itoa(after)).WithCause(err)
 	}
 	if _, unknown := errors.AsType[*unknownError](err); unknown {
 		s.lease.doubted.Store(true)
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
-			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.db.module).WithCause(err)
+			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.schema.module).WithCause(err)
 	}
 	switch postgres.KindOf(err) {
 	case postgres.Again, postgres.Busy:
@@ -143,7 +143,7 @@ func (s *server) explain(err error) error {
 		s.lease.doubted.Store(true)
 		return unavailable("storage_away", "cannot reach its database server or that server's synchronous standby", serverRetryAfter)
 	case postgres.Full:
-		return s.db.full(err)
+		return s.diskFull.full(err)
 	default:
 	}
 	switch _, newer := errors.AsType[*NewerStoreError](err); {

@@ -19,7 +19,7 @@ const bytewiseFile = "bytewise.txt"
 
 // sortBytewise gives the columns that a part names the collation "C", unless the database sorts by bytes anyway. It looks at each start.
 // A migration would run only once, and a dump takes its record along to a database with another collation.
-func (s *server) sortBytewise(ctx context.Context, pool *sql.DB, p part) error {
+func (s *postgresMigrator) sortBytewise(ctx context.Context, p part) error {
 	list, err := fs.ReadFile(p.migrations, bytewiseFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -27,7 +27,7 @@ func (s *server) sortBytewise(ctx context.Context, pool *sql.DB, p part) error {
 	if err != nil {
 		return err
 	}
-	if err := postgres.CheckOrder(ctx, pool); !errors.Is(err, postgres.ErrCollation) {
+	if err := postgres.CheckOrder(ctx, s.pool); !errors.Is(err, postgres.ErrCollation) {
 		return err
 	}
 	var names []string
@@ -35,18 +35,18 @@ func (s *server) sortBytewise(ctx context.Context, pool *sql.DB, p part) error {
 		line, _, _ = strings.Cut(line, "#")
 		names = append(names, strings.Fields(line)...)
 	}
-	changes, unknown, err := s.collationChanges(ctx, pool, names)
+	changes, unknown, err := s.schema.collationChanges(ctx, s.pool, names)
 	if err != nil {
 		return fmt.Errorf("read the collations of columns: %w", err)
 	}
 	if len(unknown) > 0 { // a later release may have dropped them
-		s.db.log.Warn(bytewiseFile+" names tables or text columns that the schema does not have", "part", p.name, "names", unknown)
+		s.log.Warn(bytewiseFile+" names tables or text columns that the schema does not have", "part", p.name, "names", unknown)
 	}
 	// One table at a time, so that nodes which start at once cannot deadlock. Doing it twice changes nothing.
 	for _, table := range slices.Sorted(maps.Keys(changes)) {
-		s.db.doing("changing the collation of table "+table, 0)
-		statement := "ALTER TABLE " + quoted(s.schema()) + "." + quoted(table) + " " + strings.Join(changes[table], ", ")
-		if err := s.yielding(ctx, pool, bytewiseFile, func() error { _, err := pool.ExecContext(ctx, statement); return err }); err != nil {
+		s.progress.doing("changing the collation of table "+table, 0)
+		statement := "ALTER TABLE " + quoted(s.schema.name) + "." + quoted(table) + " " + strings.Join(changes[table], ", ")
+		if err := s.yielding(ctx, bytewiseFile, func() error { _, err := s.pool.ExecContext(ctx, statement); return err }); err != nil {
 			return fmt.Errorf("the database sorts text by a language, so the owner of table %s must run %s: %w", table, statement, err)
 		}
 	}
@@ -54,11 +54,11 @@ func (s *server) sortBytewise(ctx context.Context, pool *sql.DB, p part) error {
 }
 
 // collationChanges returns, by table, the clauses for the named columns that have the database's collation, and the names that match no column.
-func (s *server) collationChanges(ctx context.Context, pool *sql.DB, names []string) (changes map[string][]string, unknown []string, err error) {
+func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, names []string) (changes map[string][]string, unknown []string, err error) {
 	rows, err := pool.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, format_type(a.atttypid, a.atttypmod), l.collprovider = 'd'
 		FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_attribute a ON a.attrelid = c.oid
 			JOIN pg_collation l ON l.oid = a.attcollation
-		WHERE n.nspname = $1 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped ORDER BY a.attnum`, s.schema())
+		WHERE n.nspname = $1 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped ORDER BY a.attnum`, s.name)
 	if err != nil {
 		return nil, nil, err
 	}

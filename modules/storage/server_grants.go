@@ -32,7 +32,7 @@ type grants struct {
 	use, change string
 }
 
-func (s *server) missingGrants(ctx context.Context, db querier) (g grants, err error) {
+func (s *postgresSchema) missingGrants(ctx context.Context, db querier) (g grants, err error) {
 	err = db.QueryRowContext(ctx, `SELECT concat_ws('; ',
 			CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN format('GRANT USAGE ON SCHEMA %I TO %I', nspname, current_user) END,
 			(SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %I TO %I', nspname, current_user)
@@ -46,13 +46,13 @@ func (s *server) missingGrants(ctx context.Context, db querier) (g grants, err e
 			CASE WHEN NOT has_schema_privilege(n.oid, 'CREATE') THEN format('GRANT CREATE ON SCHEMA %I TO %I', nspname, current_user) END,
 			(SELECT string_agg(DISTINCT format('GRANT %s TO %I', relowner::regrole, current_user), '; ')
 				FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p') AND NOT pg_has_role(relowner, 'USAGE')))
-		FROM pg_namespace n WHERE nspname = $1`, s.schema()).Scan(&g.use, &g.change)
+		FROM pg_namespace n WHERE nspname = $1`, s.name).Scan(&g.use, &g.change)
 	return g, err
 }
 
 // grantAsStore gives each role the rights on a new table that it has on holon_store. Otherwise the role that starts a new release first
 // would lock all others out, also the schema's owner.
-func (s *server) grantAsStore(ctx context.Context, tx DBTX, table string) error {
+func (s *postgresSchema) grantAsStore(ctx context.Context, tx DBTX, table string) error {
 	var statements string
 	err := tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('GRANT %s ON %s TO %s', privilege_type, $2::text,
 			CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END), '; '), '')
@@ -65,26 +65,26 @@ func (s *server) grantAsStore(ctx context.Context, tx DBTX, table string) error 
 }
 
 // explainDenied turns "permission denied" and "must be owner" into a *GrantError, if it finds the right that is missing.
-func (s *server) explainDenied(ctx context.Context, err error) error {
+func (s *postgresSchema) explainDenied(ctx context.Context, db querier, err error) error {
 	if sqlState(err) != "42501" {
 		return err
 	}
-	switch g, unknown := s.missingGrants(ctx, s.upkeep); {
+	switch g, unknown := s.missingGrants(ctx, db); {
 	case unknown != nil || g == grants{}:
 		return err
 	case g.use != "":
-		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.use, Err: err}
+		return &GrantError{Module: s.module, Where: s.where.Where(), Grant: g.use, Err: err}
 	default:
-		return &GrantError{Module: s.db.module, Where: s.where.Where(), Grant: g.change,
+		return &GrantError{Module: s.module, Where: s.where.Where(), Grant: g.change,
 			Err: fmt.Errorf("%w; this release changes the schema, so one start as its owner is enough too", err)}
 	}
 }
 
 // warnOfGrants names the rights that requests may lack. It does not refuse: an administrator may have withheld them on purpose.
-func (s *server) warnOfGrants(ctx context.Context, db querier) error {
-	g, err := s.missingGrants(ctx, db)
+func (s *postgresSetup) warnOfGrants(ctx context.Context, db querier) error {
+	g, err := s.schema.missingGrants(ctx, db)
 	if g.use != "" {
-		s.db.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.use)
+		s.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.use)
 	}
 	return err
 }

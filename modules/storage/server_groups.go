@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"slices"
 	"sync"
@@ -24,9 +23,11 @@ const (
 // groups commits the statements of write functions that have returned, many in one transaction and with two messages. They run one write
 // after the other, and each guess is checked before the commit: so each function has seen what it would have seen in that order.
 type groups struct {
-	server   *server
-	sessions *sql.DB
-	running  sync.WaitGroup
+	module string
+	pools  *sessions
+	// commitSession is postgresWriter.commit.
+	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error
+	running       sync.WaitGroup
 
 	mu      sync.Mutex
 	waiting []*heldWrite
@@ -42,15 +43,6 @@ type heldWrite struct {
 	last  []pgdriver.Last
 	since time.Time
 	done  chan error
-}
-
-func (g *groups) open(s *server, sessions *sql.DB) {
-	g.server, g.sessions, g.size = s, sessions, batchLimit
-}
-
-func (g *groups) close() error {
-	g.running.Wait()
-	return g.sessions.Close()
 }
 
 // commit commits a write with those that wait at the same time. pgdriver.ErrGuess says that it needs a transaction of its own.
@@ -75,7 +67,7 @@ func (g *groups) commit(ctx context.Context, held *pgdriver.Held, last []pgdrive
 	}
 	g.mu.Unlock()
 	if at >= 0 {
-		return g.server.db.left(ctx.Err())
+		return left(g.module, ctx.Err())
 	}
 	return <-w.done
 }
@@ -93,7 +85,7 @@ func (g *groups) send() {
 	ctx := context.Background() // the server bounds the time of each step
 	for g.needed() {
 		var group []*heldWrite
-		err := withSession(ctx, g.sessions, func(session *pgdriver.Session) (err error) {
+		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
 			session.Begin(false, true)
 			err = session.Reserve(ctx) // more writes come meanwhile
 			if group = g.next(); err == nil && len(group) > 0 {
@@ -144,7 +136,7 @@ func (g *groups) commitGroup(ctx context.Context, session *pgdriver.Session, gro
 		err := session.Flush(ctx)
 		flushed := err == nil
 		if flushed {
-			err = g.server.commit(ctx, session, last, len(group))
+			err = g.commitSession(ctx, session, last, len(group))
 		}
 		kind := postgres.KindOf(err)
 		g.adapt(kind == postgres.Again || kind == postgres.Busy)

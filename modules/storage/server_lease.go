@@ -33,6 +33,10 @@ const localCommit = `set_config('synchronous_commit', 'local', true)`
 
 // lease is a node's row in presence.Table. One goroutine renews it.
 type lease struct {
+	schema   *postgresSchema
+	pools    *sessions
+	id, node string
+
 	// held is when the last renewal began that succeeded. allowed is the same if that found no demand above this binary, else nil.
 	held, allowed atomic.Pointer[time.Time]
 	// doubted says that the server was found to be away since then.
@@ -51,35 +55,35 @@ func within(since *time.Time, d time.Duration) bool {
 }
 
 // mayWrite returns an error when this node must not commit. It asks the server only when the lease has run out or a demand was found.
-func (s *server) mayWrite(ctx context.Context) error {
-	if within(s.lease.allowed.Load(), trustFor) {
+func (l *lease) mayWrite(ctx context.Context) error {
+	if within(l.allowed.Load(), trustFor) {
 		return nil
 	}
-	return s.lease.ask(ctx)
+	return l.ask(ctx)
 }
 
-func (s *server) check(ctx context.Context) error { return s.explain(s.takesWrites(ctx)) }
+func (s *server) check(ctx context.Context) error { return s.explain(s.lease.takesWrites(ctx)) }
 
 // takesWrites reports whether the server takes this node's writes. A renewal is such a write, so the last one answers while it is recent.
-func (s *server) takesWrites(ctx context.Context) error {
-	if within(s.lease.allowed.Load(), renewEvery+time.Second) && !s.lease.doubted.Load() {
+func (l *lease) takesWrites(ctx context.Context) error {
+	if within(l.allowed.Load(), renewEvery+time.Second) && !l.doubted.Load() {
 		return nil
 	}
 	soon, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	if err := s.lease.ask(soon); !errors.Is(err, context.DeadlineExceeded) && postgres.KindOf(err) != postgres.Busy {
+	if err := l.ask(soon); !errors.Is(err, context.DeadlineExceeded) && postgres.KindOf(err) != postgres.Busy {
 		return err
 	}
 	// Writes that wait for the standby or for a lock may have all connections that write. The node still serves reads then.
 	var readOnly bool
-	err := s.loose.QueryRowContext(ctx, `SELECT pg_is_in_recovery() OR current_setting('default_transaction_read_only')::bool`).Scan(&readOnly)
+	err := l.pools.loose.QueryRowContext(ctx, `SELECT pg_is_in_recovery() OR current_setting('default_transaction_read_only')::bool`).Scan(&readOnly)
 	if err != nil {
 		return err
 	}
 	if readOnly {
 		return errors.New("the database server is read-only")
 	}
-	return s.checkNeeds(ctx, s.loose)
+	return l.schema.checkNeeds(ctx, l.pools.loose)
 }
 
 // ask returns the result of the renewal that is under way, or of a new one.
@@ -101,12 +105,12 @@ func (l *lease) ask(ctx context.Context) error {
 }
 
 // takeLease starts the renewals, and waits for the first. server.release ends them, also after an error.
-func (s *server) takeLease(ctx context.Context) error {
-	if err := s.sweep(ctx); err != nil {
+func (l *lease) takeLease(ctx context.Context) error {
+	if err := l.sweep(ctx); err != nil {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)
 	}
 	life, cancel := context.WithCancel(context.Background()) // without the values of ctx, which belong to the start
-	l, stop := &s.lease, make(chan struct{})
+	stop := make(chan struct{})
 	l.asks, l.ended = make(chan chan error), make(chan struct{})
 	l.end = func() {
 		defer cancel()
@@ -119,20 +123,20 @@ func (s *server) takeLease(ctx context.Context) error {
 	}
 	go func() { //nolint:contextcheck // it outlives the start
 		defer close(l.ended)
-		s.keepLease(life, stop)
-		_ = s.sweep(life) // else the lease runs out
+		l.keepLease(life, stop)
+		_ = l.sweep(life) // else the lease runs out
 	}()
 	return l.ask(ctx)
 }
 
 // sweep removes this node's lease and those that have run out.
-func (s *server) sweep(ctx context.Context) error {
-	_, err := s.upkeep.ExecContext(ctx, `DELETE FROM `+s.table(presence.Table)+`
-		WHERE (id = $1 OR until < clock_timestamp()) AND `+localCommit+` IS NOT NULL`, s.id)
+func (l *lease) sweep(ctx context.Context) error {
+	_, err := l.pools.upkeep.ExecContext(ctx, `DELETE FROM `+l.schema.table(presence.Table)+`
+		WHERE (id = $1 OR until < clock_timestamp()) AND `+localCommit+` IS NOT NULL`, l.id)
 	return err
 }
 
-func (s *server) keepLease(ctx context.Context, stop <-chan struct{}) {
+func (l *lease) keepLease(ctx context.Context, stop <-chan struct{}) {
 	due := time.NewTicker(renewEvery)
 	defer due.Stop()
 	for {
@@ -141,16 +145,16 @@ func (s *server) keepLease(ctx context.Context, stop <-chan struct{}) {
 		case <-stop:
 			return
 		case <-due.C:
-		case waiting = <-s.lease.asks:
+		case waiting = <-l.asks:
 			due.Reset(renewEvery)
 		}
-		err := s.renew(ctx)
+		err := l.renew(ctx)
 		for more := true; more; {
 			if waiting != nil {
 				waiting <- err
 			}
 			select {
-			case waiting = <-s.lease.asks:
+			case waiting = <-l.asks:
 			default:
 				more = false
 			}
@@ -162,26 +166,25 @@ func (s *server) keepLease(ctx context.Context, stop <-chan struct{}) {
 //
 // A statement reads the demands before its own row is committed, so a migration could miss the row while the statement misses the
 // demand. The demands therefore count only if the lease before lasted until the statement was done.
-func (s *server) renew(ctx context.Context) error {
+func (l *lease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, renewWithin)
 	defer cancel()
-	l := &s.lease
 	for retried := false; ; {
 		began := time.Now()
-		needs, err := s.extend(ctx)
+		needs, err := l.extend(ctx)
 		switch {
 		case err == nil:
 			if !within(l.held.Swap(&began), trustFor) {
 				continue
 			}
-			err = s.db.checkNeeds(&identity{needs: needs})
+			err = l.schema.migrations.checkNeeds(needs)
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("renew the node's lease: %w", os.ErrDeadlineExceeded)
 		case !retried && postgres.Lost(err) && postgres.WasConnected(err): // an idle connection to a server that has restarted
 			retried = true
 			continue
 		case sqlState(err) == "42P01": // undefined_table
-			err = status.New(status.Unavailable, "storage_away", "the schema of module %s is gone from its database", s.db.module).
+			err = status.New(status.Unavailable, "storage_away", "the schema of module %s is gone from its database", l.schema.module).
 				With(status.DetailRetryAfter, strconv.Itoa(serverRetryAfter)).WithCause(err)
 		}
 		l.doubted.Store(err != nil)
@@ -195,14 +198,14 @@ func (s *server) renew(ctx context.Context) error {
 }
 
 // extend writes the node's row and returns the demands.
-func (s *server) extend(ctx context.Context) ([]need, error) {
-	rows, err := s.upkeep.QueryContext(ctx, `WITH renewed AS (
-			INSERT INTO `+s.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
+func (l *lease) extend(ctx context.Context) ([]need, error) {
+	rows, err := l.pools.upkeep.QueryContext(ctx, `WITH renewed AS (
+			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
 			ON CONFLICT (id) DO UPDATE SET until = excluded.until)
-		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+s.table("holon_needs")+` ON true`,
-		s.id, s.db.node, s.db.version, presence.Lease.Seconds())
+		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+l.schema.table("holon_needs")+` ON true`,
+		l.id, l.node, l.schema.migrations.release, presence.Lease.Seconds())
 	if err != nil {
 		return nil, err
 	}
-	return scanNeeds(rows, s.where.Where(), s.db.module)
+	return scanNeeds(rows, l.schema.where.Where(), l.schema.module)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 
 	"github.com/pressly/goose/v3"
@@ -30,55 +31,49 @@ func forServer(migrations fs.FS) fs.FS {
 
 // warnNotOnServer names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
 // author sees it first. It can neither refuse nor run them: the folder may have their changes under another number.
-func (d *DB) warnNotOnServer() {
-	missing := inOrder(d.migrations)
-	for _, name := range inOrder(forServer(d.migrations)) {
+func (s *migrationSet) warnNotOnServer() {
+	missing := inOrder(s.own)
+	for _, name := range inOrder(forServer(s.own)) {
 		missing = slices.DeleteFunc(missing, func(other string) bool { return versionOf(other) == versionOf(name) })
 	}
 	if len(missing) > 0 {
-		d.log.Warn("these migrations do not run on PostgreSQL, because the folder "+serverFolder+" has none with their numbers", "files", missing,
+		s.log.Warn("these migrations do not run on PostgreSQL, because the folder "+serverFolder+" has none with their numbers", "files", missing,
 			"hint", `add each to that folder; where PostgreSQL needs no change, as a file with only the line "-- +goose Up"`)
 	}
 }
 
-// serverHistory is a history with the table that says how far it has come.
-type serverHistory struct {
-	history
-	table string
-}
-
 // migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
-func (s *server) migrate(ctx context.Context, pool *sql.DB) error {
-	for _, p := range s.db.partsAndModule() {
-		if err := s.apply(ctx, pool, p); err != nil {
+func (s *postgresMigrator) migrate(ctx context.Context) error {
+	for _, p := range s.schema.migrations.partsAndModule() {
+		if err := s.apply(ctx, p); err != nil {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
-		if err := s.sortBytewise(ctx, pool, p); err != nil {
+		if err := s.sortBytewise(ctx, p); err != nil {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
-	s.warnOutsideSchema(ctx, pool)
+	s.warnOutsideSchema(ctx)
 	return nil
 }
 
-func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
+func (s *postgresMigrator) apply(ctx context.Context, p part) error {
 	files := forServer(p.migrations)
-	h := serverHistory{history{name: p.name, migrations: files}, s.table(p.table)}
+	h := history{name: p.name, migrations: files}
 	h.outOfOrder = func(*goose.Source) bool { return hasServerFolder(p.migrations) }
-	store, err := database.NewStore(goose.DialectPostgres, h.table)
+	store, err := database.NewStore(goose.DialectPostgres, s.schema.table(p.table))
 	if err != nil {
 		return err
 	}
-	h.versions = versions{store, s}
-	h.provider, err = newProvider(pool, files, h.versions)
+	h.versions = versions{store, &s.lock}
+	h.provider, err = newProvider(s.pool, files, h.versions)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read migrations: %w", err)
 	}
-	s.db.doing("migrating "+h.name, 0)
-	switch behind, err := s.behind(ctx, pool, h); {
+	s.progress.doing("migrating "+h.name, 0)
+	switch behind, err := s.behind(ctx, h); {
 	case err != nil:
 		return err
 	case behind && s.undecided != nil:
@@ -87,24 +82,24 @@ func (s *server) apply(ctx context.Context, pool *sql.DB, p part) error {
 		return nil
 	case behind:
 		err := s.afterOlderNodes(ctx, func() error {
-			return s.alone(ctx, pool, func(ctx context.Context) error { return s.upgrade(ctx, pool, h) })
+			return s.lock.alone(ctx, s.pool, func(ctx context.Context) error { return s.upgrade(ctx, h) })
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return s.db.warnEdited(ctx, pool, h.name, files, h.provider)
+	return s.schema.migrations.warnEdited(ctx, s.pool, h.name, files, h.provider)
 }
 
 // behind reports whether upgrade has something to do. It writes nothing.
-func (s *server) behind(ctx context.Context, pool *sql.DB, h serverHistory) (bool, error) {
-	if there, err := hasTable(ctx, pool, h.table); err != nil || !there { // goose would make it, without the lock
+func (s *postgresMigrator) behind(ctx context.Context, h history) (bool, error) {
+	if there, err := hasTable(ctx, s.pool, h.versions.Tablename()); err != nil || !there { // goose would make it, without the lock
 		return true, err
 	}
-	if pending, _, err := h.pending(ctx, pool); err != nil || len(pending) > 0 {
+	if pending, _, err := h.pending(ctx, s.pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
-	demand, err := s.newDemand(ctx, pool, h.history)
+	demand, err := s.newDemand(ctx, h)
 	return demand > 0, err
 }
 
@@ -112,4 +107,16 @@ func (s *server) behind(ctx context.Context, pool *sql.DB, h serverHistory) (boo
 func hasTable(ctx context.Context, db querier, name string) (there bool, err error) {
 	err = db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, name).Scan(&there)
 	return there, err
+}
+
+// postgresMigrator runs the pending migrations on a schema, while other nodes may be using the schema or starting too.
+type postgresMigrator struct {
+	schema *postgresSchema
+	// pool has the one connection on which migrations run.
+	pool     *sql.DB
+	lock     migrationLock
+	log      *slog.Logger
+	progress *openProgress
+	// undecided is postgresSetup.undecided. If it is set, the schema must not be changed.
+	undecided *OtherProgramError
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"math"
 	"slices"
@@ -17,26 +16,26 @@ import (
 // its lease. So one of the two always sees the other, and a write pays nothing for it.
 
 // needs returns what the schema demands.
-func (s *server) needs(ctx context.Context, db querier) ([]need, error) {
-	return readNeeds(ctx, db, s.table("holon_needs"), s.where.Where(), s.db.module)
+func (s *postgresSchema) needs(ctx context.Context, db querier) ([]need, error) {
+	return readNeeds(ctx, db, s.table("holon_needs"), s.where.Where(), s.module)
 }
 
 // checkNeeds refuses a schema that needs a later binary than this one.
-func (s *server) checkNeeds(ctx context.Context, db querier) error {
+func (s *postgresSchema) checkNeeds(ctx context.Context, db querier) error {
 	needs, err := s.needs(ctx, db)
 	if err != nil {
 		return err
 	}
-	return s.db.checkNeeds(&identity{needs: needs})
+	return s.migrations.checkNeeds(needs)
 }
 
 // newDemand returns the last breaking migration of h, or 0 if there is none or the schema demands as much already.
-func (s *server) newDemand(ctx context.Context, db querier, h history) (int64, error) {
+func (s *postgresMigrator) newDemand(ctx context.Context, h history) (int64, error) {
 	version, err := breakingUpTo(h.migrations, h.provider.ListSources(), math.MaxInt64)
 	if err != nil || version == 0 {
 		return 0, err
 	}
-	needs, err := s.needs(ctx, db)
+	needs, err := s.schema.needs(ctx, s.pool)
 	if slices.ContainsFunc(needs, func(n need) bool { return n.part == h.name && n.version >= version }) {
 		return 0, err
 	}
@@ -45,8 +44,8 @@ func (s *server) newDemand(ctx context.Context, db querier, h history) (int64, e
 
 // upgrade runs the pending migrations of h, and notes what they demand. It returns an *olderNodesError if they must wait.
 // The caller is the only one that migrates.
-func (s *server) upgrade(ctx context.Context, pool *sql.DB, h serverHistory) error {
-	if err := s.checkNeeds(ctx, pool); err != nil {
+func (s *postgresMigrator) upgrade(ctx context.Context, h history) error {
+	if err := s.schema.checkNeeds(ctx, s.pool); err != nil {
 		return err
 	}
 	has, _, err := h.provider.GetVersions(ctx)
@@ -58,28 +57,28 @@ func (s *server) upgrade(ctx context.Context, pool *sql.DB, h serverHistory) err
 		return err
 	}
 	if breaking == 0 {
-		return s.runPending(ctx, pool, h)
+		return s.runPending(ctx, h)
 	}
-	owner, noOlderNodes := s.owner(), func() error { return s.checkUnused(ctx, pool) }
+	owner, noOlderNodes := s.schema.owner, func() error { return s.schema.checkUnused(ctx, s.pool) }
 	if breaking <= has { // if nothing demands it yet, a release that ignores demands has run it, and another owner would keep that one out
 		owner, noOlderNodes = "", func() error { return nil }
 	}
 	if err := noOlderNodes(); err != nil { // before the demand too, which would turn them away while this node only waits
 		return err
 	}
-	if err = s.db.demand(ctx, pool, owner, h.name, breaking); err == nil {
+	if err = s.schema.migrations.demand(ctx, s.pool, owner, h.name, breaking); err == nil {
 		err = noOlderNodes()
 	}
 	if err == nil {
-		err = s.runPending(ctx, pool, h)
+		err = s.runPending(ctx, h)
 	}
 	if err == nil {
 		return nil
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // also when ctx has ended: demand only what has run
 	defer cancel()
-	if s.holdLock(last, pool, "true") == nil { // else the demand may be another node's by now
-		err = errors.Join(err, s.db.demandFor(last, pool, owner, h.history, false))
+	if s.lock.holdLock(last, s.pool, "true") == nil { // else the demand may be another node's by now
+		err = errors.Join(err, s.schema.migrations.demandFor(last, s.pool, owner, h, false))
 	}
 	return err
 }
@@ -90,8 +89,8 @@ type olderNodesError struct{ nodes string }
 func (e *olderNodesError) Error() string { return "nodes of an older release are running: " + e.nodes }
 
 // checkUnused returns an *olderNodesError if a node has the module open. Those that only start or copy do not count.
-func (s *server) checkUnused(ctx context.Context, db querier) error {
-	nodes, err := presence.Nodes(ctx, db, s.schema())
+func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
+	nodes, err := presence.Nodes(ctx, db, s.name)
 	if err == nil && len(nodes) > 0 {
 		return &olderNodesError{strings.Join(presence.Names(nodes), ", ")}
 	}
@@ -99,7 +98,7 @@ func (s *server) checkUnused(ctx context.Context, db querier) error {
 }
 
 // afterOlderNodes repeats work as long as it returns an *olderNodesError.
-func (s *server) afterOlderNodes(ctx context.Context, work func() error) error {
+func (s *postgresMigrator) afterOlderNodes(ctx context.Context, work func() error) error {
 	for said := ""; ; {
 		err := work()
 		older, waits := errors.AsType[*olderNodesError](err)
@@ -107,10 +106,10 @@ func (s *server) afterOlderNodes(ctx context.Context, work func() error) error {
 			return err
 		}
 		if older.nodes != said {
-			s.db.log.Warn("a migration breaks older releases, waiting for their nodes to stop", "nodes", older.nodes, "hint", "stop or upgrade these nodes")
+			s.log.Warn("a migration breaks older releases, waiting for their nodes to stop", "nodes", older.nodes, "hint", "stop or upgrade these nodes")
 			said = older.nodes
 		}
-		s.db.doing("waiting for nodes of an older release to stop: "+older.nodes, 0)
+		s.progress.doing("waiting for nodes of an older release to stop: "+older.nodes, 0)
 		if ended := sleep(ctx, awaitEvery/4); ended != nil {
 			return errors.Join(ended, err)
 		}

@@ -28,7 +28,7 @@ const selectOthers = `SELECT coalesce(string_agg(DISTINCT format('%s.%I', space:
 	WHERE space NOT IN (to_regnamespace($2), 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = id AND deptype = 'e')`
 
 // meetsOthers reports whether a migration could take something of another application for its own, so that it must see its schema alone.
-func (s *server) meetsOthers(ctx context.Context, db querier, file, text string) (bool, error) {
+func (s *postgresMigrator) meetsOthers(ctx context.Context, file, text string) (bool, error) {
 	var names []string
 	for _, statement := range ifExists.FindAllStringSubmatch(portable.Up(text), -1) {
 		for _, name := range sqlName.FindAllString(statement[1], -1) {
@@ -39,11 +39,11 @@ func (s *server) meetsOthers(ctx context.Context, db querier, file, text string)
 		return false, nil
 	}
 	var others string
-	if err := db.QueryRowContext(ctx, selectOthers, names, quoted(s.schema())).Scan(&others); err != nil {
+	if err := s.pool.QueryRowContext(ctx, selectOthers, names, quoted(s.schema.name)).Scan(&others); err != nil {
 		return false, fmt.Errorf("look for the names in %s: %w", file, err)
 	}
 	if others != "" {
-		s.db.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,
+		s.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,
 			"hint", "if it needs an extension, write that with its schema, as in public.citext")
 	}
 	return others != "", nil
@@ -66,10 +66,10 @@ const selectOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspna
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
 
 // warnOutsideSchema names the tables that migrations have put outside the module's schema. It looks at each start, as they stay there.
-func (s *server) warnOutsideSchema(ctx context.Context, db querier) {
+func (s *postgresMigrator) warnOutsideSchema(ctx context.Context) {
 	var names []string
 	var unqualified bool
-	for _, p := range s.db.partsAndModule() {
+	for _, p := range s.schema.migrations.partsAndModule() {
 		files := forServer(p.migrations)
 		for _, file := range inOrder(files) {
 			text, _ := fs.ReadFile(files, file) // apply has read them all
@@ -81,10 +81,10 @@ func (s *server) warnOutsideSchema(ctx context.Context, db querier) {
 		}
 	}
 	var outside string
-	if err := db.QueryRowContext(ctx, selectOutside, names, unqualified, s.schema()).Scan(&outside); err != nil {
-		s.db.log.Warn("cannot check for tables outside the module's schema, which a backup of that schema would leave out", "err", err)
+	if err := s.pool.QueryRowContext(ctx, selectOutside, names, unqualified, s.schema.name).Scan(&outside); err != nil {
+		s.log.Warn("cannot check for tables outside the module's schema, which a backup of that schema would leave out", "err", err)
 	} else if outside != "" {
-		s.db.log.Warn("migrations use tables outside the module's schema, which a backup of that schema and db copy leave out", "tables", outside,
-			"hint", "if they are the module's, move each in a new migration: ALTER TABLE IF EXISTS NAME SET SCHEMA "+quoted(s.schema()))
+		s.log.Warn("migrations use tables outside the module's schema, which a backup of that schema and db copy leave out", "tables", outside,
+			"hint", "if they are the module's, move each in a new migration: ALTER TABLE IF EXISTS NAME SET SCHEMA "+quoted(s.schema.name))
 	}
 }

@@ -97,8 +97,8 @@ func find(ctx context.Context, db querier, schema string) (f found, err error) {
 }
 
 // vet returns what the database has of the module, or why this node must not use that. It changes nothing.
-func (s *server) vet(ctx context.Context, db querier, known *note) (found, error) {
-	f, err := find(ctx, db, s.schema())
+func (s *postgresSetup) vet(ctx context.Context, db querier, known *note) (found, error) {
+	f, err := find(ctx, db, s.schema.name)
 	if err == nil {
 		err = s.refusal(ctx, db, f, known)
 	}
@@ -106,20 +106,20 @@ func (s *server) vet(ctx context.Context, db querier, known *note) (found, error
 		err = s.checkSessions(ctx, f.schema)
 	}
 	if err == nil && f.has("holon_needs") {
-		err = s.checkNeeds(ctx, db)
+		err = s.schema.checkNeeds(ctx, db)
 	}
 	return f, err
 }
 
-func (s *server) refusal(ctx context.Context, db querier, f found, known *note) error {
-	module, where, path := s.db.module, s.where.Where(), fileIn(s.db.dir, s.db.module)
+func (s *postgresSetup) refusal(ctx context.Context, db querier, f found, known *note) error {
+	module, where, path := s.schema.module, s.schema.where.Where(), fileIn(s.store.dir, s.schema.module)
 	other := known != nil && known.StoreID != f.storeID
 	switch {
 	case !f.schema && f.replaced != "":
 		return &NoSchemaError{Module: module, Where: where, Replaced: f.replaced}
-	case f.owner == module+unfinished && !s.copying:
+	case f.owner == module+unfinished && !s.store.server.Copy:
 		return &UnfinishedCopyError{Module: module, Where: where}
-	case f.owner != "" && f.owner != s.owner(), f.has(goose.DefaultTablename) && !f.has("holon_store"):
+	case f.owner != "" && f.owner != s.schema.owner, f.has(goose.DefaultTablename) && !f.has("holon_store"):
 		return &ForeignError{Path: where, Module: module, Owner: f.owner}
 	case other && sqlitefile.Size(path) > 0:
 		return &InFileError{Module: module, Path: path, Where: where}
@@ -128,7 +128,7 @@ func (s *server) refusal(ctx context.Context, db querier, f found, known *note) 
 	case !f.schema && f.grant != "":
 		return &NoSchemaError{Module: module, Where: where, Grant: f.grant}
 	case f.schema && !f.usable:
-		g, err := s.missingGrants(ctx, db)
+		g, err := s.schema.missingGrants(ctx, db)
 		return errors.Join(err, &GrantError{Module: module, Where: where, Grant: g.use})
 	case s.joining:
 		return nil
@@ -137,28 +137,28 @@ func (s *server) refusal(ctx context.Context, db querier, f found, known *note) 
 }
 
 // checkSessions refuses a server, or a pooler before it, that does not give the module's transactions what they ask for.
-func (s *server) checkSessions(ctx context.Context, hasSchema bool) error {
+func (s *postgresSetup) checkSessions(ctx context.Context, hasSchema bool) error {
 	var schema, isolation string
-	err := s.writing.QueryRowContext(ctx, `SELECT coalesce(current_schema(), ''), current_setting('transaction_isolation')`).Scan(&schema, &isolation)
+	err := s.pools.writing.QueryRowContext(ctx, `SELECT coalesce(current_schema(), ''), current_setting('transaction_isolation')`).Scan(&schema, &isolation)
 	if err != nil {
 		return fmt.Errorf("check the sessions: %w", err)
 	}
 	if isolation != "serializable" {
 		return s.ignored("the isolation level", "serializable", isolation)
 	}
-	if hasSchema && schema != s.schema() {
-		return s.ignored("the schema", s.schema(), schema)
+	if hasSchema && schema != s.schema.name {
+		return s.ignored("the schema", s.schema.name, schema)
 	}
 	return nil
 }
 
-func (s *server) ignored(what, asked, got string) error {
+func (s *postgresSetup) ignored(what, asked, got string) error {
 	return fmt.Errorf("the database at %s gives this node %s %q instead of %q: a pooler or proxy on the way drops session settings; "+
-		"use the address of the server itself", s.where.Where(), what, got, asked)
+		"use the address of the server itself", s.schema.where.Where(), what, got, asked)
 }
 
 // identify makes the schema and this package's tables where they are missing, and reads the identity of the store.
-func (s *server) identify(ctx context.Context, db *sql.DB, known *note) error {
+func (s *postgresSetup) identify(ctx context.Context, db *sql.DB, known *note) error {
 	var f found
 	err := persist(ctx, func() (err error) { // nodes that start at once make the same things at once
 		if f, err = s.vet(ctx, db, known); err != nil || s.complete(f) {
@@ -173,7 +173,7 @@ func (s *server) identify(ctx context.Context, db *sql.DB, known *note) error {
 	if err != nil {
 		return err
 	}
-	s.db.identity.Store(&identity{storeID: f.storeID})
+	s.store.identity.Store(&identity{storeID: f.storeID})
 	if s.undecided, _ = errors.AsType[*OtherProgramError](s.stranger(f, known)); s.undecided != nil {
 		return nil
 	}
@@ -181,13 +181,13 @@ func (s *server) identify(ctx context.Context, db *sql.DB, known *note) error {
 }
 
 // complete reports whether furnish has nothing to do.
-func (s *server) complete(f found) bool {
+func (s *postgresSetup) complete(f found) bool {
 	return f.storeID != "" && (s.program == "" || len(f.programs) > 0) &&
 		!slices.ContainsFunc(serverTables[:], func(t [2]string) bool { return !f.has(t[0]) })
 }
 
 // furnish makes what is missing, all of it or nothing.
-func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
+func (s *postgresSetup) furnish(ctx context.Context, db *sql.DB, f found) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
 	if !f.schema {
-		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoted(s.schema())); err != nil {
+		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoted(s.schema.name)); err != nil {
 			return err
 		}
 	}
@@ -206,25 +206,25 @@ func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
 	if err := tx.QueryRowContext(ctx, `SELECT coalesce(current_schema(), '')`).Scan(&current); err != nil {
 		return err
 	}
-	if current != s.schema() {
-		return s.ignored("the schema", s.schema(), current)
+	if current != s.schema.name {
+		return s.ignored("the schema", s.schema.name, current)
 	}
 	for _, t := range serverTables {
 		if f.has(t[0]) {
 			continue
 		}
-		if _, err := tx.ExecContext(ctx, `CREATE TABLE `+s.table(t[0])+` (`+t[1]+`)`); err != nil {
+		if _, err := tx.ExecContext(ctx, `CREATE TABLE `+s.schema.table(t[0])+` (`+t[1]+`)`); err != nil {
 			return err
 		}
 		if f.has("holon_store") {
-			if err := s.grantAsStore(ctx, tx, t[0]); err != nil {
+			if err := s.schema.grantAsStore(ctx, tx, t[0]); err != nil {
 				return err
 			}
 		}
 	}
 	if f.storeID == "" {
-		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
-			s.owner(), id.String(), time.Now().UnixMicro(), s.db.version)
+		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.schema.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
+			s.schema.owner, id.String(), time.Now().UnixMicro(), s.schema.migrations.release)
 	}
 	if err == nil && s.program != "" && len(f.programs) == 0 {
 		err = s.recordFirst(ctx, tx)
@@ -236,22 +236,14 @@ func (s *server) furnish(ctx context.Context, db *sql.DB, f found) error {
 }
 
 // warnOfFsync names a setting of the server that no session can make up for.
-func (s *server) warnOfFsync(ctx context.Context, db querier) error {
+func (s *postgresSetup) warnOfFsync(ctx context.Context, db querier) error {
 	var syncs bool
 	err := db.QueryRowContext(ctx, `SELECT current_setting('fsync')::bool`).Scan(&syncs)
 	if err == nil && !syncs {
-		s.db.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
-			"at", s.where.Where(), "hint", "set fsync=on in its postgresql.conf")
+		s.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
+			"at", s.schema.where.Where(), "hint", "set fsync=on in its postgresql.conf")
 	}
 	return err
-}
-
-// owner is whom the schema must belong to.
-func (s *server) owner() string {
-	if s.copying {
-		return s.db.module + unfinished
-	}
-	return s.db.module
 }
 
 // persist repeats work that another node has come before.
@@ -266,7 +258,7 @@ func persist(ctx context.Context, do func() error) error {
 }
 
 // migrating is the role of what changes the schema. Only its wait for a lock has a limit.
-func (s *server) migrating() postgres.Role {
-	name := presence.SessionName(s.schema(), "schema")
-	return postgres.Role{Schema: s.schema(), Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
+func (s *postgresSchema) migrating() postgres.Role {
+	name := presence.SessionName(s.name, "schema")
+	return postgres.Role{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }

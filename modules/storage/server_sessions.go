@@ -6,7 +6,10 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/postgres"
 )
@@ -23,11 +26,98 @@ type sessions struct {
 	writing, reading, loose *sql.DB
 	// upkeep is for this package's own rows. Each statement commits by itself.
 	upkeep *sql.DB
-	// free are the slots that no write function has now.
-	free  chan *writeSlot
+	// grouping is for the groups of writes.
+	grouping *sql.DB
+}
+
+func (s *sessions) open(schema *postgresSchema, node string, writers int) {
+	open := func(r postgres.Role, size int) *sql.DB {
+		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.portable()
+		return schema.where.Open(r, size)
+	}
+	s.writing = open(postgres.Role{}, 2*writers) // half of them for findOut
+	s.reading = open(postgres.Role{Reads: true}, serverReaders)
+	s.loose = open(postgres.Role{Reads: true, Loose: true}, serverReaders)
+	s.upkeep = open(postgres.Role{Loose: true}, writers)
+	s.grouping = open(postgres.Role{LockTimeout: groupLockTimeout}, groupsAtOnce)
+}
+
+// close ends all sessions. Nobody uses them any more.
+func (s *sessions) close() error {
+	if s.writing == nil {
+		return nil
+	}
+	err := errors.Join(s.grouping.Close(), s.reading.Close(), s.loose.Close(), s.upkeep.Close(), s.writing.Close())
+	s.writing, s.reading, s.loose = nil, nil, nil
+	return err
+}
+
+// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine, and commits them alone or in groups.
+type postgresWriter struct {
+	module  string
+	pools   *sessions
+	lease   *lease
+	retrier *conflictRetrier
+	metrics *metrics
+
 	slots []*writeSlot
-	// groups commits writes together.
+	// free are the slots that no write function has now.
+	free   chan *writeSlot
 	groups groups
+}
+
+// init creates the slots, so that n write functions can run at once.
+func (s *postgresWriter) init(n int) {
+	if n < 1 {
+		n = defaultWriters
+	}
+	s.slots, s.free = make([]*writeSlot, n), make(chan *writeSlot, n)
+	for i := range s.slots {
+		s.slots[i] = &writeSlot{n: i}
+	}
+	s.groups = groups{module: s.module, pools: s.pools, commitSession: s.commit, size: batchLimit}
+}
+
+// connect gives each slot a session, and returns the sessions in the order of the slots.
+func (s *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) {
+	for _, slot := range s.slots {
+		conn, err := s.pools.writing.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		slot.conn = &pinned{Conn: conn}
+		conns = append(conns, numbered{slot.conn})
+		s.free <- slot
+	}
+	return conns, nil
+}
+
+// disconnect waits for the groups that are being committed, and closes the sessions of the slots. No write may be running.
+func (s *postgresWriter) disconnect() (err error) {
+	s.groups.running.Wait()
+	for _, slot := range s.slots {
+		if slot.conn != nil {
+			err, slot.conn = errors.Join(err, slot.conn.Close()), nil
+		}
+	}
+	for len(s.free) > 0 {
+		<-s.free
+	}
+	return err
+}
+
+// bind prepares the module's queries.
+func (s *server) bind(ctx context.Context, binds []binding) error {
+	writers, err := s.writer.connect(ctx)
+	for i := 0; err == nil && i < len(binds); i++ {
+		err = binds[i].bind(ctx, writers, numbered{s.pools.reading}, numbered{s.pools.loose})
+	}
+	return err
+}
+
+// conflictRetrier runs a read or a write again when PostgreSQL has aborted it because of a conflict with another transaction.
+type conflictRetrier struct {
+	metric prometheus.Counter
 	// retries is how often work was run again.
 	retries atomic.Int64
 }
@@ -46,83 +136,16 @@ func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
 	})
 }
 
-func (s *sessions) makeSlots(n int) {
-	if n < 1 {
-		n = defaultWriters
-	}
-	s.slots, s.free = make([]*writeSlot, n), make(chan *writeSlot, n)
-	for i := range s.slots {
-		s.slots[i] = &writeSlot{n: i}
-	}
-}
-
-func (s *server) open() {
-	open := func(r postgres.Role, size int) *sql.DB {
-		r.Schema, r.Name, r.Shared, r.UTC = s.schema(), s.sessionName(s.db.node), true, s.db.portable()
-		return s.where.Open(r, size)
-	}
-	s.writing = open(postgres.Role{}, 2*len(s.slots)) // half of them for findOut
-	s.reading = open(postgres.Role{Reads: true}, serverReaders)
-	s.loose = open(postgres.Role{Reads: true, Loose: true}, serverReaders)
-	s.upkeep = open(postgres.Role{Loose: true}, len(s.slots))
-	s.groups.open(s, open(postgres.Role{LockTimeout: groupLockTimeout}, groupsAtOnce))
-}
-
-// bind prepares the module's queries.
-func (s *server) bind(ctx context.Context) error {
-	for _, b := range s.db.binds {
-		b.room(len(s.slots))
-	}
-	for _, slot := range s.slots {
-		conn, err := s.writing.Conn(ctx)
-		if err != nil {
-			return err
-		}
-		slot.conn = &pinned{Conn: conn}
-		for _, b := range s.db.binds {
-			if err := b.bindWriter(ctx, slot.n, numbered{slot.conn}); err != nil {
-				return err
-			}
-		}
-		s.free <- slot
-	}
-	for _, b := range s.db.binds {
-		if err := b.bindReaders(ctx, numbered{s.reading}, numbered{s.loose}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// closeSessions ends all sessions. Nobody uses them any more.
-func (s *server) closeSessions() error {
-	if s.writing == nil {
-		return nil
-	}
-	errs := []error{s.groups.close()}
-	for _, slot := range s.slots {
-		if slot.conn != nil {
-			errs, slot.conn = append(errs, slot.conn.Close()), nil
-		}
-	}
-	for len(s.free) > 0 {
-		<-s.free
-	}
-	for _, pool := range []*sql.DB{s.reading, s.loose, s.upkeep, s.writing} {
-		errs = append(errs, pool.Close())
-	}
-	s.writing, s.reading, s.loose = nil, nil, nil
-	return errors.Join(errs...)
-}
-
 func (*server) sqlWriter(r *request) sqldriver.Conn     { return r.session.conn }
-func (s *server) sqlReaders() (sqldriver.Conn, *sql.DB) { return s.reading, s.reading }
+func (s *server) sqlReaders() (sqldriver.Conn, *sql.DB) { return s.pools.reading, s.pools.reading }
 
-func (s *server) uses() (used, limit int) { return len(s.slots) - len(s.free), len(s.slots) }
+func (s *server) uses() (used, limit int) {
+	return len(s.writer.slots) - len(s.writer.free), len(s.writer.slots)
+}
 
 func (s *server) stats() Stats {
 	busy, writers := s.uses()
-	return Stats{Free: -1, Server: &ServerStats{At: s.where.Where(), Schema: s.schema(), Writers: writers, Busy: busy, Retries: s.retries.Load()}}
+	return Stats{Free: -1, Server: &ServerStats{At: s.schema.where.Where(), Schema: s.schema.name, Writers: writers, Busy: busy, Retries: s.retrier.retries.Load()}}
 }
 
 // withSession runs work with a session of a pool, and ends its transaction.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pressly/goose/v3/lock"
+
 	"holon/modules/storage/postgres"
 )
 
@@ -15,32 +17,21 @@ const awaitEvery = time.Second
 // claim takes nothing: other nodes of this data dir may have the module too.
 func (*server) claim() error { return nil }
 
+// vetStart implements DB.Vet.
 func (s *server) vetStart(ctx context.Context) error {
-	d := s.db
-	if err := d.takeLife(ctx); err != nil {
-		return err
-	}
-	defer d.giveLife()
-	if d.phase != phaseNew {
-		return fmt.Errorf("vet storage of %s: it was opened before", d.module)
-	}
-	defer d.progress.Store(nil)
-	known, err := d.recall()
+	known, err := s.setup.store.recall()
 	if err == nil {
 		err = s.await(ctx, func() error {
-			_, err := s.vet(ctx, s.upkeep, known)
+			_, err := s.setup.vet(ctx, s.pools.upkeep, known)
 			return err
 		})
 	}
-	if err = errors.Join(s.explain(err), s.release()); err != nil {
-		return fmt.Errorf("open storage of %s: %w", d.module, err)
-	}
-	return nil
+	return errors.Join(s.explain(err), s.release())
 }
 
 // start makes the schema ready for this binary, and the node one of those that have it open.
-func (s *server) start(ctx context.Context) error {
-	known, err := s.db.recall()
+func (s *server) start(ctx context.Context, binds []binding) error {
+	known, err := s.setup.store.recall()
 	if err != nil {
 		return err
 	}
@@ -48,19 +39,19 @@ func (s *server) start(ctx context.Context) error {
 		if err := s.prepare(ctx, known); err != nil {
 			return err
 		}
-		if err := s.takeLease(ctx); err != nil {
+		if err := s.lease.takeLease(ctx); err != nil {
 			return err
 		}
-		if err := s.bind(ctx); err != nil {
+		if err := s.bind(ctx, binds); err != nil {
 			return err
 		}
-		if err := s.warnOfGrants(ctx, s.upkeep); err != nil {
+		if err := s.setup.warnOfGrants(ctx, s.pools.upkeep); err != nil {
 			return err
 		}
-		return s.warnOfFsync(ctx, s.upkeep)
+		return s.setup.warnOfFsync(ctx, s.pools.upkeep)
 	})
-	if err == nil && s.undecided == nil { // what the data dir remembers counts as admitted
-		err = s.db.remember()
+	if err == nil && s.setup.undecided == nil { // what the data dir remembers counts as admitted
+		err = s.setup.store.remember()
 	}
 	s.serving.Store(err == nil)
 	return err
@@ -68,40 +59,44 @@ func (s *server) start(ctx context.Context) error {
 
 // prepare makes and migrates the schema, on one connection.
 func (s *server) prepare(ctx context.Context, known *note) error {
-	pool := s.where.Open(s.migrating(), 1)
+	pool := s.schema.where.Open(s.schema.migrating(), 1)
 	defer func() { _ = pool.Close() }() // its work is done
-	if err := s.identify(ctx, pool, known); err != nil {
+	if err := s.setup.identify(ctx, pool, known); err != nil {
 		return err
 	}
-	return s.migrate(ctx, pool)
+	migrator := postgresMigrator{
+		schema: s.schema, pool: pool, log: s.log, progress: s.progress, undecided: s.setup.undecided,
+		lock: migrationLock{table: s.schema.table(lock.DefaultLockTableName), id: s.id, upkeep: s.pools.upkeep, progress: s.progress},
+	}
+	return migrator.migrate(ctx)
 }
 
 // await opens the sessions and runs work, and does both again for as long as the server is away, full or busy: after a power cut the
 // node may be the first to be back. The sessions are open when it returns.
 func (s *server) await(ctx context.Context, work func() error) error {
-	waiting := "waiting for the database server at " + s.where.Where()
-	s.db.doing(waiting, 0) // a server that is full or silent gives no error for some seconds
+	waiting := "waiting for the database server at " + s.schema.where.Where()
+	s.progress.doing(waiting, 0) // a server that is full or silent gives no error for some seconds
 	for said := false; ; {
-		s.open()
+		s.pools.open(s.schema, s.node, len(s.writer.slots))
 		err := work()
 		kind := postgres.KindOf(err)
 		busy := kind == postgres.Busy && sqlState(err) != "57014" // a migration that was cancelled is not to run again
 		if ctx.Err() != nil || kind != postgres.Away && kind != postgres.Again && !busy && !errors.Is(err, errLockLost) {
-			return s.explainStart(s.explainDenied(ctx, err))
+			return s.explainStart(s.schema.explainDenied(ctx, s.pools.upkeep, err))
 		}
 		_ = s.release() // its connections are lost, or better left to other nodes
 		switch {
 		case kind != postgres.Away:
-			s.db.log.Info("another session was in the way of the start, trying again", "err", err)
+			s.log.Info("another session was in the way of the start, trying again", "err", err)
 		case !said && sqlState(err) == "53300":
-			s.db.log.Warn("the database server has no free connection, waiting for it", "at", s.where.Where(), "err", err,
+			s.log.Warn("the database server has no free connection, waiting for it", "at", s.schema.where.Where(), "err", err,
 				"hint", "lower database_connections on the other nodes, or raise the server's limit")
 			said = true
 		case !said:
-			s.db.log.Warn("the database server cannot be reached, waiting for it", "at", s.where.Where(), "err", err)
+			s.log.Warn("the database server cannot be reached, waiting for it", "at", s.schema.where.Where(), "err", err)
 			said = true
 		}
-		s.db.doing(waiting, 0)
+		s.progress.doing(waiting, 0)
 		if ended := sleep(ctx, awaitEvery); ended != nil {
 			return errors.Join(ended, err)
 		}
@@ -111,7 +106,7 @@ func (s *server) await(ctx context.Context, work func() error) error {
 // explainStart adds what to do to an error that keeps a node from starting.
 func (s *server) explainStart(err error) error {
 	if _, explained := errors.AsType[*GrantError](err); !explained && postgres.KindOf(err) == postgres.Refused {
-		return fmt.Errorf("the database at %s does not let this node in: %w", s.where.Where(), err)
+		return fmt.Errorf("the database at %s does not let this node in: %w", s.schema.where.Where(), err)
 	}
 	return err
 }

@@ -20,22 +20,22 @@ const patience = 10 * time.Second
 // in a transaction of its own, as all other functions do.
 
 func (s *server) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	return true, s.explain(s.write(ctx, r))
+	return true, s.explain(s.writer.write(ctx, r))
 }
 
 // write runs a request, and again as long as others come first.
-func (s *server) write(ctx context.Context, r *request) error {
-	m := s.db.metrics
+func (s *postgresWriter) write(ctx context.Context, r *request) error {
+	m := s.metrics
 	r.guesses, r.queued, r.begun = r.repeats, time.Now(), time.Time{}
 	var err error
 	if r.once {
 		err = s.attempt(ctx, r)
 	} else {
-		err = s.again(ctx, func() error { return s.attempt(ctx, r) })
+		err = s.retrier.again(ctx, func() error { return s.attempt(ctx, r) })
 	}
 	if r.begun.IsZero() && ctx.Err() != nil {
 		m.abandoned.Inc()
-		return s.db.left(ctx.Err())
+		return left(s.module, ctx.Err())
 	}
 	if !r.begun.IsZero() {
 		m.wait.Observe(r.begun.Sub(r.queued).Seconds())
@@ -52,7 +52,7 @@ func (s *server) write(ctx context.Context, r *request) error {
 }
 
 // attempt runs a request; once more without guesses if they did not hold, and once more if its connection was lost and nothing was kept.
-func (s *server) attempt(ctx context.Context, r *request) error {
+func (s *postgresWriter) attempt(ctx context.Context, r *request) error {
 	for reconnected := false; ; {
 		guessed := r.guesses
 		err := s.transact(ctx, r)
@@ -69,7 +69,7 @@ func (s *server) attempt(ctx context.Context, r *request) error {
 		switch kind := postgres.KindOf(err); {
 		case kind == postgres.Other && guessed && errors.Is(err, pgdriver.ErrGuess):
 			r.guesses = false
-			s.retried()
+			s.retrier.retried()
 		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected && !r.once:
 			reconnected, r.guesses = true, false // statements that travel together may have been too slow for one answer
 		default:
@@ -79,8 +79,8 @@ func (s *server) attempt(ctx context.Context, r *request) error {
 }
 
 // transact runs a request's function once, and commits what it has written.
-func (s *server) transact(ctx context.Context, r *request) error {
-	if err := s.mayWrite(ctx); err != nil {
+func (s *postgresWriter) transact(ctx context.Context, r *request) error {
+	if err := s.lease.mayWrite(ctx); err != nil {
 		return err
 	}
 	held, err := s.call(ctx, r)
@@ -91,7 +91,7 @@ func (s *server) transact(ctx context.Context, r *request) error {
 }
 
 // call runs a request's function. It returns the function's statements if a group can commit them, and else the outcome.
-func (s *server) call(ctx context.Context, r *request) (held *pgdriver.Held, err error) {
+func (s *postgresWriter) call(ctx context.Context, r *request) (held *pgdriver.Held, err error) {
 	var slot *writeSlot
 	select {
 	case slot = <-s.free:
@@ -140,7 +140,7 @@ func (r *request) stopGuessing() {
 }
 
 // conclude ends the transaction of one function, which has returned own.
-func (s *server) conclude(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, own error) error {
+func (s *postgresWriter) conclude(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, own error) error {
 	err := own
 	if wrong := session.Flush(ctx); own == nil || errors.Is(wrong, pgdriver.ErrGuess) {
 		err = wrong
@@ -166,11 +166,11 @@ func (s *server) conclude(ctx context.Context, session *pgdriver.Session, last [
 }
 
 // commit commits the transaction of a number of writes.
-func (s *server) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
+func (s *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
 	// The node may have been frozen since the function began. This must not wait long, as the write holds its locks.
 	soon, cancel := context.WithTimeout(ctx, awaitEvery)
 	defer cancel()
-	if err := s.mayWrite(soon); err != nil {
+	if err := s.lease.mayWrite(soon); err != nil {
 		if soon.Err() != nil {
 			return pgdriver.ErrNoneFree
 		}
@@ -181,8 +181,8 @@ func (s *server) commit(ctx context.Context, session *pgdriver.Session, last []p
 		return &unknownError{err, session.Mark()}
 	}
 	if err == nil {
-		s.db.metrics.commits.Inc()
-		s.db.metrics.batch.Observe(float64(writes))
+		s.metrics.commits.Inc()
+		s.metrics.batch.Observe(float64(writes))
 	}
 	return err
 }
@@ -208,16 +208,16 @@ const (
 
 // findOut asks the server, once it is back, what became of a write. One without a statement that proves it stays unknown, and so
 // does one that the primary has and its synchronous standby does not confirm.
-func (s *server) findOut(ctx context.Context, mark int64, last []pgdriver.Last) fate {
+func (s *postgresWriter) findOut(ctx context.Context, mark int64, last []pgdriver.Last) fate {
 	at := slices.IndexFunc(last, func(l pgdriver.Last) bool { return l.Proof != "" })
 	if at < 0 {
 		return untold
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Until(s.patienceOf(ctx))*9/10) // the rest is for telling the caller that it is unknown
+	ctx, cancel := context.WithTimeout(ctx, time.Until(patienceOf(ctx))*9/10) // the rest is for telling the caller that it is unknown
 	defer cancel()
 	for {
 		found := untold
-		err := withSession(ctx, s.writing, func(session *pgdriver.Session) error {
+		err := withSession(ctx, s.pools.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
 			if err := session.Await(ctx, mark); err != nil {
 				return err
@@ -245,7 +245,7 @@ func (s *server) findOut(ctx context.Context, mark int64, last []pgdriver.Last) 
 }
 
 // patienceOf returns until when a caller waits.
-func (s *server) patienceOf(ctx context.Context) time.Time {
+func patienceOf(ctx context.Context) time.Time {
 	over := time.Now().Add(patience)
 	if end, has := ctx.Deadline(); has && end.Before(over) {
 		return end
@@ -263,16 +263,16 @@ func (s *server) look(ctx context.Context, work func(context.Context) error) err
 		}
 		return err
 	}
-	err := s.again(ctx, read)
+	err := s.retrier.again(ctx, read)
 	if postgres.KindOf(err) == postgres.Away && postgres.WasConnected(err) {
-		err = s.again(ctx, read)
+		err = s.retrier.again(ctx, read)
 	}
 	return err
 }
 
 // again runs work, and once more when the server says that others have come first.
-func (s *server) again(ctx context.Context, work func() error) error {
-	over := s.patienceOf(ctx)
+func (s *conflictRetrier) again(ctx context.Context, work func() error) error {
+	over := patienceOf(ctx)
 	for pause := time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		err := work()
 		if err == nil {
@@ -294,7 +294,7 @@ func (s *server) again(ctx context.Context, work func() error) error {
 	}
 }
 
-func (s *server) retried() {
-	s.db.metrics.retries.Inc()
+func (s *conflictRetrier) retried() {
+	s.metric.Inc()
 	s.retries.Add(1)
 }

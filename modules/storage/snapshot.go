@@ -14,20 +14,26 @@ import (
 
 // Snapshot is a database as it was when its Cut was taken, whatever is written since. It is for one goroutine.
 type Snapshot struct {
-	db   *DB
-	file *file
-	cut  *Cut
-	pool *sql.DB
-	conn *sql.Conn
+	db    *DB
+	file  *sqliteFile
+	queue *writeQueue
+	cut   *Cut
+	pool  *sql.DB
+	conn  *sql.Conn
 }
 
 // connect lets the snapshot into the gate and prepares its connection.
-func (f *file) connect(ctx context.Context) (_ *Snapshot, err error) {
-	if !f.db.gate.enter() {
-		return nil, f.db.notOpen()
+func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
+	e, ok := d.engine.(*file)
+	if !ok {
+		return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", d.module)
 	}
+	if !d.inFlight.Begin() {
+		return nil, d.notOpen()
+	}
+	f := e.file
 	f.snapshots.Add(1)
-	s := &Snapshot{db: f.db, file: f}
+	s := &Snapshot{db: d, file: f, queue: &e.queue}
 	defer func() {
 		if err != nil {
 			err = errors.Join(f.explain(err), s.Close(ctx))
@@ -37,7 +43,7 @@ func (f *file) connect(ctx context.Context) (_ *Snapshot, err error) {
 		return nil, err
 	}
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
-		return nil, fmt.Errorf("connect to the storage of %s: %w", f.db.module, err)
+		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
 	}
 	// Reads the schema, which would take time later.
 	if err := s.touch(ctx); err != nil {
@@ -66,7 +72,7 @@ func (s *Snapshot) touch(ctx context.Context) error {
 func (s *Snapshot) Module() string { return s.db.module }
 
 // Dir returns the data dir that holds the database.
-func (s *Snapshot) Dir() string { return s.db.dir }
+func (s *Snapshot) Dir() string { return s.file.dir }
 
 // Size returns how many bytes a copy takes.
 func (s *Snapshot) Size(ctx context.Context) (bytes int64, err error) {
@@ -96,7 +102,7 @@ func (s *Snapshot) Close(ctx context.Context) error {
 	}
 	s.file.snapshots.Add(-1)
 	s.file.takeIn(context.WithoutCancel(ctx))
-	s.db.gate.leave()
+	s.db.inFlight.End()
 	s.db = nil
 	return errors.Join(errs...)
 }

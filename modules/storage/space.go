@@ -22,7 +22,13 @@ const (
 )
 
 // space is what the writer knows of the free pages in its file.
-type space struct {
+type vacuumer struct {
+	tx      *transaction
+	journal *checkpointer
+	space   *freeSpaceWatcher
+	// shrinks is whether the file can give space back.
+	shrinks bool
+
 	look *time.Timer
 	// given says that pages were given back and that the file does not show it yet.
 	given bool
@@ -30,81 +36,68 @@ type space struct {
 	idle bool
 }
 
-func newSpace() space { return space{look: time.NewTimer(spaceLook)} }
-
 // Reusable returns how many bytes the module can store without taking any from the disk: they are free in its file.
 func (d *DB) Reusable() int64 { return d.engine.fileFree() }
 
-func (f *file) fileFree() int64 { return f.reusable.Load() }
+func (f *file) fileFree() int64 { return f.space.reusable.Load() }
 
 // incremental is what a file says of itself that can give space back.
 const incremental = 2
 
-// lookAtSpace finds out what there is to know of the free space before anybody writes.
-func (f *file) lookAtSpace(ctx context.Context) error {
-	var mode int
-	if err := f.conn.QueryRowContext(ctx, "PRAGMA auto_vacuum").Scan(&mode); err != nil {
-		return fmt.Errorf("ask whether the file can give space back: %w", err)
-	}
-	f.shrinks = mode == incremental
-	_, err := f.countSpace(ctx)
-	return err
-}
-
 // countSpace notes what is free in the file, and returns how much of that is more than it should keep.
-func (f *file) countSpace(ctx context.Context) (spare int64, err error) {
+func (s *freeSpaceWatcher) countSpace(ctx context.Context) (spare int64, err error) {
 	var free, pages, size int64
-	err = f.conn.QueryRowContext(ctx,
+	err = s.conn.QueryRowContext(ctx,
 		"SELECT freelist_count, page_count, page_size FROM pragma_freelist_count, pragma_page_count, pragma_page_size").
 		Scan(&free, &pages, &size)
 	if err != nil {
 		return 0, fmt.Errorf("count the free pages: %w", err)
 	}
-	f.reusable.Store(free * size)
+	s.reusable.Store(free * size)
 	return free*size - max(spareLeast, pages*size/spareShare), nil
 }
 
 // giveBack gives the disk a piece of what is free in the file beyond what it should keep. It does nothing to the file of
 // an early release, which only Compact makes smaller. The caller is between two transactions.
-func (w *writer) giveBack(ctx context.Context) {
+func (v *vacuumer) giveBack(ctx context.Context) {
 	rest := spaceLook
-	defer func() { w.space.look.Reset(rest) }()
-	if w.file.corrupt.Load() != nil {
+	defer func() { v.look.Reset(rest) }()
+	if v.tx.file.corrupt.Load() != nil {
 		return
 	}
-	w.boundJournal(ctx, time.Now())
-	if w.space.idle {
+	v.journal.boundJournal(ctx, time.Now())
+	if v.idle {
 		return
 	}
-	spare, err := w.file.countSpace(ctx)
-	w.space.idle = err == nil && spare <= 0
+	spare, err := v.space.countSpace(ctx)
+	v.idle = err == nil && spare <= 0
 	var gave bool
 	// What is moved goes through the journal, which only grows while a backup holds it.
-	if err == nil && spare > 0 && w.file.shrinks && sqlitefile.Size(w.journal.path) <= sqlitefile.MaxJournalSize {
-		gave, err = w.vacuum(ctx)
+	if err == nil && spare > 0 && v.shrinks && sqlitefile.Size(v.journal.path) <= sqlitefile.MaxJournalSize {
+		gave, err = v.vacuum(ctx)
 	}
 	switch {
 	case err != nil:
-		w.db.log.Debug("space not given back", "err", err)
+		v.tx.file.log.Debug("space not given back", "err", err)
 	case gave:
-		rest, w.space.given = spaceRest, true
-	case w.space.given:
+		rest, v.given = spaceRest, true
+	case v.given:
 		// The file itself gets shorter when the journal is moved into it.
-		w.space.given = false
-		if _, err := w.file.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
-			w.db.log.Debug("journal not moved into the database file", "err", err)
+		v.given = false
+		if _, err := v.tx.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
+			v.tx.file.log.Debug("journal not moved into the database file", "err", err)
 		}
 	}
 }
 
 // vacuum moves pages from the end of the file to free ones for as long as a piece may take, and reports whether there
 // were any.
-func (w *writer) vacuum(ctx context.Context) (gave bool, err error) {
-	if err := w.begin(ctx); err != nil {
+func (v *vacuumer) vacuum(ctx context.Context) (gave bool, err error) {
+	if err := v.tx.beginChecked(ctx); err != nil {
 		return false, err
 	}
 	began := time.Now()
-	rows, err := w.file.conn.QueryContext(ctx, "PRAGMA incremental_vacuum")
+	rows, err := v.tx.conn.QueryContext(ctx, "PRAGMA incremental_vacuum")
 	if err == nil {
 		for rows.Next() { // each is a page
 			gave = true
@@ -118,8 +111,8 @@ func (w *writer) vacuum(ctx context.Context) (gave bool, err error) {
 		}
 	}
 	if err != nil || !gave {
-		w.tx.rollback(ctx)
+		v.tx.rollback(ctx)
 		return false, err
 	}
-	return true, w.tx.commit(ctx)
+	return true, v.tx.commit(ctx)
 }

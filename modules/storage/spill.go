@@ -51,10 +51,10 @@ func SpillTo(ctx context.Context, dir string) error {
 func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }
 
 // spill makes the folder in the data dir and has it used.
-func (f *file) spill(ctx context.Context) error {
-	dir := filepath.Join(f.db.dir, spillDir)
+func (f *sqliteFile) spill(ctx context.Context) error {
+	dir := filepath.Join(f.dir, spillDir)
 	if err := os.Mkdir(dir, 0o700); err == nil {
-		heir, err := FileOwnerOf(f.db.dir)
+		heir, err := FileOwnerOf(f.dir)
 		if err == nil {
 			err = heir.GiveDir(dir)
 		}

@@ -52,7 +52,7 @@ func (s sqlStore) NotOpen() error          { return s.db.notOpen() }
 func (s sqlStore) Explain(err error) error { return s.db.engine.explain(err) }
 
 func (s sqlStore) Again(ctx context.Context, work func() error) error {
-	return s.db.engine.(*server).again(ctx, work)
+	return s.db.engine.(*server).retrier.again(ctx, work)
 }
 
 func (s sqlStore) Stream() (done func(), ok bool) {
@@ -91,20 +91,20 @@ func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context,
 }
 
 func (s sqlStore) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
-	if !s.db.gate.enter() {
+	if !s.db.inFlight.Begin() {
 		return s.db.notOpen()
 	}
-	defer s.db.gate.leave()
+	defer s.db.inFlight.End()
 	readers, _ := s.db.engine.sqlReaders()
 	return read(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
 }
 
 func (s sqlStore) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
-	if !s.db.gate.enter() {
+	if !s.db.inFlight.Begin() {
 		return s.db.notOpen()
 	}
-	defer s.db.gate.leave()
-	if err := s.db.confirm(ctx); err != nil {
+	defer s.db.inFlight.End()
+	if err := s.db.ownership.confirm(ctx); err != nil {
 		return err
 	}
 	_, pool := s.db.engine.sqlReaders()

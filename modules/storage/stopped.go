@@ -29,19 +29,19 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 		}
 	}()
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
-		f := unopened(dataDir, module)
-		if f.lock, err = Acquire(LockFile(dataDir, module), ThisProcess("")); err != nil {
+		d, f := unopened(dataDir, module)
+		if err := f.claim(); err != nil {
 			return err
 		}
-		files, c.dbs = append(files, f), append(c.dbs, f.db)
+		files, c.dbs = append(files, f), append(c.dbs, d)
 	}
 	c.At = time.Now().UTC()
-	for _, f := range files {
-		if err := f.checkStopped(ctx); err != nil {
+	for i, f := range files {
+		if err := f.file.checkStopped(ctx); err != nil {
 			return f.explain(err)
 		}
-		f.db.gate.unlock()
-		s, err := f.connect(ctx)
+		c.dbs[i].inFlight.Open()
+		s, err := newSnapshot(ctx, c.dbs[i])
 		if err != nil {
 			return err
 		}
@@ -53,14 +53,14 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-func unopened(dataDir, module string) *file {
-	f := &file{db: &DB{module: module, dir: dataDir, log: slog.New(slog.DiscardHandler)}, path: fileIn(dataDir, module)}
-	f.db.engine = f
-	return f
+// unopened returns a DB for a module's file that is never opened, and its engine.
+func unopened(dataDir, module string) (*DB, *file) {
+	d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
+	return d, d.engine.(*file)
 }
 
 // checkStopped refuses a file that a node would refuse at its start, whatever the node's release.
-func (f *file) checkStopped(ctx context.Context) error {
+func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	if err := f.checkRestored(); err != nil {
 		return err
 	}
@@ -75,14 +75,15 @@ func (f *file) checkStopped(ctx context.Context) error {
 //
 // Errors: fs.ErrNotExist when the module has no file there, *ForeignError, *OtherStoreError, *CorruptError, fn's and ctx's.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	return unopened(dataDir, module).peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
+	_, e := unopened(dataDir, module)
+	return e.file.peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-func (f *file) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) (err error) {
+func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) (err error) {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}
-	known, err := f.db.recall()
+	known, err := readNote(f.dir, f.module)
 	if err != nil {
 		return err
 	}
@@ -90,8 +91,8 @@ func (f *file) peek(ctx context.Context, fn func(context.Context, *sql.DB) error
 	if err != nil {
 		return err
 	}
-	defer func() { err = corrupt(f.db.module, f.path, errors.Join(err, pool.Close())) }()
-	id, err := readIdentity(ctx, pool, f.path, f.db.module)
+	defer func() { err = corrupt(f.module, f.path, errors.Join(err, pool.Close())) }()
+	id, err := readIdentity(ctx, pool, f.path, f.module)
 	if err == nil {
 		err = f.recognise(known, id)
 	}
@@ -99,7 +100,7 @@ func (f *file) peek(ctx context.Context, fn func(context.Context, *sql.DB) error
 	case err != nil:
 		return err
 	case id == nil:
-		return &ForeignError{Path: f.path, Module: f.db.module}
+		return &ForeignError{Path: f.path, Module: f.module}
 	}
 	return fn(ctx, pool)
 }

@@ -22,7 +22,7 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 		var r reading
 		for range 3 { // each is always in a commit, and no two commits end together
 			tail := wal.NewTail()
-			r.open = append(r.open, &Follower{file: &file{tail: tail}})
+			r.open = append(r.open, &Follower{set: &followerSet{tail: tail}})
 			writers.Go(func() {
 				for ctx.Err() == nil {
 					_ = tail.Finish(func() error { <-time.After(200 * time.Millisecond); return nil })
@@ -32,7 +32,7 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 		}
 		require.NoError(t, r.stopCommits(ctx))
 		for _, f := range r.open {
-			f.file.tail.Unlock()
+			f.set.tail.Unlock()
 		}
 	})
 }

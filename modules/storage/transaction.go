@@ -21,6 +21,10 @@ var errLost = errors.New("the database gave up the transaction")
 // So its own hooks are asked instead of its error codes: one says that a rollback happened, the other forbids every
 // commit but ours, those a write function might attempt among them.
 type transaction struct {
+	conn      *pinned
+	file      *sqliteFile
+	ownership *ownershipCheck
+
 	begins, commits, rollbacks, savepoint, release, undo *sql.Stmt
 
 	tail       *wal.Tail
@@ -35,8 +39,8 @@ type hooks interface {
 	RegisterRollbackHook(sqlite.RollbackHookFn)
 }
 
-func newTransaction(ctx context.Context, conn *pinned, tail *wal.Tail, twice bool) (*transaction, error) {
-	t := &transaction{tail: tail, twice: twice}
+// prepare prepares the statements and registers the hooks.
+func (t *transaction) prepare(ctx context.Context) error {
 	for text, stmt := range map[string]**sql.Stmt{
 		"BEGIN IMMEDIATE":    &t.begins,
 		"COMMIT":             &t.commits,
@@ -46,11 +50,11 @@ func newTransaction(ctx context.Context, conn *pinned, tail *wal.Tail, twice boo
 		"ROLLBACK TO member": &t.undo,
 	} {
 		var err error
-		if *stmt, err = conn.PrepareContext(ctx, text); err != nil {
-			return nil, fmt.Errorf("prepare %s: %w", text, err)
+		if *stmt, err = t.conn.PrepareContext(ctx, text); err != nil {
+			return fmt.Errorf("prepare %s: %w", text, err)
 		}
 	}
-	return t, conn.Raw(func(driver any) error {
+	return t.conn.Raw(func(driver any) error {
 		h, ok := driver.(hooks)
 		if !ok {
 			return fmt.Errorf("the driver's connection %T has no hooks", driver)

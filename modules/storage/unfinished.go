@@ -50,8 +50,8 @@ func (e *UnfinishedRestoreError) Error() string {
 
 // checkRestored refuses a module whose restore did not come to its end. One that had not exchanged a file yet has
 // changed nothing. The caller holds the module's lock, so no restore is running.
-func (f *file) checkRestored() error {
-	text, err := os.ReadFile(SwapFile(f.db.dir))
+func (f *sqliteFile) checkRestored() error {
+	text, err := os.ReadFile(SwapFile(f.dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -59,11 +59,11 @@ func (f *file) checkRestored() error {
 		return fmt.Errorf("look for an unfinished restore: %w", err)
 	}
 	var s Swap
-	if err := formats.Decode(SwapFile(f.db.dir), text, SwapFormat, &s); err != nil {
-		return fmt.Errorf("read %s: %w", SwapFile(f.db.dir), err)
+	if err := formats.Decode(SwapFile(f.dir), text, SwapFormat, &s); err != nil {
+		return fmt.Errorf("read %s: %w", SwapFile(f.dir), err)
 	}
-	if !slices.Contains(s.Modules, f.db.module) {
+	if !slices.Contains(s.Modules, f.module) {
 		return nil
 	}
-	return &UnfinishedRestoreError{Dir: f.db.dir, Swap: s}
+	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
 }

@@ -3,8 +3,11 @@ package storage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	codes "modernc.org/sqlite/lib"
@@ -18,35 +21,58 @@ var errExited = errors.New("a write function ended its goroutine")
 
 // writer is the one goroutine that writes to a database.
 type writer struct {
-	db   *DB
-	file *file
-	tx   *transaction
+	queue    *writeQueue
+	tx       *transaction
+	journal  *checkpointer
+	space    *freeSpaceWatcher
+	vacuumer *vacuumer
+	// transactions counts those that have ended.
+	transactions *atomic.Uint64
+
 	// gathered[next:] wait for their turn; members are in the present transaction.
 	gathered, members []*request
 	next              int
 	// careful is how many transactions still get savepoints because one without had to be repeated.
-	careful  int
-	began    time.Time
-	ended    bool
-	journal  journal
-	space    space
-	nextRoom time.Time     // when to look at the disk again
-	stopped  chan struct{} // closed when the queue is closed and all its writes are settled
+	careful int
+	began   time.Time
+	ended   bool
+	stopped chan struct{} // closed when the queue is closed and all its writes are settled
 }
 
-func newWriter(f *file, tx *transaction) *writer {
-	return &writer{
-		db: f.db, file: f, tx: tx, journal: journal{path: sqlitefile.JournalPath(f.path)}, space: newSpace(),
-		gathered: make([]*request, 0, f.batch), members: make([]*request, 0, f.batch),
-		stopped: make(chan struct{}),
+// newWriter sets up the writer's connection after the migrations, and returns a writer whose loop does not run yet.
+func (f *file) newWriter(ctx context.Context) (*writer, error) {
+	conn, err := f.write.Conn(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("take the writer's connection: %w", err)
 	}
+	f.conn = &pinned{Conn: conn}
+	// Until now runMigration has turned foreign keys on or off for each migration, and temporary data went to files because migrations sort
+	// more than fits into memory. From now on SQLite would create such a file for the savepoints of every large transaction.
+	for _, pragma := range []string{"foreign_keys = ON", "temp_store = MEMORY", f.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(journalPages)} {
+		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
+			return nil, fmt.Errorf("set up the writer's connection: PRAGMA %s: %w", pragma, err)
+		}
+	}
+	var vacuumMode int
+	if err := conn.QueryRowContext(ctx, "PRAGMA auto_vacuum").Scan(&vacuumMode); err != nil {
+		return nil, fmt.Errorf("ask whether the file can give space back: %w", err)
+	}
+	if err := f.space.start(ctx, f.conn, f.file.path); err != nil {
+		return nil, err
+	}
+	tx := &transaction{conn: f.conn, file: f.file, ownership: f.ownership, tail: f.followers.tail, twice: f.twice}
+	journal := &checkpointer{file: f.file, conn: f.conn, path: sqlitefile.JournalPath(f.file.path)}
+	return &writer{
+		queue: &f.queue, tx: tx, journal: journal, space: &f.space, transactions: &f.ended, stopped: make(chan struct{}),
+		vacuumer: &vacuumer{tx: tx, journal: journal, space: &f.space, shrinks: vacuumMode == incremental, look: time.NewTimer(spaceLook)},
+	}, nil
 }
 
 // loop runs transactions until the queue is closed and empty. ctx must not end before.
 func (w *writer) loop(ctx context.Context) {
 	defer func() {
 		if w.ended {
-			w.space.look.Stop()
+			w.vacuumer.look.Stop()
 			close(w.stopped)
 			return
 		}
@@ -55,10 +81,12 @@ func (w *writer) loop(ctx context.Context) {
 		go w.loop(ctx)
 	}()
 	for w.gather(ctx) {
-		w.file.standStill()
+		w.queue.standStill()
 		w.transact(ctx)
-		w.boundJournal(ctx, w.began)
-		w.watchRoom(ctx)
+		w.journal.boundJournal(ctx, w.began)
+		if near, checked := w.space.watchRoom(ctx, w.began); checked {
+			w.journal.moveSooner(ctx, near)
+		}
 	}
 	w.ended = true
 }
@@ -76,9 +104,9 @@ func (w *writer) gather(ctx context.Context) bool {
 		return false
 	}
 	w.gathered, w.next = append(w.gathered[:0], first), 0
-	for len(w.gathered) < w.file.batch {
+	for len(w.gathered) < w.queue.batch {
 		select {
-		case r, ok := <-w.file.queue:
+		case r, ok := <-w.queue.requests:
 			if !ok {
 				return true
 			}
@@ -103,11 +131,11 @@ func (w *writer) add(r *request) {
 func (w *writer) await(ctx context.Context) (*request, bool) {
 	for {
 		select {
-		case r, ok := <-w.file.queue:
-			w.space.idle = false
+		case r, ok := <-w.queue.requests:
+			w.vacuumer.idle = false
 			return r, ok
-		case <-w.space.look.C:
-			w.giveBack(ctx)
+		case <-w.vacuumer.look.C:
+			w.vacuumer.giveBack(ctx)
 		}
 	}
 }
@@ -123,7 +151,7 @@ func (w *writer) transact(ctx context.Context) {
 	alone := w.next == len(w.gathered)
 	bold := !alone && w.mayRepeat(r)
 	w.began = time.Now()
-	fatal := w.begin(ctx)
+	fatal := w.tx.beginChecked(ctx)
 	if fatal != nil {
 		for w.enrol() != nil { // what keeps one from beginning keeps all
 		}
@@ -151,7 +179,7 @@ func (w *writer) mayRepeat(first *request) bool {
 		w.careful--
 		return false
 	}
-	return !w.file.twice && first.repeats && !slices.ContainsFunc(w.gathered[w.next:], func(r *request) bool { return !r.repeats })
+	return !w.tx.twice && first.repeats && !slices.ContainsFunc(w.gathered[w.next:], func(r *request) bool { return !r.repeats })
 }
 
 // repeat undoes what the members have written and runs them again, each with a savepoint.
@@ -166,16 +194,17 @@ func (w *writer) repeat(ctx context.Context) (fatal error) {
 	return fatal
 }
 
-func (w *writer) begin(ctx context.Context) error {
-	if err := w.file.corrupt.Load(); err != nil {
+// beginChecked is begin, but fails if the file is damaged or another node has taken over the module.
+func (t *transaction) beginChecked(ctx context.Context) error {
+	if err := t.file.corrupt.Load(); err != nil {
 		return *err
 	}
-	if err := w.db.confirm(ctx); err != nil {
+	if err := t.ownership.confirm(ctx); err != nil {
 		return err
 	}
-	err := w.tx.begin(ctx)
+	err := t.begin(ctx)
 	if sqlitefile.Code(err)&0xff == codes.SQLITE_BUSY {
-		return w.file.busy(err)
+		return t.file.busy(err)
 	}
 	return err
 }
@@ -203,16 +232,16 @@ func (w *writer) conclude(ctx context.Context, fatal error) {
 			good++
 		}
 	}
-	m, err := w.db.metrics, fatal
+	m, err := w.queue.metrics, fatal
 	if err == nil && good > 0 {
 		err = w.tx.commit(ctx)
 	} else {
 		w.tx.rollback(ctx)
 	}
-	w.file.ended.Add(1)
+	w.transactions.Add(1)
 	if err == nil {
 		// This process may have stood still meanwhile. What was written or found then is of no use to anybody.
-		if err = w.db.confirm(ctx); err != nil {
+		if err = w.tx.ownership.confirm(ctx); err != nil {
 			for _, r := range w.members {
 				r.err = err
 			}
@@ -222,7 +251,7 @@ func (w *writer) conclude(ctx context.Context, fatal error) {
 	case err != nil:
 		m.lost.Add(float64(good))
 	case good > 0:
-		w.file.hasRoom()
+		w.space.hasRoom()
 		m.commits.Inc()
 		m.committed.Add(float64(good))
 	}
@@ -251,28 +280,28 @@ func newPause() *pause { return &pause{begun: make(chan struct{}), over: make(ch
 
 // askPause asks the writer to stand still before its next transaction, and reports false when another has asked
 // already. The caller is inside the gate and calls endPause, whether or not the writer stands still by then.
-func (f *file) askPause(p *pause) bool {
-	if !f.pause.CompareAndSwap(nil, p) {
+func (q *writeQueue) askPause(p *pause) bool {
+	if !q.pause.CompareAndSwap(nil, p) {
 		return false
 	}
 	// A writer without work is woken by a request that it has nothing to do for. With a full queue it is not without.
 	nudge := &request{}
 	nudge.state.Store(abandoned)
 	select {
-	case f.queue <- nudge:
+	case q.requests <- nudge:
 	default:
 	}
 	return true
 }
 
-func (f *file) endPause(p *pause) {
-	f.pause.Store(nil) // first, so that the writer does not meet the same pause again
+func (q *writeQueue) endPause(p *pause) {
+	q.pause.Store(nil) // first, so that the writer does not meet the same pause again
 	close(p.over)
 }
 
 // standStill is called by the writer between its transactions. It costs one load when nobody asks.
-func (f *file) standStill() {
-	if p := f.pause.Load(); p != nil {
+func (q *writeQueue) standStill() {
+	if p := q.pause.Load(); p != nil {
 		close(p.begun)
 		<-p.over
 	}
