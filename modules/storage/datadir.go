@@ -1,6 +1,35 @@
 package storage
 
-import "holon/modules/storage/internal/disk"
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"holon/modules/storage/internal/disk"
+	"holon/transport/contract"
+	"holon/transport/formats"
+)
+
+// FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
+func FileOf(module string) string { return module + ".db" }
+
+func fileIn(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
+
+// Suffixes are what the names of the files end in that belong to a database file and are nothing without it.
+var Suffixes = [...]string{"-wal", "-shm", "-journal"}
+
+// LockFile returns the path of the lock that is held by whoever has the module's file.
+func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
+
+// IsModule reports whether name could be a module's: see contract.IsModuleName. A name in snake_case may have 63 characters here.
+func IsModule(name string) bool { return contract.IsModuleName(name) || snakeCase.MatchString(name) }
+
+var snakeCase = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 type (
 	// Lock is an exclusive lock on a file. The process holds it until it calls the method Release, or ends in any way.
@@ -37,4 +66,66 @@ func NetworkOf(dir string) string { return disk.NetworkOf(dir) }
 func Free(dir string) (int64, error) {
 	free, _, err := disk.Space(dir)
 	return free, err
+}
+
+// ReplacedPrefix is what the names of the folders begin with that Aside makes.
+const ReplacedPrefix = "replaced-"
+
+// Aside makes a folder in a data dir for files that something else takes the place of, and returns its name.
+func Aside(dataDir string) (name string, err error) {
+	heir, err := FileOwnerOf(dataDir)
+	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
+	for n := 1; err == nil; n++ {
+		name = stamp
+		if n > 1 {
+			name = fmt.Sprint(stamp, "-", n)
+		}
+		if err = os.Mkdir(filepath.Join(dataDir, name), 0o700); !errors.Is(err, fs.ErrExist) {
+			break
+		}
+		err = nil
+	}
+	if err == nil {
+		err = heir.GiveDir(filepath.Join(dataDir, name))
+	}
+	if err != nil {
+		return "", fmt.Errorf("make a folder for what is replaced: %w", err)
+	}
+	return name, SyncDir(dataDir)
+}
+
+// Swap is what a restore writes down before it exchanges the first file, and removes after the last. Until then the
+// files of its modules are of two times and belong to nobody.
+type Swap struct {
+	formats.Mark
+	// From is the backup.
+	From    string   `json:"from"`
+	Modules []string `json:"modules"`
+	// Replaced is where the files go that were there before, "" when there were none.
+	Replaced string `json:"replaced,omitempty"`
+}
+
+// SwapFormat is the newest format of a Swap that is read, and the one written.
+const SwapFormat = 1
+
+// Restoring returns the folder in a data dir where a restore keeps its work.
+func Restoring(dataDir string) string { return filepath.Join(dataDir, "restoring") }
+
+// SwapFile returns where in a data dir a restore's Swap is, as JSON, while it exchanges files.
+func SwapFile(dataDir string) string { return filepath.Join(Restoring(dataDir), "swap.json") }
+
+// UnfinishedRestoreError says that a restore was interrupted while it exchanged files. Running it again finishes it.
+type UnfinishedRestoreError struct {
+	Dir string
+	Swap
+}
+
+// Error says what is between two states, and where the files are.
+func (e *UnfinishedRestoreError) Error() string {
+	text := fmt.Sprintf("restore of %s in %s from the backup %s was interrupted while it exchanged files",
+		strings.Join(e.Modules, ", "), e.Dir, e.From)
+	if e.Replaced != "" {
+		text += "; what was there before is in " + e.Replaced
+	}
+	return text
 }

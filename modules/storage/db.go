@@ -1,18 +1,19 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
-	"regexp"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/storage/internal/portable"
+	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
+	"holon/transport/status"
 	"holon/transport/wake"
 )
 
@@ -68,21 +69,13 @@ type DB struct {
 	phase phase
 }
 
-// FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
-func FileOf(module string) string { return module + ".db" }
+type phase int
 
-func fileIn(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
-
-// Suffixes are what the names of the files end in that belong to a database file and are nothing without it.
-var Suffixes = [...]string{"-wal", "-shm", "-journal"}
-
-// LockFile returns the path of the lock that is held by whoever has the module's file.
-func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
-
-// IsModule reports whether name could be a module's: see contract.IsModuleName. A name in snake_case may have 63 characters here.
-func IsModule(name string) bool { return contract.IsModuleName(name) || snakeCase.MatchString(name) }
-
-var snakeCase = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+const (
+	phaseNew phase = iota
+	phaseOpen
+	phaseClosed
+)
 
 // New returns a database that Open will open. It touches no file; it fails on a missing parameter, on a module name
 // that IsModule refuses, and when the metrics of this module are registered already.
@@ -110,22 +103,6 @@ func New(p Params) (*DB, error) {
 	return d, nil
 }
 
-// Shared reports whether the data is on a database server, where several nodes may use it at once.
-func (d *DB) Shared() bool { return d.store.server != nil }
-
-// Module returns the name of the module whose data this is.
-func (d *DB) Module() string { return d.module }
-
-// Dir returns the data dir.
-func (d *DB) Dir() string { return d.store.dir }
-
-// StoreID returns the UUIDv7 that was given to the file when it was made, "" before Open.
-func (d *DB) StoreID() string { return d.store.current().storeID }
-
-// LimitCache sets how many bytes of memory all connections together take to keep pages of the file. It must be called before
-// Open. Go does not count that memory.
-func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
-
 // newDB connects the parts of a DB. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
@@ -145,4 +122,189 @@ func newDB(p Params) *DB {
 		d.engine = newFile(d, p)
 	}
 	return d
+}
+
+// LimitCache sets how many bytes of memory all connections together take to keep pages of the file. It must be called before
+// Open. Go does not count that memory.
+func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
+
+// Confirm has every outcome confirmed before anybody is told of it, and every transaction before it begins: with returns an error once
+// this store is not the module's any more, because another one has taken its place elsewhere. From then on reads and writes get
+// Unavailable, and nothing is written. It is called for each transaction and each read, so it must be quick while all is well.
+func (d *DB) Confirm(with func(context.Context) error) { d.ownership.check.Store(&with) }
+
+// Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
+// dir. Close gives the lock back. Errors: *LockedError and those of the file system.
+func (d *DB) Claim(ctx context.Context) error { return d.whileNew(ctx, "claim", d.claim) }
+
+func (d *DB) claim() error {
+	if err := MkdirAllSynced(d.store.dir); err != nil {
+		return fmt.Errorf("make data dir: %w", err)
+	}
+	return d.engine.claim()
+}
+
+// Vet returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
+// modules calls it for all before it opens the first, so that a refusal leaves no new schemas behind. It waits for a server as Open
+// does. For a file it does nothing.
+func (d *DB) Vet(ctx context.Context) error {
+	s, ok := d.engine.(*server)
+	if !ok {
+		return nil
+	}
+	return d.whileNew(ctx, "vet", func() error { return s.vetStart(ctx) })
+}
+
+// Open makes the data dir, takes the module's lock, opens the file or makes it, checks that it belongs to this
+// module, migrates it, prepares the bound queries and starts the writer. On an error everything is as before, but for
+// migrations that were applied.
+//
+// After a process that did not close the file, all of it is read once before anything may write to it.
+//
+// The data dir remembers which store it holds. When that one is gone or another is in its place, Open touches nothing
+// and says so, unless Params.NewStore allows it.
+//
+// Errors: *LockedError when another process has the module, *UnfinishedRestoreError when a restore has exchanged some
+// of its files and not all, *ForeignError for a file of another module, *CorruptError for a damaged one,
+// *LostStoreError and *OtherStoreError for a store that is not there any more, the three with ErrCorrupt in their chain,
+// StorageFull, and those of the file system and of migrations.
+func (d *DB) Open(ctx context.Context) error {
+	return d.whileNew(ctx, "open", func() error {
+		if err := d.start(ctx); err != nil {
+			return errors.Join(d.engine.explain(err), d.engine.release())
+		}
+		d.phase = phaseOpen
+		d.inFlight.Open()
+		d.sql.opened.Store(true)
+		return nil
+	})
+}
+
+func (d *DB) start(ctx context.Context) error {
+	if err := d.claim(); err != nil {
+		return err
+	}
+	for _, p := range d.migrations.partsAndModule() {
+		warnOfIgnored(d.log, p)
+	}
+	d.migrations.warnNotOnServer()
+	return d.migrations.explainTaken(d.engine.start(ctx, d.binds))
+}
+
+// Admit decides on a schema of another program, which Open leaves undecided for Server.Joining. shared says that a node of the same
+// cluster has this store open: then the two programs are parts of one system. Otherwise the error is an *OtherProgramError, and the
+// caller closes the database. For all other stores it does nothing.
+func (d *DB) Admit(ctx context.Context, shared bool) error {
+	s, ok := d.engine.(*server)
+	switch {
+	case !ok || s.setup.undecided == nil:
+		return nil
+	case !shared:
+		return s.setup.undecided
+	case !d.inFlight.Begin():
+		return d.notOpen()
+	}
+	defer d.inFlight.End()
+	return s.setup.admitProgram(ctx)
+}
+
+// submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
+// was queued, because then the writer still meets it.
+func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) {
+	if contract.InTransaction(ctx) {
+		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
+	}
+	if err := ctx.Err(); err != nil {
+		return true, left(d.module, err)
+	}
+	if !d.inFlight.Begin() {
+		return true, d.notOpen()
+	}
+	defer d.inFlight.End()
+	d.metrics.note(ctx)
+	r.db = d
+	return d.engine.submit(ctx, r)
+}
+
+// Follow returns a follower of an open store in a file. All pages count as changed, unless closed is the Changes.Closed of the store's
+// last run and the file is still as it was then. That holds from Open until some megabytes are written.
+func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
+	f := &Follower{module: d.module}
+	if err := f.attach(ctx, d, closed); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// Close refuses new work, finishes what was begun or queued, moves the journal into the file, closes it, gives the
+// lock back and unregisters the metrics. When ctx ends before the work does, Close returns its error with the database
+// shut but still held, and may be called again. Closing twice does nothing; a closed database stays closed.
+func (d *DB) Close(ctx context.Context) error {
+	if err := d.takeLife(ctx); err != nil {
+		return err
+	}
+	defer d.giveLife()
+	if d.phase != phaseOpen {
+		d.sql.end((*sqldriver.Handle).Shutdown)
+		d.end()
+		return d.engine.release() // of what was only claimed
+	}
+	d.inFlight.Close()
+	d.sql.end((*sqldriver.Handle).Stop)
+	if err := d.inFlight.Wait(ctx); err != nil {
+		return fmt.Errorf("close storage of %s: work is still running: %w", d.module, err)
+	}
+	defer d.end()
+	d.sql.end((*sqldriver.Handle).Shutdown)
+	return d.engine.stop(ctx)
+}
+
+// end makes the database a closed one.
+func (d *DB) end() {
+	d.phase = phaseClosed
+	d.metrics.unregister()
+}
+
+// whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close, and fails after a successful Open.
+func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error {
+	if err := d.takeLife(ctx); err != nil {
+		return err
+	}
+	defer d.giveLife()
+	if d.phase != phaseNew {
+		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
+	}
+	defer d.progress.step.Store(nil)
+	if err := step(); err != nil {
+		return fmt.Errorf("open storage of %s: %w", d.module, err)
+	}
+	return nil
+}
+
+// takeLife waits until nobody else opens or closes. One who comes with an ended ctx gets the token if it is free: a
+// late Close must still refuse new work.
+func (d *DB) takeLife(ctx context.Context) error {
+	select {
+	case d.life <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case d.life <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("storage of %s is being opened or closed: %w", d.module, ctx.Err())
+	}
+}
+
+func (d *DB) giveLife() { <-d.life }
+
+// notOpen is the error of every use before Open and after Close.
+func (d *DB) notOpen() error {
+	text := fmt.Sprintf("the storage of module %s is not open", d.module)
+	if now := d.Progress(); now != "" {
+		text += " yet: " + now
+	}
+	return status.New(status.Unavailable, "storage_closed", "%s", text).
+		With(status.DetailRetryAfter, "1")
 }

@@ -3,10 +3,14 @@ package storage
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/sqldriver"
+	"holon/transport/status"
 )
 
 // engine keeps the data of a DB: it is a *file for SQLite and a *server for PostgreSQL. The errors that its writes, reads and checks
@@ -52,3 +56,63 @@ func read(ctx context.Context, e engine, work func(context.Context) error) error
 	}
 	return e.(*file).look(ctx, work)
 }
+
+// ownershipCheck runs the function that was passed to DB.Confirm, which fails once another node has taken over the module.
+type ownershipCheck struct {
+	module string
+	// check is nil until DB.Confirm is called.
+	check atomic.Pointer[func(context.Context) error]
+}
+
+func (o *ownershipCheck) confirm(ctx context.Context) error {
+	with := o.check.Load()
+	if with == nil {
+		return nil
+	}
+	if err := (*with)(ctx); err != nil {
+		return status.New(status.Unavailable, "module_unavailable", "module %s is served by another node now", o.module).
+			With(status.DetailRetryAfter, "1").WithCause(err)
+	}
+	return nil
+}
+
+// querier is a database or a transaction, to read from.
+type querier interface {
+	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
+	QueryRowContext(context.Context, string, ...any) *sql.Row
+}
+
+// pinned is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool
+// by itself but not those of a connection, and a connection with an open statement stays open, file and all.
+type pinned struct {
+	*sql.Conn
+
+	mu    sync.Mutex
+	stmts []*sql.Stmt
+}
+
+// PrepareContext prepares a statement that lives as long as the connection.
+func (p *pinned) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+	s, err := p.Conn.PrepareContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stmts = append(p.stmts, s)
+	return s, nil
+}
+
+// Close closes the statements and gives the connection back to its pool.
+func (p *pinned) Close() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var errs []error
+	for _, s := range p.stmts {
+		errs = append(errs, s.Close())
+	}
+	p.stmts = nil
+	return errors.Join(append(errs, p.Conn.Close())...)
+}
+
+func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -1,20 +1,19 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"path/filepath"
+	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/jackc/pgx/v5/pgconn"
+	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 
-	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
@@ -36,6 +35,16 @@ func (e *CorruptError) Error() string { return fmt.Sprintf("%v: %s: %v", ErrCorr
 
 // Unwrap returns ErrCorrupt and what was found.
 func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
+
+// corrupt makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
+func corrupt(module, path string, err error) error {
+	c := sqlitefile.Code(err) & 0xff
+	_, found := errors.AsType[*sqlitefile.DamageError](err)
+	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return &CorruptError{Module: module, Path: path, Err: err}
+}
 
 // ErrInTransaction is in the chain of the error that Write and Read return when they are called from within a write
 // function. A second writer would wait for the first for ever, and a reader would not see what it wrote.
@@ -69,65 +78,47 @@ func IsUnique(err error) bool {
 	return false
 }
 
-// explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
-// store has put into the closed set already among them, are returned as they are.
-func (f *sqliteFile) explain(err error) error {
-	var full bool
-	switch c := sqlitefile.Code(err); c & 0xff {
-	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
-		return cmp.Or(f.denied(), err)
-	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
-		if errors.Is(err, ErrCorrupt) {
-			return err
+// UniqueKey names the primary key or unique index that err has violated, in the same form on both engines. It returns the table and the
+// columns in lower case, as in "users(email)" or "follows(follower, followed)". For an index on an expression it returns the name of the
+// index. It returns "" if IsUnique(err) is false.
+func UniqueKey(err error) string {
+	if !IsUnique(err) {
+		return ""
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		if found := serverKey.FindStringSubmatch(e.Detail); found != nil {
+			return strings.ToLower(e.TableName + "(" + strings.ReplaceAll(found[1], `"`, "") + ")")
 		}
-		return f.spoil(err)
-	case codes.SQLITE_FULL:
-		full = true
-	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
-		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
-		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
-			return cmp.Or(f.denied(), err)
-		}
-	default:
-		full = disk.IsFullError(err)
+		return strings.ToLower(e.ConstraintName)
 	}
-	if _, known := errors.AsType[*status.Error](err); full && !known {
-		return f.diskFull.full(err)
+	e, _ := errors.AsType[*sqlite.Error](err)
+	found := fileKey.FindStringSubmatch(strings.ToLower(e.Error()))
+	switch {
+	case found == nil:
+		return e.Error()
+	case found[1] != "":
+		return found[1]
 	}
-	return err
+	table, columns := found[2], found[3]
+	return table + "(" + strings.ReplaceAll(columns, ", "+table+".", ", ") + ")"
 }
 
-// denied finds out which of the files this user may not write to, nil for none: the database says only that it could not.
-func (f *sqliteFile) denied() error {
-	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
-		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
-			return &fs.PathError{Op: "write to", Path: path, Err: err}
-		}
-	}
-	return nil
-}
-
-// spoil remembers that the file is damaged, so that nothing is written to it any more.
-func (f *sqliteFile) spoil(err error) error { return f.refuse(corrupt(f.module, f.path, err)) }
-
-// refuse remembers what is wrong with the file.
-func (f *sqliteFile) refuse(err error) error {
-	f.corrupt.CompareAndSwap(nil, &err)
-	return err
-}
-
-// corrupt makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
-func corrupt(module, path string, err error) error {
-	c := sqlitefile.Code(err) & 0xff
-	_, found := errors.AsType[*sqlitefile.DamageError](err)
-	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	return &CorruptError{Module: module, Path: path, Err: err}
-}
+var (
+	// serverKey finds the columns in `Key (a, "order")=(1, 2) already exists.`, in any language of the server.
+	serverKey = regexp.MustCompile(`^[^(]*\(((?:[\pL\d_$]+|"[^"]+")(?:, (?:[\pL\d_$]+|"[^"]+"))*)\)=\(`)
+	// fileKey finds the index, or the table and the columns, in `unique constraint failed: t.a, t.b (2067)`.
+	fileKey = regexp.MustCompile(`unique constraint failed: (?:index '(.+)'|([^.]+)\.(.+)) \(\d+\)`)
+)
 
 // fullRetryAfter is how long a client should leave a full disk alone: nobody makes room faster.
 const fullRetryAfter = 30 * time.Second
+
+// diskFullState creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
+type diskFullState struct {
+	module  string
+	log     *slog.Logger
+	wasFull atomic.Bool
+}
 
 func (s *diskFullState) full(cause error) error {
 	if s.wasFull.CompareAndSwap(false, true) {
@@ -137,30 +128,6 @@ func (s *diskFullState) full(cause error) error {
 		With(status.DetailRetryAfter, strconv.Itoa(int(fullRetryAfter.Seconds()))).
 		With(status.DetailHint, "free space on the disk that holds the data dir; all confirmed data is safe").
 		WithCause(cause)
-}
-
-// busy is the error of a write that could not begin because another process holds the file's write lock.
-func (f *sqliteFile) busy(cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.module).
-		With(status.DetailRetryAfter, "1").
-		WithCause(cause)
-}
-
-// notOpen is the error of every use before Open and after Close.
-func (d *DB) notOpen() error {
-	text := fmt.Sprintf("the storage of module %s is not open", d.module)
-	if now := d.Progress(); now != "" {
-		text += " yet: " + now
-	}
-	return status.New(status.Unavailable, "storage_closed", "%s", text).
-		With(status.DetailRetryAfter, "1")
-}
-
-// diskFullState creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
-type diskFullState struct {
-	module  string
-	log     *slog.Logger
-	wasFull atomic.Bool
 }
 
 // recovered records that a commit has reached the disk.

@@ -132,32 +132,3 @@ func (m *metrics) register(to prometheus.Registerer) error {
 	m.unregister = sync.OnceFunc(func() { to.Unregister(&m.all) })
 	return to.Register(&m.all)
 }
-
-// Stats is what is known of a database without asking it.
-type Stats struct {
-	// File and Journal are bytes on disk, 0 when there is no such file.
-	File, Journal int64
-	// Queued is how many writes wait for the writer.
-	Queued int
-	// Free is how many bytes the disk has left, -1 when it would not say.
-	Free int64
-	// Corrupt says what is wrong with the file, "" as long as nothing is known to be.
-	Corrupt string
-	// Server is there for a database that a server keeps, which has no file.
-	Server *ServerStats
-}
-
-// ServerStats tell how a database stands with its server.
-type ServerStats struct {
-	// At is the server's address and the database's name.
-	At string
-	// Schema has the module's tables.
-	Schema string
-	// Writers is how many write functions run at once at most, Busy how many do now, and Retries how many were run again because another
-	// one had come first, or after a wrong guess.
-	Writers, Busy int
-	Retries       int64
-}
-
-// Stats returns the state of the database now. It may be asked at any time and waits for nobody.
-func (d *DB) Stats() Stats { return d.engine.stats() }

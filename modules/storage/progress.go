@@ -8,6 +8,12 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
+// openProgress records which step DB.Open is running, so that other goroutines can report it.
+type openProgress struct {
+	// step is nil while Open is not running.
+	step atomic.Pointer[progress]
+}
+
 // progress is a step of Open. What the database does in it is one statement that tells nothing until it has ended, so how far
 // it is shows in what the process has read and written since.
 type progress struct {
@@ -17,32 +23,10 @@ type progress struct {
 	before traffic
 }
 
-// Progress says which step Open is at and how far that is, and is empty while nothing is opened. It may be asked at any time.
-func (d *DB) Progress() string { return d.progress.String() }
-
 // doing notes the step that Open begins.
 func (o *openProgress) doing(step string, checks int64) {
 	before, _ := moved() // without it Progress does without, too
 	o.step.Store(&progress{step: step, checks: checks, before: before})
-}
-
-// traffic is how many bytes this process has read and written, from and to anything.
-type traffic struct{ read, written int64 }
-
-// moved asks Linux; others do not tell.
-func moved() (t traffic, known bool) {
-	raw, err := os.ReadFile("/proc/self/io")
-	if err != nil {
-		return t, false
-	}
-	n, _ := fmt.Sscanf(string(raw), "rchar: %d\nwchar: %d\n", &t.read, &t.written)
-	return t, n == 2
-}
-
-// openProgress records which step DB.Open is running, so that other goroutines can report it.
-type openProgress struct {
-	// step is nil while Open is not running.
-	step atomic.Pointer[progress]
 }
 
 // String implements DB.Progress.
@@ -64,4 +48,17 @@ func (o *openProgress) String() string {
 	default:
 		return p.step
 	}
+}
+
+// traffic is how many bytes this process has read and written, from and to anything.
+type traffic struct{ read, written int64 }
+
+// moved asks Linux; others do not tell.
+func moved() (t traffic, known bool) {
+	raw, err := os.ReadFile("/proc/self/io")
+	if err != nil {
+		return t, false
+	}
+	n, _ := fmt.Sscanf(string(raw), "rchar: %d\nwchar: %d\n", &t.read, &t.written)
+	return t, n == 2
 }

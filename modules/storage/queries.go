@@ -3,12 +3,15 @@ package storage
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"sync"
 
-	"holon/modules/storage/internal/sqlscan"
 	"holon/transport/contract"
+)
+
+var (
+	_ DBTX = (*pinned)(nil)
+	_ DBTX = (*sql.DB)(nil)
 )
 
 // DBTX is what generated code prepares its statements on.
@@ -58,6 +61,17 @@ func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Q
 	return q
 }
 
+// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on a server. The
+// function must have no effect outside the database, or reset that effect each time. Writes that share a transaction then cost less.
+// MayRepeat must be called before Open.
+//
+// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
+// function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
+func (q *Queries[Q]) MayRepeat() *Queries[Q] {
+	q.repeats = true
+	return q
+}
+
 // Write runs fn in a transaction, and returns when its outcome is durable. Several writes may share one transaction, each with its own
 // outcome: if fn returns an error or panics, only its own writes are rolled back.
 //
@@ -103,15 +117,21 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 	return read(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.reads) })
 }
 
-// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on a server. The
-// function must have no effect outside the database, or reset that effect each time. Writes that share a transaction then cost less.
-// MayRepeat must be called before Open.
-//
-// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
-// function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
-func (q *Queries[Q]) MayRepeat() *Queries[Q] {
-	q.repeats = true
-	return q
+// Within returns the queries of the transaction that ctx belongs to, so that independent parts of a module can write together. ctx is the
+// context of a write function, or derived from it. If a query fails, return its error: only the whole write function can be rolled back.
+func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
+	var none Q
+	r := joined(ctx)
+	if r == nil || r.db != q.db {
+		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errOutside)
+	}
+	if !q.ready {
+		return none, q.unbound()
+	}
+	if !q.repeats {
+		r.stopGuessing()
+	}
+	return q.writers[r.slot], nil
 }
 
 func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, on, loose DBTX) (err error) {
@@ -184,51 +204,3 @@ func (r *Rows[Q, R]) Join(ctx context.Context, fn func(context.Context, R) error
 	}
 	return fn(ctx, r.as(q))
 }
-
-// unnamed prepares statements with their parameters $1, $2, … as plain question marks where they come in that order,
-// each once. The database takes $1 for a name, and the driver looks every named parameter up at every execution, which
-// is a tenth of a short statement. PostgreSQL, for which the text is written, knows no other form.
-type unnamed struct{ DBTX }
-
-// PrepareContext prepares the statement.
-func (u unnamed) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	return u.DBTX.PrepareContext(ctx, sqlscan.Unnumbered(query))
-}
-
-// pinned is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool
-// by itself but not those of a connection, and a connection with an open statement stays open, file and all.
-type pinned struct {
-	*sql.Conn
-
-	mu    sync.Mutex
-	stmts []*sql.Stmt
-}
-
-// PrepareContext prepares a statement that lives as long as the connection.
-func (p *pinned) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	s, err := p.Conn.PrepareContext(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stmts = append(p.stmts, s)
-	return s, nil
-}
-
-// Close closes the statements and gives the connection back to its pool.
-func (p *pinned) Close() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var errs []error
-	for _, s := range p.stmts {
-		errs = append(errs, s.Close())
-	}
-	p.stmts = nil
-	return errors.Join(append(errs, p.Conn.Close())...)
-}
-
-var (
-	_ DBTX = (*pinned)(nil)
-	_ DBTX = (*sql.DB)(nil)
-)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -9,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/interruptible"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/postgres"
 	"holon/transport/contract"
 	"holon/transport/status"
 )
@@ -83,6 +84,16 @@ func (r *request) call() (err error) {
 	return r.writeTallies()
 }
 
+// writeTallies ends a write function that went well.
+func (r *request) writeTallies() error {
+	for i := 0; i < len(r.tallies); i++ { // one may begin another
+		if err := r.tallies[i].write(r.ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // endTurn makes the function's context one of no transaction. It returns an error if what the function has written must not be committed.
 func (r *request) endTurn() error {
 	r.ending.Lock()
@@ -112,52 +123,29 @@ func (r *request) again() {
 	r.after, r.ctx = r.after[:0], transactionOf(r.ctx, r)
 }
 
-// submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
-// was queued, because then the writer still meets it.
-func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	if contract.InTransaction(ctx) {
-		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
+// stopGuessing has the rest of a write function see only true results.
+func (r *request) stopGuessing() {
+	if r.guesses {
+		r.guesses = false
+		_ = r.session.use((*pgdriver.Session).StopGuessing) // the next statement tells that it is closed
 	}
-	if err := ctx.Err(); err != nil {
-		return true, left(d.module, err)
-	}
-	if !d.inFlight.Begin() {
-		return true, d.notOpen()
-	}
-	defer d.inFlight.End()
-	d.metrics.note(ctx)
-	r.db = d
-	return d.engine.submit(ctx, r)
 }
 
-// submit queues r for the writer.
-func (q *writeQueue) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	// The transaction outlives the caller's patience, so it must not feel it.
-	r.ctx = transactionOf(context.WithoutCancel(ctx), r)
-	r.after, r.early = r.after[:0], interruptible.Is(ctx)
-	r.state.Store(waiting)
-	r.queued = time.Now()
-	select {
-	case q.requests <- r:
-	default: // full
-		select {
-		case q.requests <- r:
-		case <-ctx.Done():
-			q.metrics.abandoned.Inc()
-			return true, left(q.module, ctx.Err())
+// committed calls what waits for the commit, when there was one.
+func (r *request) committed() {
+	if r.err == nil {
+		for _, fn := range r.after {
+			fn()
 		}
 	}
-	select {
-	case <-r.done:
-	case <-ctx.Done():
-		if r.abandon() {
-			q.metrics.abandoned.Inc()
-			return false, left(q.module, ctx.Err())
-		}
-		<-r.done
-	}
-	q.metrics.wait.Observe(r.begun.Sub(r.queued).Seconds())
-	return true, r.err
+	clear(r.after)
+	r.after = r.after[:0]
+}
+
+// member is how a write function is known by its context, as long as it runs: requests are used again.
+type member struct {
+	r    *request
+	turn uint64
 }
 
 // transactionOf marks a context as that of a request's write function, for its next run.
@@ -165,26 +153,51 @@ func transactionOf(ctx context.Context, r *request) context.Context {
 	return contract.WithinTransaction(ctx, member{r, r.turn.Load()})
 }
 
+// joined returns the request whose write function ctx belongs to, nil when there is none or it has ended.
+func joined(ctx context.Context) *request {
+	if m, ok := contract.TransactionOf(ctx).(member); ok && m.turn == m.r.turn.Load() {
+		return m.r
+	}
+	return nil
+}
+
+// errOutside is the error of joining a transaction that is not there.
+var errOutside = errors.New("not inside a transaction of this database")
+
+// AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. With a file, the
+// calls come in the order of the writes, on the writer's goroutine. With a server they have no order.
+func AfterCommit(ctx context.Context, fn func()) error {
+	r := joined(ctx)
+	if r == nil {
+		return fmt.Errorf("wait for a commit: %w", errOutside)
+	}
+	r.after = append(r.after, fn)
+	return nil
+}
+
+// WithCommit has a statement sent together with the commit of the transaction that ctx belongs to, which saves a message there and back.
+// The database must be one that a server keeps.
+func WithCommit(ctx context.Context, last postgres.Last) error {
+	r := joined(ctx)
+	if r == nil || r.session == nil {
+		return fmt.Errorf("write with a commit: %w", errOutside)
+	}
+	if !pgdriver.IsInAnyOrder(ctx) { // in a group, the statements of other writes would come between
+		r.stopGuessing()
+	}
+	r.last = append(r.last, pgdriver.Last(last))
+	return nil
+}
+
+type freeing struct{}
+
+// Freeing marks the writes of ctx as ones that make room: they remove more than they add. When a disk is full they are
+// still taken, so that a store which has filled it by itself gets out of that by itself.
+//
+// On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE: what one has read may change before it commits.
+func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeing{}, true) }
+
 // left wraps the context error of a caller whose function has not run.
 func left(module string, err error) error {
 	return fmt.Errorf("write to the storage of %s was not begun: %w", module, err)
-}
-
-// writeQueue passes writes, and requests to pause, from their callers to the writer of an SQLite file.
-type writeQueue struct {
-	module   string
-	metrics  *metrics
-	requests chan *request
-	// batch is how many writes the writer takes for one transaction at most.
-	batch int
-	// pause is what asks the writer to stand still, nil when nobody does.
-	pause atomic.Pointer[pause]
-}
-
-func (f *file) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	if err := f.space.admit(ctx); err != nil {
-		return true, err
-	}
-	reusable, err = f.queue.submit(ctx, r)
-	return reusable, f.explain(err)
 }

@@ -39,13 +39,3 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	r.tallies = append(r.tallies, tallied{of: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
 	return value, nil
 }
-
-// writeTallies ends a write function that went well.
-func (r *request) writeTallies() error {
-	for i := 0; i < len(r.tallies); i++ { // one may begin another
-		if err := r.tallies[i].write(r.ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -1,0 +1,183 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/pressly/goose/v3"
+
+	"holon/modules/storage/internal/portable"
+)
+
+// Format is the layout of this package's own tables, and the newest that it reads and writes.
+const Format = 1
+
+// layout is the name under which holon_needs keeps the format; parts and modules have others.
+const layout = ""
+
+// needsTable says what a binary must know before it writes to the store: the format, and for the module and each part the
+// last migration that older binaries cannot work with. release is the program's version that demanded it. Early files lack the
+// table, which means format 1 and nothing else.
+const needsTable = `CREATE TABLE holon_needs (
+	part    TEXT PRIMARY KEY,
+	version INTEGER NOT NULL,
+	release TEXT NOT NULL
+) STRICT`
+
+// need is a row of it.
+type need struct {
+	part    string
+	version int64
+	release string
+}
+
+// NewerStoreError says that a later release has changed a store so that this one must not write to it. The store is as it was.
+type NewerStoreError struct {
+	Module, Path string
+	// Part is what was changed: the module's own schema or that of a part of it, "" for the layout of the store itself.
+	Part string
+	// Needs is the version that a binary must know, Knows the one that this binary does.
+	Needs, Knows int64
+	// Release made the change, This is the one that runs.
+	Release, This string
+}
+
+// Error names both releases and says what to do.
+func (e *NewerStoreError) Error() string {
+	what := "format"
+	if e.Part != layout {
+		what = "schema of " + e.Part
+	}
+	this := "this release"
+	if e.This != "" {
+		this = "release " + e.This
+	}
+	return fmt.Sprintf("release %s changed %s so that %s cannot write to it (%s %d, this one knows %d): "+
+		"run %s or later, or restore a backup that was taken before the upgrade",
+		named(e.Release), e.Path, this, what, e.Needs, e.Knows, named(e.Release))
+}
+
+func named(release string) string {
+	if release == "" {
+		return "(unnamed)"
+	}
+	return release
+}
+
+// checkNeeds refuses a store that needs a later binary than this one.
+func (s *migrationSet) checkNeeds(needs []need) error {
+	for _, n := range needs {
+		if knows := s.knows(n.part); n.part != layout && n.version > knows { // readNeeds has checked the layout
+			return &NewerStoreError{
+				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: s.release,
+			}
+		}
+	}
+	return nil
+}
+
+// demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
+func (s *migrationSet) demandFor(ctx context.Context, db *sql.DB, owner string, h history, all bool) error {
+	has, knows, err := h.provider.GetVersions(ctx)
+	if err != nil {
+		return err
+	}
+	if all {
+		has = knows
+	}
+	if has > knows {
+		return nil // a later binary has said it, and this one may write
+	}
+	version, err := breakingUpTo(h.migrations, h.provider.ListSources(), has)
+	if err != nil {
+		return err
+	}
+	return s.demand(ctx, db, owner, h.name, version)
+}
+
+// demand notes what a binary must know of a part from now on, 0 for nothing.
+//
+// Release 0.1 does not look at holon_needs, nor does 0.2 on a server, but they refuse a store that is
+// another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
+func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
+	var was int64
+	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
+	if err != nil || was == version {
+		return err
+	}
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	if version == 0 {
+		_, err = tx.ExecContext(ctx, `DELETE FROM holon_needs WHERE part = $1`, part)
+	} else {
+		_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
+			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
+			WHERE holon_needs.version <> excluded.version`, part, version, s.release)
+	}
+	if err == nil && owner != "" {
+		_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
+			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
+			owner, ofRelease)
+	}
+	if err == nil {
+		err = tx.Commit()
+	}
+	if err != nil {
+		return fmt.Errorf("note which releases may write: %w", err)
+	}
+	return nil
+}
+
+// ofRelease is between a module's name and the release in the owner of a store that release 0.1 must not write.
+const ofRelease = " of release "
+
+// breakingUpTo returns the last breaking migration that is not above a version, 0 for none.
+func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (last int64, err error) {
+	for _, s := range sources {
+		text, err := fs.ReadFile(migrations, s.Path)
+		if err != nil {
+			return 0, err
+		}
+		breaks, unknown := portable.Directives(string(text))
+		if breaks && s.Version <= version {
+			last = max(last, s.Version)
+		}
+		for _, line := range unknown {
+			if strings.HasPrefix(line, "-- +holon ") { // other spellings only get a warning: programs with them have been released
+				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, knownDirectives)
+			}
+		}
+	}
+	return last, nil
+}
+
+// readNeeds returns what a store demands in its table. It refuses a store of a later format, of which nothing else can be read either.
+func readNeeds(ctx context.Context, db querier, table, path, module string) ([]need, error) {
+	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
+	if err != nil {
+		return nil, fmt.Errorf("read which releases may write: %w", err)
+	}
+	return scanNeeds(rows, path, module)
+}
+
+// scanNeeds reads and closes rows of part, version and release.
+func scanNeeds(rows *sql.Rows, path, module string) (needs []need, err error) {
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	for rows.Next() {
+		var n need
+		if err := rows.Scan(&n.part, &n.version, &n.release); err != nil {
+			return nil, fmt.Errorf("read which releases may write: %w", err)
+		}
+		if n.part == layout && n.version > Format {
+			return nil, &NewerStoreError{Module: module, Path: path, Needs: n.version, Knows: Format, Release: n.release}
+		}
+		needs = append(needs, n)
+	}
+	return needs, rows.Err()
+}

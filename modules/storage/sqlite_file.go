@@ -1,0 +1,311 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/disk"
+	"holon/modules/storage/internal/sqlitefile"
+	"holon/transport/formats"
+	"holon/transport/status"
+)
+
+// sqliteFile is the SQLite file of a module on disk. It checks the file, records damage, and translates SQLite's errors. It keeps no
+// connection, so it also serves commands that work on the data of a stopped node.
+type sqliteFile struct {
+	module, dir, path string
+	log               *slog.Logger
+	progress          *openProgress
+	diskFull          *diskFullState
+
+	// corrupt is set once by the first error that says the file is damaged.
+	corrupt atomic.Pointer[error]
+	// snapshots is how many are open. Each keeps the journal.
+	snapshots atomic.Int32
+}
+
+// explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
+// store has put into the closed set already among them, are returned as they are.
+func (f *sqliteFile) explain(err error) error {
+	var full bool
+	switch c := sqlitefile.Code(err); c & 0xff {
+	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
+		return cmp.Or(f.denied(), err)
+	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
+		if errors.Is(err, ErrCorrupt) {
+			return err
+		}
+		return f.spoil(err)
+	case codes.SQLITE_FULL:
+		full = true
+	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
+		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
+		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
+			return cmp.Or(f.denied(), err)
+		}
+	default:
+		full = disk.IsFullError(err)
+	}
+	if _, known := errors.AsType[*status.Error](err); full && !known {
+		return f.diskFull.full(err)
+	}
+	return err
+}
+
+// denied finds out which of the files this user may not write to, nil for none: the database says only that it could not.
+func (f *sqliteFile) denied() error {
+	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
+		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
+			return &fs.PathError{Op: "write to", Path: path, Err: err}
+		}
+	}
+	return nil
+}
+
+// busy is the error of a write that could not begin because another process holds the file's write lock.
+func (f *sqliteFile) busy(cause error) error {
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.module).
+		With(status.DetailRetryAfter, "1").
+		WithCause(cause)
+}
+
+// spoil remembers that the file is damaged, so that nothing is written to it any more.
+func (f *sqliteFile) spoil(err error) error { return f.refuse(corrupt(f.module, f.path, err)) }
+
+// refuse remembers what is wrong with the file.
+func (f *sqliteFile) refuse(err error) error {
+	f.corrupt.CompareAndSwap(nil, &err)
+	return err
+}
+
+// checkRestored refuses a module whose restore did not come to its end. One that had not exchanged a file yet has
+// changed nothing. The caller holds the module's lock, so no restore is running.
+func (f *sqliteFile) checkRestored() error {
+	text, err := os.ReadFile(SwapFile(f.dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("look for an unfinished restore: %w", err)
+	}
+	var s Swap
+	if err := formats.Decode(SwapFile(f.dir), text, SwapFormat, &s); err != nil {
+		return fmt.Errorf("read %s: %w", SwapFile(f.dir), err)
+	}
+	if !slices.Contains(s.Modules, f.module) {
+		return nil
+	}
+	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
+}
+
+// recognise refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
+func (f *sqliteFile) recognise(known *note, id *identity) error {
+	switch {
+	case known == nil:
+		return nil
+	case id == nil:
+		return f.lost(known, "holds no store", false)
+	case id.storeID != known.StoreID:
+		return f.refuse(&OtherStoreError{
+			Module: f.module, Path: f.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
+		})
+	}
+	return nil
+}
+
+func (f *sqliteFile) lost(known *note, what string, journal bool) error {
+	return f.refuse(&LostStoreError{
+		Module: f.module, Path: f.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
+		Server: known.Server,
+	})
+}
+
+const (
+	// largeFile is how many bytes a check reads without a word about it, and longCheck how long it may take: what an
+	// operator sees of it is a start that takes longer than others.
+	largeFile = 64 << 20
+	longCheck = time.Second
+)
+
+// checkUnclean looks for damage in a file that the last process did not close: with the power may have gone what the
+// disk had promised, and the first write to a damaged page makes it worse. A journal that is not empty tells, as Close
+// leaves none.
+//
+// It is the quick check: it reads every page and row, but does not compare indexes with their tables, so an index that
+// lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
+// was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
+func (f *sqliteFile) checkUnclean(ctx context.Context, bytes int64) error {
+	switch journal, err := os.Stat(sqlitefile.JournalPath(f.path)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return fmt.Errorf("look at journal: %w", err)
+	case journal.Size() == 0:
+		return nil
+	default:
+		bytes += journal.Size()
+	}
+	if bytes > largeFile {
+		f.log.Info("checking the database, which was not closed", "bytes", bytes)
+	}
+	began := time.Now()
+	pool, err := sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
+	if err != nil {
+		return err
+	}
+	f.progress.doing("checking", bytes)
+	err = errors.Join(sqlitefile.FindDamage(ctx, pool, "quick_check"), pool.Close())
+	if sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY {
+		return nil // as in inspectFile
+	}
+	if took := time.Since(began); err == nil && (bytes > largeFile || took > longCheck) {
+		f.log.Info("database checked", "bytes", bytes, "took", took.String())
+	}
+	if _, found := errors.AsType[*sqlitefile.DamageError](err); found {
+		return f.spoil(err)
+	}
+	return err
+}
+
+// checkStopped refuses a file that a node would refuse at its start, whatever the node's release.
+func (f *sqliteFile) checkStopped(ctx context.Context) error {
+	if err := f.checkRestored(); err != nil {
+		return err
+	}
+	if err := f.peek(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
+		return err
+	}
+	return f.checkUnclean(ctx, sqlitefile.Size(f.path))
+}
+
+// checkWhole refuses a file that is damaged or belongs to another store: rewriting it would hide that.
+func (f *sqliteFile) checkWhole(ctx context.Context) error {
+	return f.peek(ctx, func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") })
+}
+
+func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) (err error) {
+	if _, err := os.Stat(f.path); err != nil {
+		return fmt.Errorf("look at database file: %w", err)
+	}
+	known, err := readNote(f.dir, f.module)
+	if err != nil {
+		return err
+	}
+	pool, err := f.openToLook()
+	if err != nil {
+		return err
+	}
+	defer func() { err = corrupt(f.module, f.path, errors.Join(err, pool.Close())) }()
+	id, err := readIdentity(ctx, pool, f.path, f.module)
+	if err == nil {
+		err = f.recognise(known, id)
+	}
+	switch {
+	case err != nil:
+		return err
+	case id == nil:
+		return &ForeignError{Path: f.path, Module: f.module}
+	}
+	return fn(ctx, pool)
+}
+
+// openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
+// one that may be refused.
+func (f *sqliteFile) openToLook() (*sql.DB, error) {
+	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
+		return sqlitefile.OpenPool(sqlitefile.ImmutableDSN(f.path), 1)
+	}
+	return sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
+}
+
+// takeIn moves into the file what the journal holds, beside the writer and on a connection of its own. While a snapshot
+// was open none of it could move, and left alone the next commit would move all of it, for seconds, with every write
+// behind it. What is written meanwhile stays for that commit. The caller is inside the gate, so this is never the last
+// connection, which would remove the journal when it closes.
+//
+// A failure changes nothing but the time of that commit.
+func (f *sqliteFile) takeIn(ctx context.Context) {
+	if f.corrupt.Load() != nil {
+		return
+	}
+	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(f.path, url.Values{
+		"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"},
+	}), 1)
+	if err == nil {
+		_, err = pool.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)")
+		err = errors.Join(err, pool.Close())
+	}
+	if err != nil {
+		f.log.Debug("journal not moved into the database file after a snapshot", "err", err)
+	}
+}
+
+// spill makes the folder in the data dir and has it used.
+func (f *sqliteFile) spill(ctx context.Context) error {
+	dir := filepath.Join(f.dir, spillDir)
+	if err := os.Mkdir(dir, 0o700); err == nil {
+		heir, err := FileOwnerOf(f.dir)
+		if err == nil {
+			err = heir.GiveDir(dir)
+		}
+		if err != nil {
+			return err
+		}
+	} else if !errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("make a folder for large sorts: %w", err)
+	}
+	return SpillTo(ctx, dir)
+}
+
+const (
+	// spillDir is the folder in a data dir for what the databases cannot keep in memory.
+	spillDir = "tmp"
+	// spillPrefix is what the database begins the names of such files with.
+	spillPrefix = "etilqs_"
+)
+
+// SpillTo has the databases of this process put what does not fit into memory into dir, which is there: large sorts, and
+// what they need to undo a large statement. By themselves they look for a folder of the system, and a container has none.
+// The last call holds for the whole process. Such a file loses its name as soon as it is made, so that it goes with the
+// process; one that a crash caught in between is removed here.
+func SpillTo(ctx context.Context, dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return fmt.Errorf("look into the folder for large sorts: %w", err)
+	}
+	for _, e := range entries {
+		if !IsSpill(e.Name()) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove what a crash left in the folder for large sorts: %w", err)
+		}
+	}
+	pool, err := sqlitefile.OpenPool("file::memory:", 1)
+	if err != nil {
+		return err
+	}
+	_, err = pool.ExecContext(ctx, "PRAGMA temp_store_directory = '"+strings.ReplaceAll(dir, "'", "''")+"'")
+	if err = errors.Join(err, pool.Close()); err != nil {
+		return fmt.Errorf("have large sorts done in %s: %w", dir, err)
+	}
+	return nil
+}
+
+// IsSpill reports whether a file of this name is one that SpillTo speaks of.
+func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }

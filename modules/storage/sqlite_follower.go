@@ -1,0 +1,467 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"holon/modules/storage/internal/sqlitefile"
+	"holon/modules/storage/internal/upkeep"
+	"holon/modules/storage/internal/wal"
+)
+
+const (
+	// keptAtClose is how many bytes of unread pages a follower keeps in memory when its store closes.
+	keptAtClose = 64 << 20
+	// pagesAtOnce is how many pages one query reads.
+	pagesAtOnce = 256
+	// followerCache is small, because a follower reads each page once.
+	followerCache sqlitefile.CacheSize = 512 << 10
+)
+
+// ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
+var ErrChangesLost = errors.New("the store was closed before its last changes were read")
+
+var errFollowerClosed = errors.New("the follower is closed")
+
+// Follower knows which pages of a module's file have changed since [ReadChanges] read them last. It takes one bit for each page, however
+// long nobody reads. It is the kernel's, for backups and moves.
+type Follower struct {
+	module   string
+	pageSize int
+	changed  wal.PageSet
+	// awaited is set while the store waits for a read to end, to close or to start again.
+	awaited atomic.Bool
+
+	// reading is held during a read, and guards the fields below.
+	reading sync.Mutex
+	db      *DB
+	file    *sqliteFile
+	set     *followerSet
+	// own are the queries with which an empty write is made.
+	own *Queries[ownQueries]
+	// pool is nil once the store or the follower is closed.
+	pool *sql.DB
+	conn *sql.Conn
+	// closed describes the file of a closed store. last has its unread pages, lastSize its size in pages, and lost why they are missing.
+	closed   string
+	last     map[uint32][]byte
+	lastSize uint32
+	lost     error
+}
+
+// Continue goes on with the module's next run, after the store of f has closed. What had changed still counts as changed, and so does
+// every page unless the file is as it was closed. After an error f can only be closed.
+func (f *Follower) Continue(ctx context.Context, d *DB) error {
+	f.awaited.Store(true)
+	f.reading.Lock()
+	closed, over := f.closed, errors.Is(f.lost, errFollowerClosed)
+	f.reading.Unlock()
+	if closed == "" || over || d.module != f.module {
+		return fmt.Errorf("follow the storage of %s: the follower is not one of its last run", d.module)
+	}
+	return f.attach(ctx, d, closed)
+}
+
+func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
+	e, ok := d.engine.(*file)
+	if !ok {
+		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
+	}
+	if !d.inFlight.Begin() {
+		return d.notOpen()
+	}
+	defer d.inFlight.End()
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	f.db, f.file, f.set, f.own = d, e.file, &e.followers, e.own
+	f.closed, f.last, f.lost = "", nil, nil
+	f.awaited.Store(false)
+	if err := f.start(ctx, closed); err != nil {
+		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.explain(err), f.disconnect()))
+	}
+	return f.lost
+}
+
+func (f *Follower) start(ctx context.Context, closed string) (err error) {
+	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCache), 1); err != nil {
+		return err
+	}
+	if f.conn, err = f.pool.Conn(ctx); err != nil {
+		return err
+	}
+	var pageSize int
+	if err := f.conn.QueryRowContext(ctx, "SELECT page_size FROM pragma_page_size").Scan(&pageSize); err != nil {
+		return err
+	}
+	if err := f.set.tail.LockContext(ctx); err != nil {
+		return err
+	}
+	defer f.set.tail.Unlock()
+	if f.pageSize == 0 {
+		// The pages of the file itself are the known ones. Those beyond it are in the journal.
+		f.pageSize = pageSize
+		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
+	} else if f.pageSize != pageSize {
+		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
+	}
+	if err := f.set.add(f); err != nil {
+		return err
+	}
+	if closed != stampOf(f.file.path) || closed == unknownStamp {
+		f.changed.AddAll()
+	}
+	return nil
+}
+
+const unknownStamp = "unknown"
+
+// stampOf changes when a file is written to or replaced.
+func stampOf(path string) string {
+	info, err := os.Stat(path)
+	if err != nil {
+		return unknownStamp
+	}
+	inode, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return unknownStamp
+	}
+	return fmt.Sprintf("%d-%d-%d", inode.Ino, info.Size(), info.ModTime().UnixNano())
+}
+
+// Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change. The time is zero
+// while only [DB.Check] has written.
+func (f *Follower) Pending() (bytes int64, since time.Time) {
+	count, since := f.changed.Pending()
+	if count == 0 {
+		return 0, time.Time{}
+	}
+	return int64(count) * int64(f.pageSize), since
+}
+
+// Close ends the follower. It may come before or after the Close of its store.
+func (f *Follower) Close() error {
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	f.last, f.lost = nil, errFollowerClosed
+	return f.disconnect()
+}
+
+func (f *Follower) disconnect() (err error) {
+	f.set.remove(f)
+	if f.conn != nil {
+		err = f.conn.Close()
+	}
+	if f.pool != nil {
+		err = errors.Join(err, f.pool.Close())
+	}
+	f.conn, f.pool = nil, nil
+	return err
+}
+
+// begin begins a read transaction, and returns the size of the file in pages.
+func (f *Follower) begin(ctx context.Context) (pages uint32, err error) {
+	if _, err := f.conn.ExecContext(ctx, "BEGIN"); err != nil {
+		return 0, err
+	}
+	err = f.conn.QueryRowContext(ctx, "PRAGMA page_count").Scan(&pages)
+	return pages, err
+}
+
+func (f *Follower) end(ctx context.Context) {
+	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // it fails where none has begun
+}
+
+// readPages calls each for these pages. A page is valid until each returns.
+func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
+	if f.conn == nil {
+		for _, n := range numbers {
+			if err := each(n, f.last[n]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	list := []byte{'['}
+	for _, n := range numbers {
+		list = append(strconv.AppendUint(list, uint64(n), 10), ',')
+	}
+	list[len(list)-1] = ']'
+	rows, err := f.conn.QueryContext(ctx, "SELECT data FROM json_each(?) AS wanted CROSS JOIN sqlite_dbpage ON pgno = wanted.value", string(list))
+	if err != nil {
+		return f.file.explain(err)
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	var page sql.RawBytes
+	for _, n := range numbers {
+		if !rows.Next() {
+			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.module, errors.Join(f.file.explain(rows.Err()), sql.ErrNoRows))
+		}
+		if err := rows.Scan(&page); err != nil {
+			return err
+		}
+		if err := each(n, page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepLast reads the pages that are left when the store closes. The caller holds reading.
+func (f *Follower) keepLast(ctx context.Context) {
+	f.awaited.Store(false)
+	if f.conn == nil {
+		return
+	}
+	if err := errors.Join(f.readLast(ctx), f.disconnect()); err != nil {
+		f.last, f.lost = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.module, err)
+	}
+}
+
+func (f *Follower) readLast(ctx context.Context) (err error) {
+	if bytes, _ := f.Pending(); bytes > keptAtClose {
+		return fmt.Errorf("they have %d MiB, and %d are kept at most", bytes>>20, keptAtClose>>20)
+	}
+	defer f.end(ctx)
+	if f.lastSize, err = f.begin(ctx); err != nil {
+		return err
+	}
+	numbers, _, _ := f.changed.Take(f.lastSize, 0)
+	defer f.changed.Finish(false)
+	f.last = make(map[uint32][]byte, len(numbers))
+	for some := range slices.Chunk(numbers, pagesAtOnce) {
+		if err := f.readPages(ctx, some, func(n uint32, page []byte) error { f.last[n] = slices.Clone(page); return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// followerSet is the followers of one open database file.
+type followerSet struct {
+	tail *wal.Tail
+	// followers is guarded by the lock of tail.
+	followers []*Follower
+}
+
+// add starts to record changed pages for f. The caller holds the lock of the tail.
+func (s *followerSet) add(f *Follower) error {
+	if err := s.tail.Add(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
+		return err
+	}
+	s.followers = append(s.followers, f)
+	return nil
+}
+
+func (s *followerSet) remove(f *Follower) {
+	s.tail.Lock()
+	defer s.tail.Unlock()
+	s.followers = slices.DeleteFunc(s.followers, func(other *Follower) bool { return other == f })
+	s.tail.Remove(&f.changed)
+}
+
+// end is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
+func (s *followerSet) end(ctx context.Context, checkpoint func(context.Context)) {
+	s.tail.Lock()
+	s.tail.End()
+	followers := slices.Clone(s.followers)
+	s.tail.Unlock()
+	for _, f := range followers {
+		f.awaited.Store(true)
+	}
+	for _, f := range followers {
+		f.reading.Lock()
+		defer f.reading.Unlock()
+		f.keepLast(context.WithoutCancel(ctx))
+	}
+	checkpoint(ctx)
+	for _, f := range followers {
+		f.closed = stampOf(f.file.path)
+	}
+}
+
+// Changes are the pages of one file that have changed, as they were at one instant. They can be read until ReadChanges returns.
+type Changes struct {
+	// At is the instant, and Since the time of the oldest change. Since is zero if there is none but those of [DB.Check].
+	At, Since time.Time
+	// PageSize is in bytes. Pages is the size of the file, and Count how many pages Each gives.
+	PageSize int
+	Pages    uint32
+	Count    int
+	// Closed is empty unless the store is closed and no pages follow these. Follow takes it to go on from here.
+	Closed string
+
+	each func(func(number uint32, page []byte) error) error
+}
+
+// Each calls fn for each page, in ascending order. A page is valid until fn returns. SQLite's lock page, which has no content, is left out.
+func (c Changes) Each(fn func(number uint32, page []byte) error) error { return c.each(fn) }
+
+const (
+	// lockOffset is where the page begins that SQLite uses only for locks.
+	lockOffset = 1 << 30
+	// otherCommit is how long the commits of one file wait at first for a commit of another to end. Then they go on, and the instant is tried
+	// again with twice the wait: on a slow disk, busy files would never be between commits together.
+	otherCommit = 20 * time.Millisecond
+)
+
+// ReadChanges calls read with the changes of each follower, in their order, all as of one instant. If read returns an error, the pages
+// still count as changed. With a limit above 0 each follower gives at most so many bytes, and the next call goes on behind them.
+//
+// Journals grow and stores cannot close while read runs, so it must not wait for the network.
+//
+// Errors: ErrChangesLost, Unavailable when a store closes or starts again during a large read, ErrCorrupt, read's and ctx's.
+func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
+	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
+	r := reading{followers: followers, limit: limit}
+	for _, f := range sorted {
+		f.reading.Lock()
+		defer f.reading.Unlock()
+		if f.lost != nil {
+			return f.lost
+		}
+		if f.conn != nil {
+			r.open = append(r.open, f)
+			f.file.snapshots.Add(1)
+			defer f.file.snapshots.Add(-1)
+		}
+	}
+	defer r.end(ctx)
+	if err := r.begin(ctx); err != nil {
+		return err
+	}
+	err = read(r.changes)
+	for _, f := range followers {
+		f.changed.Finish(err == nil)
+	}
+	return err
+}
+
+// reading is one call of ReadChanges.
+type reading struct {
+	followers []*Follower
+	// open are the followers whose store is open.
+	open    []*Follower
+	limit   int64
+	changes []Changes
+}
+
+// begin fixes the instant.
+func (r *reading) begin(ctx context.Context) error {
+	for {
+		if err := r.stopCommits(ctx); err != nil {
+			return err
+		}
+		behind, err := r.take(ctx)
+		for _, f := range r.open {
+			f.set.tail.Unlock()
+		}
+		if behind == nil || err != nil {
+			return err
+		}
+		// Only a transaction of the writer can tell for sure what another program has committed.
+		r.end(ctx)
+		if err := behind.own.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, ownQueries) error { return nil }); err != nil {
+			return err
+		}
+	}
+}
+
+// stopCommits takes the turn of every tail. A transaction that is under way holds up nobody, but a slow commit would.
+func (r *reading) stopCommits(ctx context.Context) error {
+	for held, patience := 0, otherCommit; held < len(r.open); {
+		wait, cancel := ctx, func() {}
+		if held > 0 {
+			wait, cancel = context.WithTimeout(ctx, patience)
+		}
+		err := r.open[held].set.tail.LockContext(wait)
+		cancel()
+		if err == nil {
+			held++
+			continue
+		}
+		for _, f := range r.open[:held] {
+			f.set.tail.Unlock()
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		r.open[0], r.open[held], held = r.open[held], r.open[0], 0 // the slow one first
+		patience *= 2
+	}
+	return nil
+}
+
+// take begins the transactions and takes the changed pages, unless it returns a file that another program has written to.
+func (r *reading) take(ctx context.Context) (behind *Follower, err error) {
+	quick := context.WithoutCancel(ctx) // a context that can end costs a goroutine for each statement
+	sizes := make([]uint32, len(r.followers))
+	for i, f := range r.followers {
+		if sizes[i] = f.lastSize; f.conn == nil {
+			continue
+		}
+		if sizes[i], err = f.begin(quick); err != nil {
+			return nil, f.file.explain(err)
+		}
+		if f.set.tail.HasUnreadCommit() {
+			return f, nil
+		}
+	}
+	at := time.Now().UTC()
+	for i, f := range r.followers {
+		r.changes = append(r.changes, r.changesOf(ctx, f, at, sizes[i]))
+	}
+	return nil, nil
+}
+
+func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
+	limit := 0
+	if r.limit > 0 {
+		limit = int(max(r.limit/int64(f.pageSize), 1))
+	}
+	numbers, since, left := f.changed.Take(pages, limit)
+	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages}
+	if i, found := slices.BinarySearch(numbers, uint32(lockOffset/f.pageSize+1)); found {
+		numbers = slices.Concat(numbers[:i], numbers[i+1:])
+	}
+	if c.Count = len(numbers); left == 0 {
+		c.Closed = f.closed
+	}
+	c.each = func(fn func(uint32, []byte) error) error {
+		for some := range slices.Chunk(numbers, pagesAtOnce) {
+			if err := errors.Join(ctx.Err(), r.yield(len(numbers)*f.pageSize)); err != nil {
+				return err
+			}
+			if err := f.readPages(context.WithoutCancel(ctx), some, fn); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return c
+}
+
+// yield ends a read of so many bytes if it is a large one and a store waits for it.
+func (r *reading) yield(bytes int) error {
+	for _, f := range r.followers {
+		if bytes > keptAtClose/4 && f.awaited.Load() {
+			return f.db.notOpen()
+		}
+	}
+	return nil
+}
+
+func (r *reading) end(ctx context.Context) {
+	for _, f := range r.open {
+		f.end(context.WithoutCancel(ctx))
+	}
+}

@@ -1,0 +1,250 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pressly/goose/v3"
+	"github.com/pressly/goose/v3/database"
+
+	"holon/modules/storage/internal/foreignkeys"
+	"holon/modules/storage/internal/portable"
+)
+
+// sqliteMigrator runs the pending migrations on an SQLite file, and checks the foreign keys afterwards.
+type sqliteMigrator struct {
+	file       *sqliteFile
+	migrations *migrationSet
+	// pool has the one connection that writes.
+	pool *sql.DB
+}
+
+// migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
+// accepted: releases first add and only later remove, so the one before can still work on it. Where it cannot, the file says so
+// (see needs.go) and was refused before.
+func (f *sqliteMigrator) migrate(ctx context.Context) error {
+	histories, err := f.histories()
+	if err != nil {
+		return err
+	}
+	for _, h := range histories {
+		if err := f.apply(ctx, h); err != nil {
+			return fmt.Errorf("migrate %s: %w", h.name, err)
+		}
+	}
+	if err := f.checkReferences(ctx); err != nil {
+		return err
+	}
+	for _, h := range histories {
+		has, knows, err := h.provider.GetVersions(ctx)
+		if err != nil {
+			return fmt.Errorf("read schema version of %s: %w", h.name, err)
+		}
+		if has > knows {
+			f.file.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
+		}
+		if _, err := f.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
+			return fmt.Errorf("make the table of migrations: %w", err)
+		}
+		if err := f.migrations.warnEdited(ctx, f.pool, h.name, h.migrations, h.provider); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// histories returns those of the parts and then the module's.
+func (f *sqliteMigrator) histories() ([]history, error) {
+	var all []history
+	tables := map[string]bool{goose.DefaultTablename: true}
+	for _, p := range f.migrations.parts {
+		if !snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table] {
+			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
+		}
+		tables[p.table] = true
+		h, err := f.history(p.name, p.migrations, p.table)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, h)
+	}
+	own, err := f.history(f.migrations.module, f.migrations.own, goose.DefaultTablename)
+	if errors.Is(err, goose.ErrNoMigrations) {
+		return all, nil // a module that only listens keeps no tables but those of its parts
+	}
+	return append(all, own), err
+}
+
+func (f *sqliteMigrator) history(name string, migrations fs.FS, table string) (history, error) {
+	versions, err := database.NewStore(goose.DialectSQLite3, table)
+	if err != nil {
+		return history{}, fmt.Errorf("note the migrations of %s: %w", name, err)
+	}
+	h := history{name: name, migrations: migrations, versions: versions, outOfOrder: func(m *goose.Source) bool {
+		// A rebuild that comes late would drop the columns that the migrations after it have added.
+		text, err := fs.ReadFile(migrations, m.Path)
+		return err == nil && hasServerFolder(migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
+	}}
+	h.provider, err = newProvider(f.pool, portable.ForFile(migrations), versions)
+	if err != nil {
+		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
+	}
+	return h, nil
+}
+
+func (f *sqliteMigrator) apply(ctx context.Context, h history) error {
+	pending, _, err := h.pending(ctx, f.pool)
+	if err == nil && len(pending) > 0 {
+		err = f.setUnchecked(ctx, true)
+	}
+	if err == nil { // before the migrations, so that no older binary finds a store that is migrated and does not say so
+		err = f.migrations.demandFor(ctx, f.pool, f.migrations.module, h, len(pending) > 0)
+	}
+	if err != nil || len(pending) == 0 {
+		return err
+	}
+	all := inOrder(h.migrations)
+	err = h.runPending(ctx, f.pool, f.file.log, func(m *goose.Source, _ string) error {
+		f.file.progress.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
+		if _, err := h.versions.GetMigration(ctx, f.pool, m.Version); !errors.Is(err, database.ErrVersionNotFound) {
+			return err // nil if runUntilWhole has run it
+		}
+		return f.runMigration(ctx, h, m, pending, true)
+	})
+	if err != nil { // also when ctx has ended: nothing breaking was done
+		err = errors.Join(err, f.migrations.demandFor(context.WithoutCancel(ctx), f.pool, f.migrations.module, h, false))
+	}
+	return err
+}
+
+// runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
+// A migration that violates a foreign key is tried again with foreign keys off, because only the state at its end has to be consistent.
+func (f *sqliteMigrator) runMigration(ctx context.Context, h history, m *goose.Source, pending []*goose.Source, enforce bool) error {
+	files := portable.ForFile(h.migrations)
+	text, err := fs.ReadFile(files, m.Path)
+	if err != nil {
+		return err
+	}
+	up, atomic, versions := portable.Up(string(text)), !portable.NoTransaction.Match(text), h.versions
+	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
+		guard, err := foreignkeys.NewGuard(ctx, f.pool, up, atomic)
+		if err != nil {
+			return err
+		}
+		if atomic {
+			versions = guardedVersions{versions, guard, files, pending, &up}
+		}
+	}
+	provider, err := newProvider(f.pool, files, versions)
+	if err == nil {
+		_, err = f.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
+	}
+	if err == nil {
+		_, err = provider.ApplyVersion(ctx, m.Version, true)
+	}
+	if err != nil || changesConnection.MatchString(up) { // a commit that has failed leaves its transaction open
+		err = cmp.Or(err, f.reconnect(ctx))
+	}
+	if err != nil && enforce && atomic && ofForeignKeys.MatchString(err.Error()) {
+		return f.runMigration(ctx, h, m, pending, false)
+	}
+	return err
+}
+
+// reconnect closes the writer's connection, so that the next statement gets a new one with the settings of sqlitefile.WriterDSN.
+func (f *sqliteMigrator) reconnect(ctx context.Context) error {
+	_, err := f.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
+	f.pool.SetMaxIdleConns(0)
+	f.pool.SetMaxIdleConns(1)
+	return err
+}
+
+// checkReferences looks for what migrations may have left behind, if they could not be rolled back or an earlier release ran them.
+// It looks again at every start until all is well, and then not before the next migration, because it reads every row that refers.
+func (f *sqliteMigrator) checkReferences(ctx context.Context) error {
+	f.file.progress.doing("checking references", 0)
+	var unchecked bool
+	if err := f.pool.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
+		return fmt.Errorf("check references: %w", err)
+	}
+	if !unchecked {
+		return nil
+	}
+	err := foreignkeys.Guard{}.Check(ctx, f.pool)
+	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
+		all := append([]string{"none"}, inOrder(f.migrations.own)...)
+		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
+			"Add a migration with the next number, or run its SQL with sqlite3 on %s while the node is stopped. "+
+			"To keep the rows, insert what they refer to or update their keys. If what they refer to was meant to be deleted, run: %s",
+			err, all[len(all)-1], f.file.path, orphans.Repair)
+	}
+	if err != nil {
+		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
+	}
+	return f.setUnchecked(ctx, false)
+}
+
+func (f *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
+	if _, err := f.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
+		return fmt.Errorf("note the state of references: %w", err)
+	}
+	return nil
+}
+
+var (
+	// changesConnection matches each migration that may leave something on its connection, and some that do not.
+	changesConnection = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
+	// ofForeignKeys matches the errors that SQLite gives only with foreign keys on.
+	ofForeignKeys = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
+)
+
+// guardedVersions checks the references when it records a migration, which is the last step in the migration's transaction.
+type guardedVersions struct {
+	database.Store
+	guard   foreignkeys.Guard
+	files   fs.FS
+	pending []*goose.Source
+	// ran is the SQL that has run in the transaction.
+	ran *string
+}
+
+func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
+	if err := v.Store.Insert(ctx, db, r); err != nil {
+		return err
+	}
+	if err := v.guard.Check(ctx, db); err != nil && !v.runUntilWhole(ctx, db, r.Version) {
+		return fmt.Errorf("rolled back, because it leaves %w; %s", err, foreignkeys.Remedy)
+	}
+	return nil
+}
+
+// runUntilWhole runs the migrations after one that has broken references, in the same transaction, and reports whether one of them has
+// repaired the references. Release 0.3 checked only after the last migration, so existing folders may rely on that.
+func (v guardedVersions) runUntilWhole(ctx context.Context, db database.DBTxConn, after int64) bool {
+	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == after })+1:] {
+		text, err := fs.ReadFile(v.files, m.Path)
+		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these
+			return false
+		}
+		up := portable.Up(string(text))
+		*v.ran += "\n;" + up
+		if _, err = foreignkeys.NewGuard(ctx, db, *v.ran, true); err == nil {
+			_, err = db.ExecContext(ctx, up)
+		}
+		if err != nil || v.Store.Insert(ctx, db, database.InsertRequest{Version: m.Version}) != nil {
+			return false
+		}
+		if v.guard.Check(ctx, db) == nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,317 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"holon/modules/storage/internal/sqlitefile"
+)
+
+// unopened returns a DB for a module's file that is never opened, and its engine.
+func unopened(dataDir, module string) (*DB, *file) {
+	d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
+	return d, d.engine.(*file)
+}
+
+// Peek runs fn on the file of a module in a data dir, with all that was committed to it. A node may have the file open, or may have
+// been killed. fn cannot write.
+//
+// Errors: fs.ErrNotExist when the module has no file there, *ForeignError, *OtherStoreError, *CorruptError, fn's and ctx's.
+func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
+	_, e := unopened(dataDir, module)
+	return e.file.peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
+}
+
+// Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
+func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
+	_, e := unopened(dataDir, module)
+	f := e.file
+	pool, err := f.openToLook()
+	if err != nil {
+		return err
+	}
+	return corrupt(module, f.path, errors.Join(fn(ctx, pool), pool.Close()))
+}
+
+// View runs fn on a file as Examine takes it; fn cannot write.
+func View(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
+	pool, err := sqlitefile.OpenPool(sqlitefile.ImmutableDSN(path), 1)
+	if err != nil {
+		return err
+	}
+	return corrupt(module, path, errors.Join(fn(ctx, pool), pool.Close()))
+}
+
+// Examine reads all of a module's file that nobody has open and that has no journal, such as a copy, finds what is
+// wrong with it, and returns what it holds. It writes nothing and looks at nothing but the file itself.
+//
+// Errors: *CorruptError, *ForeignError when it is not the module's, ctx's, and those of the file system.
+func Examine(ctx context.Context, path, module string) (c Contents, err error) {
+	pool, err := sqlitefile.OpenPool(sqlitefile.ImmutableDSN(path), 1)
+	if err != nil {
+		return Contents{}, err
+	}
+	defer func() { err = corrupt(module, path, errors.Join(err, pool.Close())) }()
+	if err := sqlitefile.FindDamage(ctx, pool, "integrity_check"); err != nil {
+		return Contents{}, err
+	}
+	if err := sqlitefile.FindOrphans(ctx, pool); err != nil {
+		return Contents{}, err
+	}
+	return readContents(ctx, pool, path, module)
+}
+
+// Edit runs fn in one transaction on a module's file that nobody has open and that has no journal. It is on disk when
+// Edit returns nil; else nothing of fn is.
+func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) (err error) {
+	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(path, url.Values{
+		"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"},
+	}), 1)
+	if err != nil {
+		return err
+	}
+	defer func() { err = corrupt(module, path, errors.Join(err, pool.Close())) }()
+	tx, err := pool.BeginTx(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("begin to change %s: %w", path, err)
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	if err := fn(ctx, tx); err != nil {
+		return err
+	}
+	if err := tx.Commit(); err != nil {
+		return fmt.Errorf("change %s: %w", path, err)
+	}
+	return nil
+}
+
+// Fill has fn write the data of another store to a new file of a module that nobody has open, and gives it that store's id. References
+// between rows are not looked at: Examine does so afterwards. The file is on disk when Fill returns nil; else it is of no more use.
+func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
+	path := fileIn(dataDir, module)
+	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(path, url.Values{
+		"mode": {"rw"}, "_txlock": {"immediate"}, "_foreign_keys": {"0"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"},
+		"_pragma": {"cache_size(-65536)"}, // of which each index takes a part
+	}), 1)
+	if err != nil {
+		return err
+	}
+	err = func() error {
+		tx, err := pool.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+		if err := fn(ctx, tx); err != nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, `UPDATE holon_store SET store_id = $1`, storeID); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}()
+	if err = errors.Join(err, pool.Close()); err != nil {
+		return fmt.Errorf("fill %s: %w", path, err)
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// Renew makes a copy of a store another store: it gets an id of its own and was never a home. It returns the id.
+func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
+	was, err := readIdentity(ctx, tx, path, module)
+	switch {
+	case err != nil:
+		return "", err
+	case was == nil:
+		return "", &ForeignError{Path: path, Module: module}
+	case was.early:
+		_, err = tx.ExecContext(ctx, marksTable)
+	default:
+		_, err = tx.ExecContext(ctx, `DELETE FROM holon_marks`)
+	}
+	id, idErr := uuid.NewV7()
+	if err = errors.Join(err, idErr); err != nil {
+		return "", err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE holon_store SET store_id = $1, settled_at = NULL`, id.String())
+	return id.String(), err
+}
+
+// Compacted is what Compact has done to a file, which had Before bytes with its journal and has After now.
+type Compacted struct {
+	Module string `json:"module"`
+	Before int64  `json:"before_bytes"`
+	After  int64  `json:"after_bytes"`
+}
+
+// Compact writes the file of a module anew, without what is free in it, and has it give space back by itself from then
+// on, which files of early releases do not. Meanwhile the disk needs room for two copies of what the module has. A crash
+// leaves the file as it was.
+//
+// Errors: *LockedError when a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError,
+// StorageFull, ctx's, and those of the file system.
+func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
+	_, e := unopened(dataDir, module)
+	f := e.file
+	defer func() {
+		if err = errors.Join(err, e.release()); err != nil {
+			err = fmt.Errorf("compact the storage of %s: %w", module, f.explain(err))
+		}
+	}()
+	if _, err := os.Stat(f.path); err != nil {
+		return c, err
+	}
+	if err := e.claim(); err != nil {
+		return c, err
+	}
+	if err := errors.Join(f.checkRestored(), f.checkWhole(ctx)); err != nil {
+		return c, err
+	}
+	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
+	if err := f.spill(ctx); err != nil {
+		return c, err
+	}
+	if e.write, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
+		return c, err
+	}
+	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {
+		if _, err := e.write.ExecContext(ctx, statement); err != nil {
+			return c, fmt.Errorf("%s: %w", statement, err)
+		}
+	}
+	c.After = sqlitefile.Size(f.path)
+	return c, nil
+}
+
+// CutStopped is TakeCut for modules of a data dir that no node has open. It holds their locks while use runs, so no node can start
+// with them meanwhile, and closes the cut afterwards. What a killed node had committed is in the cut. The databases that use gets
+// tell where the files are, and cannot be read or written.
+//
+// Errors: *LockedError when a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError,
+// use's, ctx's, and those of the file system.
+func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
+	c := &Cut{}
+	var files []*file
+	defer func() {
+		err = errors.Join(err, c.Close(ctx))
+		for _, f := range files {
+			err = errors.Join(err, f.release())
+		}
+	}()
+	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
+		d, f := unopened(dataDir, module)
+		if err := f.claim(); err != nil {
+			return err
+		}
+		files, c.dbs = append(files, f), append(c.dbs, d)
+	}
+	c.At = time.Now().UTC()
+	for i, f := range files {
+		if err := f.file.checkStopped(ctx); err != nil {
+			return f.explain(err)
+		}
+		c.dbs[i].inFlight.Open()
+		s, err := newSnapshot(ctx, c.dbs[i])
+		if err != nil {
+			return err
+		}
+		s.cut, c.Snapshots = c, append(c.Snapshots, s)
+		if err := s.begin(ctx); err != nil {
+			return err
+		}
+	}
+	return use(c.dbs, c)
+}
+
+// moduleHistory is what the name of the table begins with that notes the migrations of the module, as "<part>" does for
+// those of a part.
+const moduleHistory = "goose_db"
+
+// Contents is what a file says of itself, enough to tell a copy from its original.
+type Contents struct {
+	StoreID string
+	// Schema holds the schema versions of the module, under its name, and of its parts.
+	Schema map[string]int64
+	// Rows counts the rows of every table.
+	Rows map[string]int64
+}
+
+// readContents reads every table once. It fails on a file that is not the module's.
+func readContents(ctx context.Context, db DBTX, path, module string) (Contents, error) {
+	id, err := readIdentity(ctx, db, path, module)
+	switch {
+	case err != nil:
+		return Contents{}, err
+	case id == nil:
+		return Contents{}, &ForeignError{Path: path, Module: module}
+	}
+	c := Contents{StoreID: id.storeID, Schema: map[string]int64{}, Rows: map[string]int64{}}
+	tables, err := tableNames(ctx, db)
+	if err != nil {
+		return Contents{}, fmt.Errorf("list tables: %w", err)
+	}
+	for _, name := range tables {
+		var n int64
+		if err := db.QueryRowContext(ctx, `SELECT count(*) FROM `+quoted(name)).Scan(&n); err != nil {
+			return Contents{}, fmt.Errorf("count rows of %s: %w", name, err)
+		}
+		c.Rows[name] = n
+		if err := c.readVersion(ctx, db, name, module); err != nil {
+			return Contents{}, fmt.Errorf("read schema version in %s: %w", name, err)
+		}
+	}
+	return c, nil
+}
+
+// readVersion notes the version that a table of goose's holds, and passes over other tables.
+func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module string) error {
+	of, ok := strings.CutSuffix(table, versionSuffix)
+	if !ok {
+		return nil
+	}
+	var columns int
+	err := db.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1) WHERE name IN ('version_id', 'is_applied')`, table).
+		Scan(&columns)
+	if err != nil || columns != 2 {
+		return err
+	}
+	if of == moduleHistory {
+		of = module
+	}
+	var version int64
+	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(table)).Scan(&version); err != nil {
+		return err
+	}
+	c.Schema[of] = version
+	return nil
+}
+
+func tableNames(ctx context.Context, db DBTX) (names []string, err error) {
+	rows, err := db.QueryContext(ctx, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, err
+		}
+		names = append(names, name)
+	}
+	return names, rows.Err()
+}

@@ -1,0 +1,215 @@
+package storage
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	codes "modernc.org/sqlite/lib"
+
+	"holon/modules/storage/internal/sqlitefile"
+)
+
+// identityTable holds one row. Times are microseconds since 1970. unchecked is 1 from before a migration until the
+// references between rows were found whole.
+const identityTable = `CREATE TABLE holon_store (
+	id         INTEGER PRIMARY KEY CHECK (id = 1),
+	module     TEXT NOT NULL,
+	store_id   TEXT NOT NULL,
+	created_at INTEGER NOT NULL,
+	unchecked  INTEGER NOT NULL DEFAULT 0,
+	settled_at INTEGER,
+	probed_at  INTEGER
+) STRICT`
+
+// marksTable holds what the store was marked with. Early files lack it.
+const marksTable = `CREATE TABLE holon_marks (
+	id   INTEGER PRIMARY KEY,
+	mark TEXT NOT NULL UNIQUE
+) STRICT`
+
+// sqliteSetup makes sure at a start that the file is the store that the data dir expects. It creates the file and its identity if the
+// store is new.
+type sqliteSetup struct {
+	file       *sqliteFile
+	migrations *migrationSet
+	store      *storeTracker
+	// known is the data dir's record of the store, or nil if any store is accepted.
+	known *note
+}
+
+// inspect looks at the file before anything may write to it, and makes it when it is not there and never was. It
+// refuses a damaged file, another module's and another store than the one that is known.
+func (s *sqliteSetup) inspect(ctx context.Context) error {
+	info, err := os.Stat(s.file.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("look at database file: %w", err)
+	}
+	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
+		if err := s.inspectFile(ctx); err != nil {
+			return err
+		}
+		return s.file.checkUnclean(ctx, info.Size())
+	}
+	what := "is missing"
+	if err == nil {
+		what = "is empty"
+	}
+	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
+	journal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
+	switch {
+	case s.known != nil:
+		return s.file.lost(s.known, what, journal)
+	case journal:
+		return s.file.refuse(&CorruptError{Module: s.file.module, Path: s.file.path,
+			Err: errors.New("it " + what + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
+	}
+	made, err := os.OpenFile(s.file.path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return fmt.Errorf("make database file: %w", err)
+	}
+	return errors.Join(made.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
+}
+
+func (s *sqliteSetup) inspectFile(ctx context.Context) error {
+	pool, err := s.file.openToLook()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = pool.Close() }() // it only read
+	id, err := readIdentity(ctx, pool, s.file.path, s.file.module)
+	switch {
+	case sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY:
+		return nil // a crash left a rollback journal that only a writer can play back; identify looks again
+	case err != nil:
+		return err
+	default:
+		return s.validate(id)
+	}
+}
+
+// validate rejects an unexpected store, and a store that requires a later release. id is nil for an unused file.
+func (s *sqliteSetup) validate(id *identity) error {
+	err := s.file.recognise(s.known, id)
+	if id == nil {
+		return err
+	}
+	return errors.Join(err, s.migrations.checkNeeds(id.needs))
+}
+
+// identify gives a new file its identity, or reads that of a file that has one.
+func (s *sqliteSetup) identify(ctx context.Context, pool *sql.DB) error {
+	tx, err := pool.BeginTx(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("open database file: %w", err)
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	id, err := readIdentity(ctx, tx, s.file.path, s.file.module)
+	if err == nil {
+		err = s.validate(id)
+	}
+	if err != nil {
+		return err
+	}
+	whole := id != nil && !id.early && !id.unasking
+	if id == nil {
+		id, err = s.writeIdentity(ctx, tx)
+	}
+	if err == nil && id.early {
+		_, err = tx.ExecContext(ctx, marksTable)
+	}
+	if err == nil && id.unasking {
+		err = s.writeNeeds(ctx, tx)
+	}
+	if err == nil && !whole {
+		err = tx.Commit()
+	}
+	if err != nil {
+		return fmt.Errorf("give the database file its identity: %w", err)
+	}
+	s.store.identity.Store(id)
+	return nil
+}
+
+func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := tx.ExecContext(ctx, identityTable); err != nil {
+		return nil, err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
+		s.file.module, id.String(), time.Now().UnixMicro())
+	return &identity{storeID: id.String(), early: true, unasking: true}, err
+}
+
+// writeNeeds gives a file its format.
+func (s *sqliteSetup) writeNeeds(ctx context.Context, tx *sql.Tx) error {
+	if _, err := tx.ExecContext(ctx, needsTable); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, s.migrations.release)
+	return err
+}
+
+// readIdentity returns nil for a file that nobody has used yet, and a *ForeignError for one that is not the module's.
+func readIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
+	var tables, ours, marks, needs int
+	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),
+		count(*) FILTER (WHERE name = 'holon_marks'), count(*) FILTER (WHERE name = 'holon_needs')
+		FROM sqlite_schema`).Scan(&tables, &ours, &marks, &needs)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read schema: %w", err)
+	case tables == 0:
+		return nil, nil
+	case ours == 0:
+		return nil, &ForeignError{Path: path, Module: module}
+	}
+	var owner string
+	var id identity
+	var settled sql.NullInt64
+	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settled)
+	if id.early = marks == 0; err == nil && !id.early {
+		id.tenure.Marks, err = readMarks(ctx, db)
+	}
+	if id.unasking = needs == 0; err == nil && !id.unasking {
+		id.needs, err = readNeeds(ctx, db, "holon_needs", path, module)
+	}
+	owner, _, _ = strings.Cut(owner, ofRelease)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read identity: %w", err)
+	case owner != module:
+		return nil, &ForeignError{Path: path, Module: module, Owner: owner}
+	}
+	if settled.Valid {
+		id.tenure.Since = time.UnixMicro(settled.Int64).UTC()
+	}
+	return &id, nil
+}
+
+// readMarks returns those that a file has kept.
+func readMarks(ctx context.Context, db querier) (marks []string, err error) {
+	rows, err := db.QueryContext(ctx, `SELECT mark FROM holon_marks ORDER BY id`)
+	if err != nil {
+		return nil, fmt.Errorf("read marks: %w", err)
+	}
+	defer func() { _ = rows.Close() }() // rows.Err has told
+	for rows.Next() {
+		var mark string
+		if err := rows.Scan(&mark); err != nil {
+			return nil, fmt.Errorf("read marks: %w", err)
+		}
+		marks = append(marks, mark)
+	}
+	return marks, rows.Err()
+}
