@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -73,25 +72,17 @@ const ReplacedPrefix = "replaced-"
 
 // Aside makes a folder in a data dir for files that something else takes the place of, and returns its name.
 func Aside(dataDir string) (name string, err error) {
-	heir, err := FileOwnerOf(dataDir)
 	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
-	for n := 1; err == nil; n++ {
-		name = stamp
-		if n > 1 {
-			name = fmt.Sprint(stamp, "-", n)
+	name = stamp
+	for n := 2; ; n++ {
+		switch err := disk.MkdirForOwner(filepath.Join(dataDir, name)); {
+		case err == nil:
+			return name, SyncDir(dataDir)
+		case !errors.Is(err, fs.ErrExist):
+			return "", fmt.Errorf("make a folder for what is replaced: %w", err)
 		}
-		if err = os.Mkdir(filepath.Join(dataDir, name), 0o700); !errors.Is(err, fs.ErrExist) {
-			break
-		}
-		err = nil
+		name = fmt.Sprint(stamp, "-", n)
 	}
-	if err == nil {
-		err = heir.GiveDir(filepath.Join(dataDir, name))
-	}
-	if err != nil {
-		return "", fmt.Errorf("make a folder for what is replaced: %w", err)
-	}
-	return name, SyncDir(dataDir)
 }
 
 // Swap is what a restore writes down before it exchanges the first file, and removes after the last. Until then the

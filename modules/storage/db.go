@@ -13,7 +13,6 @@ import (
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
-	"holon/transport/status"
 	"holon/transport/wake"
 )
 
@@ -201,11 +200,8 @@ func (d *DB) Admit(ctx context.Context, shared bool) error {
 		return nil
 	case !shared:
 		return s.setup.undecided
-	case !d.inFlight.Begin():
-		return d.notOpen()
 	}
-	defer d.inFlight.End()
-	return s.setup.admitProgram(ctx)
+	return d.whileOpen(func() error { return s.setup.admitProgram(ctx) })
 }
 
 // submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
@@ -243,7 +239,7 @@ func (d *DB) Close(ctx context.Context) error {
 	if err := d.takeLife(ctx); err != nil {
 		return err
 	}
-	defer d.giveLife()
+	defer func() { <-d.life }()
 	if d.phase != phaseOpen {
 		d.sql.end((*sqldriver.Handle).Shutdown)
 		d.end()
@@ -270,7 +266,7 @@ func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error
 	if err := d.takeLife(ctx); err != nil {
 		return err
 	}
-	defer d.giveLife()
+	defer func() { <-d.life }()
 	if d.phase != phaseNew {
 		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
 	}
@@ -279,6 +275,15 @@ func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error
 		return fmt.Errorf("open storage of %s: %w", d.module, err)
 	}
 	return nil
+}
+
+// whileOpen runs work, and makes Close wait for it. It fails if the database is not open.
+func (d *DB) whileOpen(work func() error) error {
+	if !d.inFlight.Begin() {
+		return d.notOpen()
+	}
+	defer d.inFlight.End()
+	return work()
 }
 
 // takeLife waits until nobody else opens or closes. One who comes with an ended ctx gets the token if it is free: a
@@ -297,14 +302,11 @@ func (d *DB) takeLife(ctx context.Context) error {
 	}
 }
 
-func (d *DB) giveLife() { <-d.life }
-
 // notOpen is the error of every use before Open and after Close.
 func (d *DB) notOpen() error {
 	text := fmt.Sprintf("the storage of module %s is not open", d.module)
 	if now := d.Progress(); now != "" {
 		text += " yet: " + now
 	}
-	return status.New(status.Unavailable, "storage_closed", "%s", text).
-		With(status.DetailRetryAfter, "1")
+	return unavailable("storage_closed", 1, nil, "%s", text)
 }

@@ -50,12 +50,10 @@ func (e *LaterSchemaError) Error() string {
 // CheckSchema returns a *LaterSchemaError when a later release has migrated the open database. This one can work with it, but does not
 // know all that it holds.
 func (d *DB) CheckSchema(ctx context.Context) error {
-	if !d.inFlight.Begin() {
-		return d.notOpen()
-	}
-	defer d.inFlight.End()
-	_, err := d.migrations.behind(ctx, d.engine.querier())
-	return err
+	return d.whileOpen(func() error {
+		_, err := d.migrations.behind(ctx, d.engine.querier())
+		return err
+	})
 }
 
 // Behind reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.

@@ -24,11 +24,7 @@ func (d *DB) Progress() string { return d.progress.String() }
 // disk like every write, because nothing less notices a disk that is full, read-only or stuck. It also notices a file
 // that was moved away or replaced while open. A good answer holds for a second.
 func (d *DB) Check(ctx context.Context) error {
-	if !d.inFlight.Begin() {
-		return d.notOpen()
-	}
-	defer d.inFlight.End()
-	return d.engine.check(ctx)
+	return d.whileOpen(func() error { return d.engine.check(ctx) })
 }
 
 // Stats is what is known of a database without asking it.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/sqldriver"
-	"holon/transport/status"
 )
 
 // engine keeps the data of a DB: it is a *file for SQLite and a *server for PostgreSQL. The errors that its writes, reads and checks
@@ -70,8 +69,7 @@ func (o *ownershipCheck) confirm(ctx context.Context) error {
 		return nil
 	}
 	if err := (*with)(ctx); err != nil {
-		return status.New(status.Unavailable, "module_unavailable", "module %s is served by another node now", o.module).
-			With(status.DetailRetryAfter, "1").WithCause(err)
+		return unavailable("module_unavailable", 1, err, "module %s is served by another node now", o.module)
 	}
 	return nil
 }
@@ -116,3 +114,32 @@ func (p *pinned) Close() error {
 }
 
 func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// forEachRow runs a query. For each row it scans the columns into dest, and then calls fn.
+func forEachRow(ctx context.Context, db querier, query string, args, dest []any, fn func()) error {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		fn()
+	}
+	return rows.Err()
+}
+
+// withTx runs fn in a transaction of db, and commits it if fn returns nil.
+func withTx(ctx context.Context, db *sql.DB, fn func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after a commit
+	if err := fn(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}

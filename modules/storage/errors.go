@@ -38,7 +38,7 @@ func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
 // corrupt makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
 func corrupt(module, path string, err error) error {
-	c := sqlitefile.Code(err) & 0xff
+	c := sqlitefile.PrimaryCode(err)
 	_, found := errors.AsType[*sqlitefile.DamageError](err)
 	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
 		return err
@@ -135,4 +135,9 @@ func (s *diskFullState) recovered() {
 	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
 		s.log.Info("the disk has room again: writes are taken")
 	}
+}
+
+// unavailable returns an Unavailable error that tells the client to retry after some seconds. cause may be nil.
+func unavailable(reason string, retryAfter int, cause error, format string, args ...any) error {
+	return status.New(status.Unavailable, reason, format, args...).With(status.DetailRetryAfter, strconv.Itoa(retryAfter)).WithCause(cause)
 }

@@ -71,35 +71,26 @@ func newMetrics(d *DB) *metrics {
 		Name: "holon_storage_writes_total",
 		Help: "Writes by result: committed, failed (its own function), lost (with its transaction), abandoned (its caller left the queue).",
 	}, []string{"result"})
+	counter := func(name, help string) prometheus.Counter {
+		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	histogram := func(name, help string, buckets []float64) prometheus.Histogram {
+		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
+	}
 	m := &metrics{
 		unregister: func() {},
-		commits: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "holon_storage_commits_total",
-			Help: "Transactions committed; each makes one or more writes durable.",
-		}),
-		committed: writes.WithLabelValues("committed"),
-		failed:    writes.WithLabelValues("failed"),
-		lost:      writes.WithLabelValues("lost"),
-		abandoned: writes.WithLabelValues("abandoned"),
-		retries: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "holon_storage_retries_total",
-			Help: "Transactions that the database server had run again, because another one had come first.",
-		}),
-		batch: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "holon_storage_batch_size",
-			Help:    "Writes that shared one transaction.",
-			Buckets: prometheus.ExponentialBuckets(1, 2, 8),
-		}),
-		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "holon_storage_commit_duration_seconds",
-			Help:    "Time from the begin of a transaction to the end of its commit or rollback.",
-			Buckets: prometheus.ExponentialBuckets(0.000_1, 2.5, 12),
-		}),
-		wait: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "holon_storage_queue_wait_seconds",
-			Help:    "Time from the queueing of a write to the begin of its transaction.",
-			Buckets: prometheus.ExponentialBuckets(0.000_01, 4, 11),
-		}),
+		commits:    counter("holon_storage_commits_total", "Transactions committed; each makes one or more writes durable."),
+		committed:  writes.WithLabelValues("committed"),
+		failed:     writes.WithLabelValues("failed"),
+		lost:       writes.WithLabelValues("lost"),
+		abandoned:  writes.WithLabelValues("abandoned"),
+		retries:    counter("holon_storage_retries_total", "Transactions that the database server had run again, because another one had come first."),
+		batch: histogram("holon_storage_batch_size", "Writes that shared one transaction.",
+			prometheus.ExponentialBuckets(1, 2, 8)),
+		commit: histogram("holon_storage_commit_duration_seconds", "Time from the begin of a transaction to the end of its commit or rollback.",
+			prometheus.ExponentialBuckets(0.000_1, 2.5, 12)),
+		wait: histogram("holon_storage_queue_wait_seconds", "Time from the queueing of a write to the begin of its transaction.",
+			prometheus.ExponentialBuckets(0.000_01, 4, 11)),
 	}
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })

@@ -1,13 +1,12 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"io/fs"
 	"strings"
-
-	"github.com/pressly/goose/v3"
 
 	"holon/modules/storage/internal/portable"
 )
@@ -55,16 +54,10 @@ func (e *NewerStoreError) Error() string {
 	if e.This != "" {
 		this = "release " + e.This
 	}
+	release := cmp.Or(e.Release, "(unnamed)")
 	return fmt.Sprintf("release %s changed %s so that %s cannot write to it (%s %d, this one knows %d): "+
 		"run %s or later, or restore a backup that was taken before the upgrade",
-		named(e.Release), e.Path, this, what, e.Needs, e.Knows, named(e.Release))
-}
-
-func named(release string) string {
-	if release == "" {
-		return "(unnamed)"
-	}
-	return release
+		release, e.Path, this, what, e.Needs, e.Knows, release)
 }
 
 // checkNeeds refuses a store that needs a later binary than this one.
@@ -91,7 +84,7 @@ func (s *migrationSet) demandFor(ctx context.Context, db *sql.DB, owner string, 
 	if has > knows {
 		return nil // a later binary has said it, and this one may write
 	}
-	version, err := breakingUpTo(h.migrations, h.provider.ListSources(), has)
+	version, err := h.breakingUpTo(has)
 	if err != nil {
 		return err
 	}
@@ -108,26 +101,21 @@ func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part strin
 	if err != nil || was == version {
 		return err
 	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-	if version == 0 {
-		_, err = tx.ExecContext(ctx, `DELETE FROM holon_needs WHERE part = $1`, part)
-	} else {
-		_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
+	err = withTx(ctx, db, func(tx *sql.Tx) (err error) {
+		if version == 0 {
+			_, err = tx.ExecContext(ctx, `DELETE FROM holon_needs WHERE part = $1`, part)
+		} else {
+			_, err = tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)
 			ON CONFLICT (part) DO UPDATE SET version = excluded.version, release = excluded.release
 			WHERE holon_needs.version <> excluded.version`, part, version, s.release)
-	}
-	if err == nil && owner != "" {
-		_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
+		}
+		if err == nil && owner != "" {
+			_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
 			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
-			owner, ofRelease)
-	}
-	if err == nil {
-		err = tx.Commit()
-	}
+				owner, ofRelease)
+		}
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("note which releases may write: %w", err)
 	}
@@ -138,9 +126,9 @@ func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part strin
 const ofRelease = " of release "
 
 // breakingUpTo returns the last breaking migration that is not above a version, 0 for none.
-func breakingUpTo(migrations fs.FS, sources []*goose.Source, version int64) (last int64, err error) {
-	for _, s := range sources {
-		text, err := fs.ReadFile(migrations, s.Path)
+func (h history) breakingUpTo(version int64) (last int64, err error) {
+	for _, s := range h.provider.ListSources() {
+		text, err := fs.ReadFile(h.migrations, s.Path)
 		if err != nil {
 			return 0, err
 		}

@@ -56,29 +56,21 @@ func (s *migrationSet) warnOfProblems(ctx context.Context, db querier) error {
 }
 
 func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []Problem, err error) {
-	rows, err := db.QueryContext(ctx, `SELECT t.name, c.name, lower(c.type),
+	const query = `SELECT t.name, c.name, lower(c.type),
 			c.pk = 1 AND NOT t.wr AND NOT EXISTS (SELECT 1 FROM pragma_index_list(t.name) WHERE origin = 'pk')
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
 		FROM pragma_table_list t, pragma_table_info(t.name) c
-		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`,
-		portable.Counter)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`
 	others, oneSet := s.tablesOfHolon(), !hasServerFolder(s.own)
-	for rows.Next() {
-		var p Problem
-		var c portable.Column
-		if err := rows.Scan(&p.Table, &p.Column, &p.Type, &c.RowID); err != nil {
-			return nil, err
-		}
+	var p Problem
+	var c portable.Column
+	err = forEachRow(ctx, db, query, []any{portable.Counter}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
 		c.Type = portable.ParseType(p.Type)
 		if p.Effect, p.Remedy = c.Problem(oneSet); p.Effect != "" && !slices.Contains(others, p.Table) {
 			found = append(found, p)
 		}
-	}
-	return found, rows.Err()
+	})
+	return found, err
 }
 
 // tablesOfHolon returns those that holon keeps among the module's on either engine, except those whose names begin with holon_.
@@ -175,7 +167,11 @@ func (s *migrationSet) warnEdited(ctx context.Context, db *sql.DB, part string, 
 		return fmt.Errorf("read schema version: %w", err)
 	}
 	key := s.digestKey(part)
-	known, err := digestsOf(ctx, db, key)
+	known := make(map[int64]string)
+	var version int64
+	var stored string
+	err = forEachRow(ctx, db, `SELECT version, digest FROM holon_migrations WHERE part = $1`, []any{key}, []any{&version, &stored},
+		func() { known[version] = stored })
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}
@@ -208,24 +204,6 @@ func (s *migrationSet) digestKey(name string) string {
 		return "module " + name
 	}
 	return name
-}
-
-func digestsOf(ctx context.Context, db *sql.DB, part string) (map[int64]string, error) {
-	rows, err := db.QueryContext(ctx, `SELECT version, digest FROM holon_migrations WHERE part = $1`, part)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	known := make(map[int64]string)
-	for rows.Next() {
-		var version int64
-		var digest string
-		if err := rows.Scan(&version, &digest); err != nil {
-			return nil, err
-		}
-		known[version] = digest
-	}
-	return known, rows.Err()
 }
 
 // digest is the same for texts that differ in blanks and in lines of comment.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/postgres"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // Server is a PostgreSQL server that keeps the data of modules. Each module has a schema of its own there.
@@ -180,7 +180,7 @@ func (s *server) await(ctx context.Context, work func() error) error {
 			said = true
 		}
 		s.progress.doing(waiting, 0)
-		if ended := sleep(ctx, awaitEvery); ended != nil {
+		if ended := wake.Sleep(ctx, awaitEvery); ended != nil {
 			return errors.Join(ended, err)
 		}
 	}
@@ -234,21 +234,19 @@ func (s *server) explain(err error) error {
 	if _, known := errors.AsType[*status.Error](err); known {
 		return err
 	}
-	unavailable := func(reason, text string, after int) error {
-		return status.New(status.Unavailable, reason, "the storage of module %s %s", s.schema.module, text).
-			With(status.DetailRetryAfter, strconv.Itoa(after)).WithCause(err)
-	}
+	module := s.schema.module
 	if _, unknown := errors.AsType[*unknownError](err); unknown {
 		s.lease.doubted.Store(true)
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
-			"the database server of module %s did not confirm the commit: the change was made, or it was not", s.schema.module).WithCause(err)
+			"the database server of module %s did not confirm the commit: the change was made, or it was not", module).WithCause(err)
 	}
 	switch postgres.KindOf(err) {
 	case postgres.Again, postgres.Busy:
-		return unavailable("storage_busy", "is busy with other changes to the same data", 1)
+		return unavailable("storage_busy", 1, err, "the storage of module %s is busy with other changes to the same data", module)
 	case postgres.Away:
 		s.lease.doubted.Store(true)
-		return unavailable("storage_away", "cannot reach its database server or that server's synchronous standby", serverRetryAfter)
+		return unavailable("storage_away", serverRetryAfter, err,
+			"the storage of module %s cannot reach its database server or that server's synchronous standby", module)
 	case postgres.Full:
 		return s.diskFull.full(err)
 	default:
@@ -256,9 +254,9 @@ func (s *server) explain(err error) error {
 	switch _, newer := errors.AsType[*NewerStoreError](err); {
 	case !s.serving.Load():
 	case newer:
-		return unavailable("storage_newer", "was changed by a later release than this node's", serverRetryAfter)
+		return unavailable("storage_newer", serverRetryAfter, err, "the storage of module %s was changed by a later release than this node's", module)
 	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):
-		return unavailable("storage_away", "is refused by its database server", serverRetryAfter)
+		return unavailable("storage_away", serverRetryAfter, err, "the storage of module %s is refused by its database server", module)
 	case postgres.IsNotText(err):
 		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").WithCause(err)
 	}
@@ -301,16 +299,6 @@ func (s *server) uses() (used, limit int) {
 func (s *server) stats() Stats {
 	busy, writers := s.uses()
 	return Stats{Free: -1, Server: &ServerStats{At: s.schema.where.Where(), Schema: s.schema.name, Writers: writers, Busy: busy, Retries: s.retrier.retries.Load()}}
-}
-
-// sleep returns ctx's error if that ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // sqlState returns the code of a server's error, "" for other errors.

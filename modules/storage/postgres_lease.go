@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
-	"holon/transport/status"
 )
 
 // A node holds a lease on each schema that it has open, and commits only while the lease is valid. Breaking migrations and db copy
@@ -121,8 +119,7 @@ func (l *lease) renew(ctx context.Context) error {
 			retried = true
 			continue
 		case sqlState(err) == "42P01": // undefined_table
-			err = status.New(status.Unavailable, "storage_away", "the schema of module %s is gone from its database", l.schema.module).
-				With(status.DetailRetryAfter, strconv.Itoa(serverRetryAfter)).WithCause(err)
+			err = unavailable("storage_away", serverRetryAfter, err, "the schema of module %s is gone from its database", l.schema.module)
 		}
 		l.doubted.Store(err != nil)
 		if err == nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pressly/goose/v3/database"
 	"github.com/pressly/goose/v3/lock"
+
+	"holon/transport/wake"
 )
 
 // One node at a time migrates a schema. The lock is a row in the table of goose's locker, which earlier releases use. That locker
@@ -67,7 +69,7 @@ func (l *migrationLock) lock(ctx context.Context, pool *sql.DB) error {
 			return err
 		}
 		l.progress.doing("waiting for another node that migrates", 0)
-		if err := sleep(ctx, pause); err != nil {
+		if err := wake.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -17,13 +18,18 @@ import (
 
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/postgres"
+	"holon/transport/wake"
 )
 
 // While a statement waits for a lock on a table, all later statements on that table wait behind it. So a migration waits only briefly,
 // and leaves the table to the running nodes between its tries.
-const (
-	migrationLockTimeout = 500 * time.Millisecond
-	longestPause         = 8 * time.Second
+const migrationLockTimeout = 500 * time.Millisecond
+
+var (
+	// blockedBackoff is the pause after a migration did not get its locks.
+	blockedBackoff = wake.Backoff{Min: migrationLockTimeout, Max: 8 * time.Second}
+	// holderBackoff is the pause between two checks for transactions that use the schema.
+	holderBackoff = wake.Backoff{Min: lockAgain, Max: awaitEvery}
 )
 
 // postgresMigrator runs the pending migrations on a schema, while other nodes may be using the schema or starting too.
@@ -41,10 +47,11 @@ type postgresMigrator struct {
 // migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
 func (s *postgresMigrator) migrate(ctx context.Context) error {
 	for _, p := range s.schema.migrations.partsAndModule() {
-		if err := s.apply(ctx, p); err != nil {
-			return fmt.Errorf("migrate %s: %w", p.name, err)
+		err := s.apply(ctx, p)
+		if err == nil {
+			err = s.sortBytewise(ctx, p)
 		}
-		if err := s.sortBytewise(ctx, p); err != nil {
+		if err != nil {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
@@ -101,7 +108,7 @@ func (s *postgresMigrator) behind(ctx context.Context, h history) (bool, error) 
 
 // newDemand returns the last breaking migration of h, or 0 if there is none or the schema demands as much already.
 func (s *postgresMigrator) newDemand(ctx context.Context, h history) (int64, error) {
-	version, err := breakingUpTo(h.migrations, h.provider.ListSources(), math.MaxInt64)
+	version, err := h.breakingUpTo(math.MaxInt64)
 	if err != nil || version == 0 {
 		return 0, err
 	}
@@ -125,7 +132,7 @@ func (s *postgresMigrator) afterOlderNodes(ctx context.Context, work func() erro
 			said = older.nodes
 		}
 		s.progress.doing("waiting for nodes of an older release to stop: "+older.nodes, 0)
-		if ended := sleep(ctx, awaitEvery/4); ended != nil {
+		if ended := wake.Sleep(ctx, awaitEvery/4); ended != nil {
 			return errors.Join(ended, err)
 		}
 	}
@@ -141,7 +148,7 @@ func (s *postgresMigrator) upgrade(ctx context.Context, h history) error {
 	if err != nil {
 		return err
 	}
-	breaking, err := breakingUpTo(h.migrations, h.provider.ListSources(), math.MaxInt64)
+	breaking, err := h.breakingUpTo(math.MaxInt64)
 	if err != nil {
 		return err
 	}
@@ -195,7 +202,7 @@ func (s *postgresMigrator) runPending(ctx context.Context, h history) error {
 // yielding runs a migration that is one transaction, again and again until it gets its locks in time.
 func (s *postgresMigrator) yielding(ctx context.Context, file string, run func() error) error {
 	var said string
-	for pause := migrationLockTimeout; ; pause = min(2*pause, longestPause) {
+	for attempt := 0; ; attempt++ {
 		before, err := s.schema.holders(ctx, s.pool, nil)
 		if err != nil {
 			return err
@@ -208,7 +215,7 @@ func (s *postgresMigrator) yielding(ctx context.Context, file string, run func()
 			return err
 		}
 		said = s.sayBlocked(file, still, said)
-		if err := sleep(ctx, pause); err != nil {
+		if err := wake.Sleep(ctx, blockedBackoff.Delay(attempt)); err != nil {
 			return err
 		}
 	}
@@ -218,11 +225,12 @@ func (s *postgresMigrator) yielding(ctx context.Context, file string, run func()
 // leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it begins when the transactions that use the schema now have ended.
 func (s *postgresMigrator) runOnce(ctx context.Context, h history, m *goose.Source, text string, role postgres.Role) error {
 	holders, err := s.schema.holders(ctx, s.pool, nil)
-	for said, pause := "", lockAgain; err == nil && len(holders) > 0; pause = min(2*pause, awaitEvery) {
+	for said, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {
+		pause := holderBackoff.Delay(attempt)
 		if pause > migrationLockTimeout {
 			said = s.sayBlocked(m.Path, holders, said)
 		}
-		if err = sleep(ctx, pause); err == nil {
+		if err = wake.Sleep(ctx, pause); err == nil {
 			holders, err = s.schema.holders(ctx, s.pool, holders)
 		}
 	}
@@ -247,10 +255,7 @@ func (s *postgresMigrator) runAs(ctx context.Context, h history, m *goose.Source
 
 // sayBlocked tells who is in a migration's way, unless it has said the same before. It returns what it has said.
 func (s *postgresMigrator) sayBlocked(file string, holders map[string]string, said string) string {
-	who := strings.Join(slices.Sorted(maps.Values(holders)), "; ")
-	if who == "" {
-		who = "autovacuum, or a transaction that began meanwhile"
-	}
+	who := cmp.Or(strings.Join(slices.Sorted(maps.Values(holders)), "; "), "autovacuum, or a transaction that began meanwhile")
 	s.progress.doing("waiting to run migration "+file+", blocked by "+who, 0)
 	if who != said {
 		s.log.Warn("a migration is waiting for other transactions to end", "file", file, "blocked_by", who,

@@ -65,27 +65,23 @@ func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
 // holders describes the transactions of clients that have locks in the schema, by their ids. Unless among is nil, only those count that
 // are in it.
 func (s *postgresSchema) holders(ctx context.Context, db querier, among map[string]string) (map[string]string, error) {
-	rows, err := db.QueryContext(ctx, `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
+	const query = `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
 			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
 		FROM pg_locks JOIN pg_stat_activity USING (pid) JOIN pg_class c ON c.oid = relation
 		WHERE granted AND database = datid AND datname = current_database() AND usename IS NOT NULL AND pid <> pg_backend_pid()
 			AND relnamespace = to_regnamespace($1) AND relkind IN ('r', 'p', 'v', 'm')
-		GROUP BY virtualtransaction, pid, usename, application_name`, quoted(s.name))
-	if err != nil {
-		return nil, fmt.Errorf("look for transactions that hold locks: %w", err)
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+		GROUP BY virtualtransaction, pid, usename, application_name`
 	found := make(map[string]string)
-	for rows.Next() {
-		var id, who string
-		if err := rows.Scan(&id, &who); err != nil {
-			return nil, err
-		}
+	var id, who string
+	err := forEachRow(ctx, db, query, []any{quoted(s.name)}, []any{&id, &who}, func() {
 		if _, was := among[id]; was || among == nil {
 			found[id] = who
 		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for transactions that hold locks: %w", err)
 	}
-	return found, rows.Err()
+	return found, nil
 }
 
 // dropInvalid drops the indexes that an interrupted run of a migration has left invalid. With them, the next run would fail, or with
@@ -110,27 +106,20 @@ func (s *postgresSchema) dropInvalid(ctx context.Context, db *sql.DB, migration 
 
 // collationChanges returns, by table, the clauses for the named columns that have the database's collation, and the names that match no column.
 func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, names []string) (changes map[string][]string, unknown []string, err error) {
-	rows, err := pool.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, format_type(a.atttypid, a.atttypmod), l.collprovider = 'd'
+	const query = `SELECT c.relname::text, a.attname::text, format_type(a.atttypid, a.atttypmod), l.collprovider = 'd'
 		FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_attribute a ON a.attrelid = c.oid
 			JOIN pg_collation l ON l.oid = a.attcollation
-		WHERE n.nspname = $1 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped ORDER BY a.attnum`, s.name)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+		WHERE n.nspname = $1 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped ORDER BY a.attnum`
 	changes, unknown = make(map[string][]string), slices.Clone(names)
-	for rows.Next() {
-		var table, column, typ string
-		var ofDatabase bool
-		if err := rows.Scan(&table, &column, &typ, &ofDatabase); err != nil {
-			return nil, nil, err
-		}
+	var table, column, typ string
+	var ofDatabase bool
+	err = forEachRow(ctx, pool, query, []any{s.name}, []any{&table, &column, &typ, &ofDatabase}, func() {
 		matches := func(name string) bool { return name == table || name == table+"."+column }
 		if unknown = slices.DeleteFunc(unknown, matches); ofDatabase && slices.ContainsFunc(names, matches) {
 			changes[table] = append(changes[table], "ALTER "+quoted(column)+" TYPE "+typ+` COLLATE "C"`)
 		}
-	}
-	return changes, unknown, rows.Err()
+	})
+	return changes, unknown, err
 }
 
 // GrantError says that the node's role lacks a right in a module's schema.

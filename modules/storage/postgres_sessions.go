@@ -16,6 +16,7 @@ import (
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlscan"
 	"holon/modules/storage/postgres"
+	"holon/transport/wake"
 )
 
 const (
@@ -72,6 +73,9 @@ func withSession(ctx context.Context, pool *sql.DB, work func(*pgdriver.Session)
 // patience is how long work that others have come before is run again, when its caller has no less.
 const patience = 10 * time.Second
 
+// conflictBackoff is the mean delay before a retry after a conflict.
+var conflictBackoff = wake.Backoff{Min: time.Millisecond, Max: 250 * time.Millisecond}
+
 // conflictRetrier runs a read or a write again when PostgreSQL has aborted it because of a conflict with another transaction.
 type conflictRetrier struct {
 	metric prometheus.Counter
@@ -82,22 +86,19 @@ type conflictRetrier struct {
 // again runs work, and once more when the server says that others have come first.
 func (s *conflictRetrier) again(ctx context.Context, work func() error) error {
 	over := patienceOf(ctx)
-	for pause := time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	for attempt := 0; ; attempt++ {
 		err := work()
 		if err == nil {
 			return nil
 		}
+		pause := conflictBackoff.Delay(attempt)
 		wait := pause/2 + rand.N(pause)
 		if _, unknown := errors.AsType[*unknownError](err); unknown || postgres.KindOf(err) != postgres.Again ||
 			time.Now().Add(wait).After(over) || ctx.Err() != nil {
 			return err
 		}
 		s.retried()
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if wake.Sleep(ctx, wait) != nil {
 			return err
 		}
 	}

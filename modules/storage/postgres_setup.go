@@ -16,6 +16,7 @@ import (
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/postgres"
+	"holon/transport/wake"
 )
 
 // serverTables are this package's own, with their columns. Each is made only if it is missing: IF NOT EXISTS needs the right to create.
@@ -54,7 +55,7 @@ func (s *postgresSetup) identify(ctx context.Context, db *sql.DB, known *note) e
 		if f, err = s.vet(ctx, db, known); err != nil || s.complete(f) {
 			return err
 		}
-		if err := s.furnish(ctx, db, f); err != nil {
+		if err := withTx(ctx, db, func(tx *sql.Tx) error { return s.furnish(ctx, tx, f) }); err != nil {
 			return fmt.Errorf("make the tables of the store: %w", err)
 		}
 		f, err = s.vet(ctx, db, known)
@@ -75,7 +76,7 @@ func persist(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
 		again := postgres.KindOf(err) == postgres.Again || postgres.IsThere(err) || sqlState(err) == "42P06" // duplicate_schema
-		if tries == 20 || !again || sleep(ctx, 10*time.Millisecond) != nil {
+		if tries == 20 || !again || wake.Sleep(ctx, 10*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -149,16 +150,11 @@ func (s *postgresSetup) complete(f found) bool {
 }
 
 // furnish makes what is missing, all of it or nothing.
-func (s *postgresSetup) furnish(ctx context.Context, db *sql.DB, f found) error {
+func (s *postgresSetup) furnish(ctx context.Context, tx *sql.Tx, f found) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err
 	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
 	if !f.schema {
 		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoted(s.schema.name)); err != nil {
 			return err
@@ -191,10 +187,7 @@ func (s *postgresSetup) furnish(ctx context.Context, db *sql.DB, f found) error 
 	if err == nil && s.program != "" && len(f.programs) == 0 {
 		err = s.recordFirst(ctx, tx)
 	}
-	if err != nil {
-		return err
-	}
-	return tx.Commit()
+	return err
 }
 
 // stranger returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data

@@ -9,6 +9,7 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
+	"holon/transport/wake"
 )
 
 // postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine, and commits them alone or in groups.
@@ -282,13 +283,8 @@ func (s *postgresWriter) findOut(ctx context.Context, mark int64, last []pgdrive
 			}
 			return nil
 		})
-		if err == nil {
+		if err == nil || wake.Sleep(ctx, awaitEvery/10) != nil {
 			return found
-		}
-		select {
-		case <-ctx.Done():
-			return untold
-		case <-time.After(awaitEvery / 10):
 		}
 	}
 }

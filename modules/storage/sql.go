@@ -130,22 +130,18 @@ func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context,
 }
 
 func (s sqlStore) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
-	if !s.db.inFlight.Begin() {
-		return s.db.notOpen()
-	}
-	defer s.db.inFlight.End()
-	readers, _ := s.db.engine.sqlReaders()
-	return read(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
+	return s.db.whileOpen(func() error {
+		readers, _ := s.db.engine.sqlReaders()
+		return read(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
+	})
 }
 
 func (s sqlStore) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
-	if !s.db.inFlight.Begin() {
-		return s.db.notOpen()
-	}
-	defer s.db.inFlight.End()
-	if err := s.db.ownership.confirm(ctx); err != nil {
-		return err
-	}
-	_, pool := s.db.engine.sqlReaders()
-	return s.Explain(fn(pool))
+	return s.db.whileOpen(func() error {
+		if err := s.db.ownership.confirm(ctx); err != nil {
+			return err
+		}
+		_, pool := s.db.engine.sqlReaders()
+		return s.Explain(fn(pool))
+	})
 }

@@ -46,7 +46,7 @@ type file struct {
 	queue     writeQueue
 	space     freeSpaceWatcher
 	followers followerSet
-	own       *Queries[ownQueries]
+	own       *Queries[DBTX]
 
 	// DB.life guards the fields up to the next comment.
 	lock   *Lock
@@ -73,7 +73,7 @@ func newFile(d *DB, p Params) *file {
 		queue:     writeQueue{module: p.Module, metrics: d.metrics, batch: batchLimit, requests: make(chan *request, queueLimit)},
 		space:     freeSpaceWatcher{log: p.Log, diskFull: &d.diskFull},
 		followers: followerSet{tail: wal.NewTail()},
-		own:       Bind(d, prepareOwn),
+		own:       Bind(d, func(_ context.Context, db DBTX) (DBTX, error) { return db, nil }),
 	}
 	f.limitCache(defaultCache)
 	return f
@@ -251,9 +251,9 @@ func (f *file) check(ctx context.Context) error {
 	case !os.SameFile(info, f.opened):
 		return errors.New("database file " + f.file.path + " was replaced while open")
 	}
-	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
+	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q DBTX) error {
 		f.followers.tail.HasProbe = true
-		_, err := q.probe.ExecContext(ctx, now.UnixMicro())
+		_, err := q.ExecContext(ctx, `UPDATE holon_store SET probed_at = $1`, now.UnixMicro())
 		return err
 	})
 	if err != nil {
@@ -268,14 +268,15 @@ const maxMarks = 1000
 
 func (f *file) settle(ctx context.Context, since time.Time, mark string) error {
 	var first int64
-	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q ownQueries) error {
-		if err := q.settle.QueryRowContext(ctx, since.UnixMicro()).Scan(&first); err != nil {
+	err := f.own.Write(upkeep.Mark(ctx), func(ctx context.Context, q DBTX) error {
+		err := q.QueryRowContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`, since.UnixMicro()).Scan(&first)
+		if err != nil {
 			return err
 		}
-		if _, err := q.mark.ExecContext(ctx, mark); err != nil {
+		if _, err := q.ExecContext(ctx, `INSERT INTO holon_marks (mark) VALUES ($1) ON CONFLICT DO NOTHING`, mark); err != nil {
 			return err
 		}
-		_, err := q.forget.ExecContext(ctx, maxMarks)
+		_, err = q.ExecContext(ctx, `DELETE FROM holon_marks WHERE id <= (SELECT max(id) FROM holon_marks) - $1`, maxMarks)
 		return err
 	})
 	if err != nil {
@@ -316,25 +317,6 @@ func (f *file) explain(err error) error { return f.file.explain(err) }
 func (f *file) diskFree() (int64, error) { return Free(filepath.Dir(sqlitefile.Resolve(f.file.path))) }
 
 func (f *file) fileFree() int64 { return f.space.reusable.Load() }
-
-// ownQueries are this package's own, on the identity row: what check.go and home.go write.
-type ownQueries struct {
-	probe, settle, mark, forget *sql.Stmt
-}
-
-func prepareOwn(ctx context.Context, db DBTX) (q ownQueries, err error) {
-	if q.probe, err = db.PrepareContext(ctx, `UPDATE holon_store SET probed_at = $1`); err != nil {
-		return q, err
-	}
-	if q.settle, err = db.PrepareContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`); err != nil {
-		return q, err
-	}
-	if q.mark, err = db.PrepareContext(ctx, `INSERT INTO holon_marks (mark) VALUES ($1) ON CONFLICT DO NOTHING`); err != nil {
-		return q, err
-	}
-	q.forget, err = db.PrepareContext(ctx, `DELETE FROM holon_marks WHERE id <= (SELECT max(id) FROM holon_marks) - $1`)
-	return q, err
-}
 
 // unnamed prepares statements with their parameters $1, $2, … as plain question marks where they come in that order,
 // each once. The database takes $1 for a name, and the driver looks every named parameter up at every execution, which

@@ -43,7 +43,7 @@ type sqliteFile struct {
 // store has put into the closed set already among them, are returned as they are.
 func (f *sqliteFile) explain(err error) error {
 	var full bool
-	switch c := sqlitefile.Code(err); c & 0xff {
+	switch sqlitefile.PrimaryCode(err) {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
 		return cmp.Or(f.denied(), err)
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
@@ -75,13 +75,6 @@ func (f *sqliteFile) denied() error {
 		}
 	}
 	return nil
-}
-
-// busy is the error of a write that could not begin because another process holds the file's write lock.
-func (f *sqliteFile) busy(cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s is held by another program", f.module).
-		With(status.DetailRetryAfter, "1").
-		WithCause(cause)
 }
 
 // spoil remembers that the file is damaged, so that nothing is written to it any more.
@@ -150,27 +143,23 @@ const (
 // lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
 // was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
 func (f *sqliteFile) checkUnclean(ctx context.Context, bytes int64) error {
-	switch journal, err := os.Stat(sqlitefile.JournalPath(f.path)); {
-	case errors.Is(err, fs.ErrNotExist):
+	journal, err := os.Stat(sqlitefile.JournalPath(f.path))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && journal.Size() == 0 {
 		return nil
-	case err != nil:
-		return fmt.Errorf("look at journal: %w", err)
-	case journal.Size() == 0:
-		return nil
-	default:
-		bytes += journal.Size()
 	}
+	if err != nil {
+		return fmt.Errorf("look at journal: %w", err)
+	}
+	bytes += journal.Size()
 	if bytes > largeFile {
 		f.log.Info("checking the database, which was not closed", "bytes", bytes)
 	}
 	began := time.Now()
-	pool, err := sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
-	if err != nil {
-		return err
-	}
 	f.progress.doing("checking", bytes)
-	err = errors.Join(sqlitefile.FindDamage(ctx, pool, "quick_check"), pool.Close())
-	if sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY {
+	err = sqlitefile.WithPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), func(db *sql.DB) error {
+		return sqlitefile.FindDamage(ctx, db, "quick_check")
+	})
+	if sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY {
 		return nil // as in inspectFile
 	}
 	if took := time.Since(began); err == nil && (bytes > largeFile || took > longCheck) {
@@ -193,12 +182,7 @@ func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	return f.checkUnclean(ctx, sqlitefile.Size(f.path))
 }
 
-// checkWhole refuses a file that is damaged or belongs to another store: rewriting it would hide that.
-func (f *sqliteFile) checkWhole(ctx context.Context) error {
-	return f.peek(ctx, func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") })
-}
-
-func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) (err error) {
+func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}
@@ -206,31 +190,28 @@ func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB)
 	if err != nil {
 		return err
 	}
-	pool, err := f.openToLook()
-	if err != nil {
-		return err
-	}
-	defer func() { err = corrupt(f.module, f.path, errors.Join(err, pool.Close())) }()
-	id, err := readIdentity(ctx, pool, f.path, f.module)
-	if err == nil {
-		err = f.recognise(known, id)
-	}
-	switch {
-	case err != nil:
-		return err
-	case id == nil:
-		return &ForeignError{Path: f.path, Module: f.module}
-	}
-	return fn(ctx, pool)
+	return withFile(f.openToLook(), f.path, f.module, func(pool *sql.DB) error {
+		id, err := readIdentity(ctx, pool, f.path, f.module)
+		if err == nil {
+			err = f.recognise(known, id)
+		}
+		switch {
+		case err != nil:
+			return err
+		case id == nil:
+			return &ForeignError{Path: f.path, Module: f.module}
+		}
+		return fn(ctx, pool)
+	})
 }
 
 // openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
 // one that may be refused.
-func (f *sqliteFile) openToLook() (*sql.DB, error) {
+func (f *sqliteFile) openToLook() string {
 	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
-		return sqlitefile.OpenPool(sqlitefile.ImmutableDSN(f.path), 1)
+		return sqlitefile.ImmutableDSN(f.path)
 	}
-	return sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1)
+	return sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize)
 }
 
 // takeIn moves into the file what the journal holds, beside the writer and on a connection of its own. While a snapshot
@@ -243,13 +224,8 @@ func (f *sqliteFile) takeIn(ctx context.Context) {
 	if f.corrupt.Load() != nil {
 		return
 	}
-	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(f.path, url.Values{
-		"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"},
-	}), 1)
-	if err == nil {
-		_, err = pool.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)")
-		err = errors.Join(err, pool.Close())
-	}
+	dsn := sqlitefile.DSN(f.path, url.Values{"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"}})
+	err := sqlitefile.Exec(ctx, dsn, "PRAGMA wal_checkpoint(PASSIVE)")
 	if err != nil {
 		f.log.Debug("journal not moved into the database file after a snapshot", "err", err)
 	}
@@ -258,15 +234,7 @@ func (f *sqliteFile) takeIn(ctx context.Context) {
 // spill makes the folder in the data dir and has it used.
 func (f *sqliteFile) spill(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
-	if err := os.Mkdir(dir, 0o700); err == nil {
-		heir, err := FileOwnerOf(f.dir)
-		if err == nil {
-			err = heir.GiveDir(dir)
-		}
-		if err != nil {
-			return err
-		}
-	} else if !errors.Is(err, fs.ErrExist) {
+	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make a folder for large sorts: %w", err)
 	}
 	return SpillTo(ctx, dir)
@@ -296,12 +264,7 @@ func SpillTo(ctx context.Context, dir string) error {
 			return fmt.Errorf("remove what a crash left in the folder for large sorts: %w", err)
 		}
 	}
-	pool, err := sqlitefile.OpenPool("file::memory:", 1)
-	if err != nil {
-		return err
-	}
-	_, err = pool.ExecContext(ctx, "PRAGMA temp_store_directory = '"+strings.ReplaceAll(dir, "'", "''")+"'")
-	if err = errors.Join(err, pool.Close()); err != nil {
+	if err := sqlitefile.Exec(ctx, "file::memory:", "PRAGMA temp_store_directory = '"+strings.ReplaceAll(dir, "'", "''")+"'"); err != nil {
 		return fmt.Errorf("have large sorts done in %s: %w", dir, err)
 	}
 	return nil

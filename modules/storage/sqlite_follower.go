@@ -48,7 +48,7 @@ type Follower struct {
 	file    *sqliteFile
 	set     *followerSet
 	// own are the queries with which an empty write is made.
-	own *Queries[ownQueries]
+	own *Queries[DBTX]
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
@@ -370,7 +370,7 @@ func (r *reading) begin(ctx context.Context) error {
 		}
 		// Only a transaction of the writer can tell for sure what another program has committed.
 		r.end(ctx)
-		if err := behind.own.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, ownQueries) error { return nil }); err != nil {
+		if err := behind.own.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
 		}
 	}

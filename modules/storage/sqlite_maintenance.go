@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/sqlitefile"
+	"holon/transport/wake"
 )
 
 const (
@@ -21,12 +23,12 @@ const (
 	journalPagesNear = 1000
 	// journalLook is how often the writer looks how large it is, while it writes.
 	journalLook = 100 * time.Millisecond
-	// resetWait is how long writes wait at first for the reads that use it. When that was not enough they wait for twice as
-	// long the next time, up to longestWait, and do their work for resetRest times as long in between.
-	resetWait   = 50 * time.Millisecond
-	longestWait = 400 * time.Millisecond
-	resetRest   = 20
+	// resetRest is for how many times as long as they have waited writes do their work after a reset has failed.
+	resetRest = 20
 )
+
+// resetBackoff is how long writes wait for the reads that use the journal.
+var resetBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 
 // checkpointer keeps the journal of an SQLite file small. It runs on the writer's goroutine, between transactions.
 type checkpointer struct {
@@ -35,8 +37,8 @@ type checkpointer struct {
 	path string
 	// next is when to look again.
 	next time.Time
-	// wait is how long the next reset may take, 0 for resetWait.
-	wait time.Duration
+	// failures counts the resets in a row that did not succeed.
+	failures int
 	// near says that it is moved after journalPagesNear.
 	near bool
 }
@@ -79,16 +81,17 @@ func (c *checkpointer) boundJournal(ctx context.Context, now time.Time) {
 	if sqlitefile.Size(c.path) <= sqlitefile.MaxJournalSize || c.file.snapshots.Load() > 0 || c.file.corrupt.Load() != nil {
 		return
 	}
-	wait := max(c.wait, resetWait)
+	wait := resetBackoff.Delay(c.failures)
 	busy, err := c.reset(ctx, wait)
 	if err != nil {
 		c.file.log.Debug("journal not started over", "err", err)
 	}
-	c.wait = 0
-	if busy || err != nil {
-		c.wait = min(2*wait, longestWait)
-		c.next = time.Now().Add(resetRest * wait)
+	if !busy && err == nil {
+		c.failures = 0
+		return
 	}
+	c.failures++
+	c.next = time.Now().Add(resetRest * wait)
 }
 
 // reset reports whether a read still uses the journal.
@@ -98,10 +101,7 @@ func (c *checkpointer) reset(ctx context.Context, wait time.Duration) (busy bool
 	}
 	var inJournal, moved int
 	err = c.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(RESTART)").Scan(&busy, &inJournal, &moved)
-	if again := c.setPatience(ctx, sqlitefile.BusyTimeout); err == nil {
-		err = again
-	}
-	return busy, err
+	return busy, cmp.Or(err, c.setPatience(ctx, sqlitefile.BusyTimeout))
 }
 
 // setPatience sets how long the writer's connection waits for locks of others.
@@ -284,10 +284,7 @@ func (v *vacuumer) vacuum(ctx context.Context) (gave bool, err error) {
 				break
 			}
 		}
-		err = rows.Err()
-		if closed := rows.Close(); err == nil {
-			err = closed
-		}
+		err = cmp.Or(rows.Err(), rows.Close())
 	}
 	if err != nil || !gave {
 		v.tx.rollback(ctx)

@@ -62,40 +62,37 @@ func (f *sqliteMigrator) migrate(ctx context.Context) error {
 }
 
 // histories returns those of the parts and then the module's.
-func (f *sqliteMigrator) histories() ([]history, error) {
-	var all []history
+func (f *sqliteMigrator) histories() (all []history, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
-	for _, p := range f.migrations.parts {
-		if !snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table] {
+	for _, p := range f.migrations.partsAndModule() {
+		isModule := p.name == f.migrations.module
+		if !isModule && (!snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table]) {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
 		tables[p.table] = true
-		h, err := f.history(p.name, p.migrations, p.table)
-		if err != nil {
+		switch h, err := f.history(p); {
+		case err == nil:
+			all = append(all, h)
+		case !isModule || !errors.Is(err, goose.ErrNoMigrations): // a module that only listens keeps no tables but those of its parts
 			return nil, err
 		}
-		all = append(all, h)
 	}
-	own, err := f.history(f.migrations.module, f.migrations.own, goose.DefaultTablename)
-	if errors.Is(err, goose.ErrNoMigrations) {
-		return all, nil // a module that only listens keeps no tables but those of its parts
-	}
-	return append(all, own), err
+	return all, nil
 }
 
-func (f *sqliteMigrator) history(name string, migrations fs.FS, table string) (history, error) {
-	versions, err := database.NewStore(goose.DialectSQLite3, table)
+func (f *sqliteMigrator) history(p part) (history, error) {
+	versions, err := database.NewStore(goose.DialectSQLite3, p.table)
 	if err != nil {
-		return history{}, fmt.Errorf("note the migrations of %s: %w", name, err)
+		return history{}, fmt.Errorf("note the migrations of %s: %w", p.name, err)
 	}
-	h := history{name: name, migrations: migrations, versions: versions, outOfOrder: func(m *goose.Source) bool {
+	h := history{name: p.name, migrations: p.migrations, versions: versions, outOfOrder: func(m *goose.Source) bool {
 		// A rebuild that comes late would drop the columns that the migrations after it have added.
-		text, err := fs.ReadFile(migrations, m.Path)
-		return err == nil && hasServerFolder(migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
+		text, err := fs.ReadFile(p.migrations, m.Path)
+		return err == nil && hasServerFolder(p.migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
 	}}
-	h.provider, err = newProvider(f.pool, portable.ForFile(migrations), versions)
+	h.provider, err = newProvider(f.pool, portable.ForFile(p.migrations), versions)
 	if err != nil {
-		return history{}, fmt.Errorf("read migrations of %s: %w", name, err)
+		return history{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
 	}
 	return h, nil
 }

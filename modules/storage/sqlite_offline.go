@@ -35,21 +35,12 @@ func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, 
 // Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
 func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := unopened(dataDir, module)
-	f := e.file
-	pool, err := f.openToLook()
-	if err != nil {
-		return err
-	}
-	return corrupt(module, f.path, errors.Join(fn(ctx, pool), pool.Close()))
+	return withFile(e.file.openToLook(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
 // View runs fn on a file as Examine takes it; fn cannot write.
 func View(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
-	pool, err := sqlitefile.OpenPool(sqlitefile.ImmutableDSN(path), 1)
-	if err != nil {
-		return err
-	}
-	return corrupt(module, path, errors.Join(fn(ctx, pool), pool.Close()))
+	return withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
 // Examine reads all of a module's file that nobody has open and that has no journal, such as a copy, finds what is
@@ -57,70 +48,51 @@ func View(ctx context.Context, path, module string, fn func(context.Context, DBT
 //
 // Errors: *CorruptError, *ForeignError when it is not the module's, ctx's, and those of the file system.
 func Examine(ctx context.Context, path, module string) (c Contents, err error) {
-	pool, err := sqlitefile.OpenPool(sqlitefile.ImmutableDSN(path), 1)
-	if err != nil {
-		return Contents{}, err
-	}
-	defer func() { err = corrupt(module, path, errors.Join(err, pool.Close())) }()
-	if err := sqlitefile.FindDamage(ctx, pool, "integrity_check"); err != nil {
-		return Contents{}, err
-	}
-	if err := sqlitefile.FindOrphans(ctx, pool); err != nil {
-		return Contents{}, err
-	}
-	return readContents(ctx, pool, path, module)
+	err = withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) (err error) {
+		if err := sqlitefile.FindDamage(ctx, db, "integrity_check"); err != nil {
+			return err
+		}
+		if err := sqlitefile.FindOrphans(ctx, db); err != nil {
+			return err
+		}
+		c, err = readContents(ctx, db, path, module)
+		return err
+	})
+	return c, err
 }
 
 // Edit runs fn in one transaction on a module's file that nobody has open and that has no journal. It is on disk when
 // Edit returns nil; else nothing of fn is.
-func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) (err error) {
-	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(path, url.Values{
-		"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"},
-	}), 1)
-	if err != nil {
+func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
+	dsn := sqlitefile.DSN(path, url.Values{"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"}})
+	return withFile(dsn, path, module, func(db *sql.DB) error {
+		var fnErr error
+		err := withTx(ctx, db, func(tx *sql.Tx) error { fnErr = fn(ctx, tx); return fnErr })
+		if err != nil && fnErr == nil {
+			return fmt.Errorf("change %s: %w", path, err)
+		}
 		return err
-	}
-	defer func() { err = corrupt(module, path, errors.Join(err, pool.Close())) }()
-	tx, err := pool.BeginTx(ctx, nil)
-	if err != nil {
-		return fmt.Errorf("begin to change %s: %w", path, err)
-	}
-	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-	if err := fn(ctx, tx); err != nil {
-		return err
-	}
-	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("change %s: %w", path, err)
-	}
-	return nil
+	})
 }
 
 // Fill has fn write the data of another store to a new file of a module that nobody has open, and gives it that store's id. References
 // between rows are not looked at: Examine does so afterwards. The file is on disk when Fill returns nil; else it is of no more use.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
 	path := fileIn(dataDir, module)
-	pool, err := sqlitefile.OpenPool(sqlitefile.DSN(path, url.Values{
+	dsn := sqlitefile.DSN(path, url.Values{
 		"mode": {"rw"}, "_txlock": {"immediate"}, "_foreign_keys": {"0"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"},
 		"_pragma": {"cache_size(-65536)"}, // of which each index takes a part
-	}), 1)
+	})
+	err = sqlitefile.WithPool(dsn, func(db *sql.DB) error {
+		return withTx(ctx, db, func(tx *sql.Tx) error {
+			if err := fn(ctx, tx); err != nil {
+				return err
+			}
+			_, err := tx.ExecContext(ctx, `UPDATE holon_store SET store_id = $1`, storeID)
+			return err
+		})
+	})
 	if err != nil {
-		return err
-	}
-	err = func() error {
-		tx, err := pool.BeginTx(ctx, nil)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-		if err := fn(ctx, tx); err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, `UPDATE holon_store SET store_id = $1`, storeID); err != nil {
-			return err
-		}
-		return tx.Commit()
-	}()
-	if err = errors.Join(err, pool.Close()); err != nil {
 		return fmt.Errorf("fill %s: %w", path, err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -132,12 +104,10 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 
 // Renew makes a copy of a store another store: it gets an id of its own and was never a home. It returns the id.
 func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
-	was, err := readIdentity(ctx, tx, path, module)
+	was, err := requireIdentity(ctx, tx, path, module)
 	switch {
 	case err != nil:
 		return "", err
-	case was == nil:
-		return "", &ForeignError{Path: path, Module: module}
 	case was.early:
 		_, err = tx.ExecContext(ctx, marksTable)
 	default:
@@ -178,7 +148,9 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := e.claim(); err != nil {
 		return c, err
 	}
-	if err := errors.Join(f.checkRestored(), f.checkWhole(ctx)); err != nil {
+	// Rewriting the file would hide that it is damaged or belongs to another store.
+	findDamage := func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") }
+	if err := errors.Join(f.checkRestored(), f.peek(ctx, findDamage)); err != nil {
 		return c, err
 	}
 	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
@@ -252,15 +224,15 @@ type Contents struct {
 
 // readContents reads every table once. It fails on a file that is not the module's.
 func readContents(ctx context.Context, db DBTX, path, module string) (Contents, error) {
-	id, err := readIdentity(ctx, db, path, module)
-	switch {
-	case err != nil:
+	id, err := requireIdentity(ctx, db, path, module)
+	if err != nil {
 		return Contents{}, err
-	case id == nil:
-		return Contents{}, &ForeignError{Path: path, Module: module}
 	}
 	c := Contents{StoreID: id.storeID, Schema: map[string]int64{}, Rows: map[string]int64{}}
-	tables, err := tableNames(ctx, db)
+	var tables []string
+	var table string
+	err = forEachRow(ctx, db, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`,
+		nil, []any{&table}, func() { tables = append(tables, table) })
 	if err != nil {
 		return Contents{}, fmt.Errorf("list tables: %w", err)
 	}
@@ -300,18 +272,7 @@ func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module strin
 	return nil
 }
 
-func tableNames(ctx context.Context, db DBTX) (names []string, err error) {
-	rows, err := db.QueryContext(ctx, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, err
-		}
-		names = append(names, name)
-	}
-	return names, rows.Err()
+// withFile runs fn with one connection to a module's file at path. It returns a *CorruptError if fn finds the file damaged.
+func withFile(dsn, path, module string, fn func(*sql.DB) error) error {
+	return corrupt(module, path, sqlitefile.WithPool(dsn, fn))
 }

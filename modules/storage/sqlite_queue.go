@@ -63,8 +63,6 @@ type pause struct {
 	over  chan struct{} // closed by whoever asked when the writer may go on
 }
 
-func newPause() *pause { return &pause{begun: make(chan struct{}), over: make(chan struct{})} }
-
 // askPause asks the writer to stand still before its next transaction, and reports false when another has asked
 // already. The caller is inside the gate and calls endPause, whether or not the writer stands still by then.
 func (q *writeQueue) askPause(p *pause) bool {

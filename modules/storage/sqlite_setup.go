@@ -79,20 +79,16 @@ func (s *sqliteSetup) inspect(ctx context.Context) error {
 }
 
 func (s *sqliteSetup) inspectFile(ctx context.Context) error {
-	pool, err := s.file.openToLook()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = pool.Close() }() // it only read
-	id, err := readIdentity(ctx, pool, s.file.path, s.file.module)
-	switch {
-	case sqlitefile.Code(err)&0xff == codes.SQLITE_READONLY:
-		return nil // a crash left a rollback journal that only a writer can play back; identify looks again
-	case err != nil:
-		return err
-	default:
+	return sqlitefile.WithPool(s.file.openToLook(), func(db *sql.DB) error {
+		id, err := readIdentity(ctx, db, s.file.path, s.file.module)
+		switch {
+		case sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY:
+			return nil // a crash left a rollback journal that only a writer can play back; identify looks again
+		case err != nil:
+			return err
+		}
 		return s.validate(id)
-	}
+	})
 }
 
 // validate rejects an unexpected store, and a store that requires a later release. id is nil for an unused file.
@@ -179,7 +175,8 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 	var settled sql.NullInt64
 	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settled)
 	if id.early = marks == 0; err == nil && !id.early {
-		id.tenure.Marks, err = readMarks(ctx, db)
+		var mark string
+		err = forEachRow(ctx, db, `SELECT mark FROM holon_marks ORDER BY id`, nil, []any{&mark}, func() { id.tenure.Marks = append(id.tenure.Marks, mark) })
 	}
 	if id.unasking = needs == 0; err == nil && !id.unasking {
 		id.needs, err = readNeeds(ctx, db, "holon_needs", path, module)
@@ -197,19 +194,11 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 	return &id, nil
 }
 
-// readMarks returns those that a file has kept.
-func readMarks(ctx context.Context, db querier) (marks []string, err error) {
-	rows, err := db.QueryContext(ctx, `SELECT mark FROM holon_marks ORDER BY id`)
-	if err != nil {
-		return nil, fmt.Errorf("read marks: %w", err)
+// requireIdentity is readIdentity, but also returns a *ForeignError for an unused file.
+func requireIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
+	id, err := readIdentity(ctx, db, path, module)
+	if id == nil && err == nil {
+		return nil, &ForeignError{Path: path, Module: module}
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	for rows.Next() {
-		var mark string
-		if err := rows.Scan(&mark); err != nil {
-			return nil, fmt.Errorf("read marks: %w", err)
-		}
-		marks = append(marks, mark)
-	}
-	return marks, rows.Err()
+	return id, err
 }

@@ -13,7 +13,6 @@ import (
 	"modernc.org/sqlite"
 
 	"holon/modules/storage/internal/sqlitefile"
-	"holon/transport/status"
 )
 
 // pauseLimit is how long a cut waits until all writers stand still. Those that do wait with it, so it is well below what
@@ -68,16 +67,6 @@ func (c *Cut) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// closing returns a database of the cut that is told to close, nil when none is.
-func (c *Cut) closing() *DB {
-	for _, d := range c.dbs {
-		if d.inFlight.Closed() {
-			return d
-		}
-	}
-	return nil
-}
-
 // hold asks all writers at once and waits for one after the other: none waits for another, so there is no order in
 // which they could wait for each other for ever.
 func (c *Cut) hold(ctx context.Context) error {
@@ -92,9 +81,9 @@ func (c *Cut) hold(ctx context.Context) error {
 		c.Held = time.Since(began)
 	}()
 	for _, s := range c.Snapshots {
-		p := newPause()
+		p := &pause{begun: make(chan struct{}), over: make(chan struct{})}
 		if !s.queue.askPause(p) {
-			return unpaused(s.db.module, errors.New("another backup is being taken"))
+			return s.unpaused(errors.New("another backup is being taken"))
 		}
 		pauses = append(pauses, p)
 	}
@@ -102,7 +91,7 @@ func (c *Cut) hold(ctx context.Context) error {
 		select {
 		case <-p.begun:
 		case <-ctx.Done():
-			return unpaused(c.Snapshots[i].db.module, fmt.Errorf("wait for its writer: %w", ctx.Err()))
+			return c.Snapshots[i].unpaused(fmt.Errorf("wait for its writer: %w", ctx.Err()))
 		}
 	}
 	c.At = time.Now().UTC()
@@ -112,12 +101,6 @@ func (c *Cut) hold(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func unpaused(module string, cause error) error {
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s cannot be copied just now", module).
-		With(status.DetailRetryAfter, "1").
-		WithCause(cause)
 }
 
 // Snapshot is a database as it was when its Cut was taken, whatever is written since. It is for one goroutine.
@@ -166,6 +149,10 @@ func (s *Snapshot) begin(ctx context.Context) error {
 		return s.file.explain(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
 	}
 	return s.touch(ctx)
+}
+
+func (s *Snapshot) unpaused(cause error) error {
+	return unavailable("storage_busy", 1, cause, "the storage of module %s cannot be copied just now", s.db.module)
 }
 
 func (s *Snapshot) touch(ctx context.Context) error {
@@ -274,8 +261,8 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if d := s.cut.closing(); d != nil {
-			return d.notOpen()
+		if i := slices.IndexFunc(s.cut.dbs, func(d *DB) bool { return d.inFlight.Closed() }); i >= 0 {
+			return s.cut.dbs[i].notOpen()
 		}
 		more, err := b.Step(copyStep)
 		if err != nil {

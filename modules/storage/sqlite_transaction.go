@@ -81,8 +81,8 @@ func (t *transaction) beginChecked(ctx context.Context) error {
 		return err
 	}
 	err := t.begin(ctx)
-	if sqlitefile.Code(err)&0xff == codes.SQLITE_BUSY {
-		return t.file.busy(err)
+	if sqlitefile.PrimaryCode(err) == codes.SQLITE_BUSY {
+		return unavailable("storage_busy", 1, err, "the storage of module %s is held by another program", t.file.module)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -48,4 +49,16 @@ func (h FileOwner) GiveDir(dir string) error {
 		return fmt.Errorf("give %s to the owner of its folder: %w", dir, err)
 	}
 	return errors.Join(h.Give(f), f.Close())
+}
+
+// MkdirForOwner creates dir, readable only by its owner. If this process runs as root, dir gets the owner of its parent.
+func MkdirForOwner(dir string) error {
+	owner, err := FileOwnerOf(filepath.Dir(dir))
+	if err == nil {
+		err = os.Mkdir(dir, 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return owner.GiveDir(dir)
 }

@@ -5,8 +5,10 @@
 package sqlitefile
 
 import (
+	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -34,6 +36,24 @@ func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Co
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	return db, nil
+}
+
+// WithPool runs fn with a pool of one connection, and closes the pool afterwards.
+func WithPool(dsn string, fn func(*sql.DB) error) (err error) {
+	pool, err := OpenPool(dsn, 1)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, pool.Close()) }()
+	return fn(pool)
+}
+
+// Exec runs one statement on a connection of its own.
+func Exec(ctx context.Context, dsn, statement string) error {
+	return WithPool(dsn, func(db *sql.DB) error {
+		_, err := db.ExecContext(ctx, statement)
+		return err
+	})
 }
 
 func DSN(path string, v url.Values) string {

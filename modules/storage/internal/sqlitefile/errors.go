@@ -17,6 +17,9 @@ func Code(err error) int {
 	return 0
 }
 
+// PrimaryCode returns the result code of err without its extended part, or 0 if err is not an SQLite error.
+func PrimaryCode(err error) int { return Code(err) & 0xff }
+
 // DamageError is what the database's own check found wrong with a file.
 type DamageError struct{ found string }
 
