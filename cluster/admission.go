@@ -11,8 +11,8 @@ import (
 	"holon/transport/trust"
 )
 
-// foundAfter is how long nodes that have joined each other may be without an id before one of them makes it.
-const foundAfter = 5 * time.Second
+// createIDAfter is how long nodes that have joined each other may be without an id before one of them makes it.
+const createIDAfter = 5 * time.Second
 
 // admission decides by the cluster id which nodes may become members, and obtains that id for this node.
 type admission struct {
@@ -21,106 +21,106 @@ type admission struct {
 	announcer *announcer
 }
 
-// firstID reads the id from the data folder; a node without seeds makes one when there is none.
-func (c *admission) firstID() error {
-	id, err := c.p.ID.Get()
-	if err == nil && id == "" && !c.p.seeded() {
-		id, err = c.p.ID.Adopt(c.newID())
+// loadID reads the id from the data folder; a node without seeds makes one when there is none.
+func (a *admission) loadID() error {
+	id, err := a.params.ID.Get()
+	if err == nil && id == "" && !a.params.hasSeeds() {
+		id, err = a.params.ID.Adopt(a.newID())
 	}
 	if err != nil {
 		return fmt.Errorf("cluster id: %w", err)
 	}
-	if len(id) > maxID || !plain(id) {
-		return fmt.Errorf("cluster id %q must have at most %d visible ASCII characters", id, maxID)
+	if len(id) > maxIDLen || !isVisibleASCII(id) {
+		return fmt.Errorf("cluster id %q must have at most %d visible ASCII characters", id, maxIDLen)
 	}
-	c.roster.edit(func(r *record) { r.cluster = id })
+	a.roster.editSelf(func(r *nodeRecord) { r.clusterID = id })
 	return nil
 }
 
 // admit decides on one node that gossip tells of. A node without an id is on its way to get one. While this node has none
 // and has not joined anybody, strangers are not let in: the id of the first of them would be its own for ever.
-func (c *admission) admit(id string) error {
-	own := c.roster.own().cluster
+func (a *admission) admit(id string) error {
+	ownID := a.roster.copySelf().clusterID
 	switch {
-	case id == "" || own != "" && trust.SameCluster(id, own):
+	case id == "" || ownID != "" && trust.SameCluster(id, ownID):
 		return nil
-	case own != "":
-		return c.foreign(id)
-	case !c.contact.joined():
-		return refusal{reasonUnjoined, "came by gossip before this node joined a cluster"}
+	case ownID != "":
+		return a.foreignClusterError(id)
+	case !a.contact.joined():
+		return refusalError{reasonNotJoined, "came by gossip before this node joined a cluster"}
 	default:
-		return c.adopt(id)
+		return a.adoptID(id)
 	}
 }
 
 // admitAll decides on all nodes that the other side of a join knows. Both sides ask, so both refuse.
-func (c *admission) admitAll(nodes []*memberlist.Node) error {
-	own := c.roster.own().cluster
-	theirs := ""
+func (a *admission) admitAll(nodes []*memberlist.Node) error {
+	ownID := a.roster.copySelf().clusterID
+	peerID := ""
 	for _, n := range nodes {
-		if n.Name == c.name || n.State == memberlist.StateDead || n.State == memberlist.StateLeft {
+		if n.Name == a.gossipName || n.State == memberlist.StateDead || n.State == memberlist.StateLeft {
 			continue
 		}
-		e, err := readNode(n)
+		e, err := decodeNode(n)
 		if err != nil {
 			return err
 		}
 		switch {
-		case e.cluster == "":
-		case own != "" && !trust.SameCluster(e.cluster, own):
-			return c.foreign(e.cluster)
-		case theirs != "" && !trust.SameCluster(e.cluster, theirs):
-			return refusal{reasonForeign, fmt.Sprintf("it knows nodes of two clusters, %s and %s", theirs, e.cluster)}
-		case theirs == "" || theirs == trust.SecretCluster: // nodes of earlier releases accept only their own id
-			theirs = e.cluster
+		case e.clusterID == "":
+		case ownID != "" && !trust.SameCluster(e.clusterID, ownID):
+			return a.foreignClusterError(e.clusterID)
+		case peerID != "" && !trust.SameCluster(e.clusterID, peerID):
+			return refusalError{reasonOtherCluster, fmt.Sprintf("it knows nodes of two clusters, %s and %s", peerID, e.clusterID)}
+		case peerID == "" || peerID == trust.SecretCluster: // nodes of earlier releases accept only their own id
+			peerID = e.clusterID
 		}
 	}
-	if own == "" && theirs != "" {
-		return c.adopt(theirs)
+	if ownID == "" && peerID != "" {
+		return a.adoptID(peerID)
 	}
 	return nil
 }
 
-// adopt makes id this node's own unless it has another. It is written to disk in the background.
-func (c *admission) adopt(id string) error {
+// adoptID makes id this node's own unless it has another. It is written to disk in the background.
+func (a *admission) adoptID(id string) error {
 	var got string
-	c.roster.edit(func(r *record) {
-		if r.cluster == "" {
-			r.cluster = id
+	a.roster.editSelf(func(r *nodeRecord) {
+		if r.clusterID == "" {
+			r.clusterID = id
 		}
-		got = r.cluster
+		got = r.clusterID
 	})
 	if !trust.SameCluster(got, id) {
-		return c.foreign(id)
+		return a.foreignClusterError(id)
 	}
-	c.announcer.announce()
-	c.changed.Send()
-	c.again.Send() // whoever has the id may remember something
+	a.announcer.announce()
+	a.stateChanged.Send()
+	a.rejoinNow.Send() // whoever has the id may remember something
 	return nil
 }
 
-// found makes an id for a cluster whose nodes all came with seeds and without one: the node with the lowest boot makes it.
-func (c *admission) found() {
-	own := c.roster.own()
-	if !c.contact.joinedFor(foundAfter) || own.cluster != "" {
+// createIDIfNeeded makes an id for a cluster whose nodes all came with seeds and without one: the node with the lowest boot makes it.
+func (a *admission) createIDIfNeeded() {
+	own := a.roster.copySelf()
+	if !a.contact.joinedFor(createIDAfter) || own.clusterID != "" {
 		return
 	}
-	for _, e := range c.roster.all() {
+	for _, e := range a.roster.listPeers() {
 		if e.boot < own.boot {
 			return
 		}
 	}
-	if err := c.adopt(c.newID()); err == nil {
-		c.contact.meet(true) // nobody can remember anything of a cluster that begins
-		c.p.Log.Info("created a cluster id", "cluster", c.roster.own().cluster)
+	if err := a.adoptID(a.newID()); err == nil {
+		a.contact.recordResponse(true) // nobody can remember anything of a cluster that begins
+		a.params.Log.Info("created a cluster id", "cluster", a.roster.copySelf().clusterID)
 	}
 }
 
 // newID returns the cluster that this node's certificate is for, so that a node of the data dir where that was made can join. Without
 // one it is 16 letters and digits, which are 80 random bits.
-func (c *admission) newID() string {
-	if c.p.Trust != nil {
-		if id := c.p.Trust.Cluster(); id != "" && len(id) <= maxID {
+func (a *admission) newID() string {
+	if a.params.Trust != nil {
+		if id := a.params.Trust.Cluster(); id != "" && len(id) <= maxIDLen {
 			return id
 		}
 	}

@@ -49,8 +49,8 @@ func (by *signer) authority(t *testing.T, name string) *signer {
 	return by.sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, KeyUsage: x509.KeyUsageCertSign})
 }
 
-// door is that of a node or a group which may run order.
-func (by *signer) door(t *testing.T, path, gossipKey string) *trust.PeerAuth {
+// peerAuth is that of a node or a group which may run order.
+func (by *signer) peerAuth(t *testing.T, path, gossipKey string) *trust.PeerAuth {
 	t.Helper()
 	own := by.sign(t, &x509.Certificate{URIs: []*url.URL{{Scheme: "spiffe", Host: "shop", Path: path}}, DNSNames: []string{"order.module.holon"}})
 	key, err := trust.EncodeKey(own.key)
@@ -75,18 +75,18 @@ func TestHomeUnderAnotherIntermediate(t *testing.T) {
 		t.Run(size, func(t *testing.T) {
 			t.Parallel()
 			east := startReal(t, func(p *cluster.Params) {
-				p.Node, p.Addr, p.Trust = "east", "10.0.0.5:7947", root.authority(t, name).door(t, "/node/east", key)
+				p.Node, p.Addr, p.Trust = "east", "10.0.0.5:7947", root.authority(t, name).peerAuth(t, "/node/east", key)
 			})
 			west := startReal(t, func(p *cluster.Params) {
-				p.Node, p.Addr, p.Trust = "west", "10.0.0.6:7947", root.authority(t, "west").door(t, "/node/west", key)
+				p.Node, p.Addr, p.Trust = "west", "10.0.0.6:7947", root.authority(t, "west").peerAuth(t, "/node/west", key)
 				p.Seeds = []string{east.Cluster.Addr()}
 			})
-			clustertest.Await(t, 20*time.Second, "each other", func() bool { return sees(2)(east.View()) && sees(2)(west.View()) })
-			_, err := east.Settle(t.Context(), order("s1"))
+			clustertest.Await(t, 20*time.Second, "each other", func() bool { return hasNodes(2)(east.View()) && hasNodes(2)(west.View()) })
+			_, err := east.ClaimHome(t.Context(), orderClaim("s1"))
 			require.NoError(t, err)
 			clustertest.Await(t, 20*time.Second, "the home", func() bool { return len(west.Homes()) == 1 })
 			require.Zero(t, west.Metrics().Refused("unproved"))
-			require.Zero(t, east.Unsent(), "it would wait for ever for a packet with room")
+			require.Zero(t, east.OversizedBroadcasts(), "it would wait for ever for a packet with room")
 		})
 	}
 }
@@ -95,16 +95,18 @@ func TestHomeUnderAnotherIntermediate(t *testing.T) {
 func TestHomeOfAGroup(t *testing.T) {
 	t.Parallel()
 	root, key := (*signer)(nil).authority(t, "root"), strings.Repeat("k", 32)
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Addr, p.Trust = "n", "10.0.0.5:7947", root.door(t, "/node/n", key) })
+	n := startReal(t, func(p *cluster.Params) {
+		p.Node, p.Addr, p.Trust = "n", "10.0.0.5:7947", root.peerAuth(t, "/node/n", key)
+	})
 	boot := clustertest.Boot()
 	hear := func(node string, by *trust.PeerAuth) []cluster.Home {
 		home := cluster.Home{Module: "order", StoreID: "s1", Settled: time.UnixMicro(1), Node: node, Boot: boot, Mark: boot, Addr: "10.0.0.6:7947"}
-		n.Hear(cluster.Told(n.View().Cluster, node+"~"+boot, cluster.Signed(by, home)))
+		n.Receive(cluster.NewHomeMessage(n.View().Cluster, node+"~"+boot, cluster.SignHome(by, home)))
 		return n.Homes()
 	}
-	group := root.door(t, "/group/order", key)
+	group := root.peerAuth(t, "/group/order", key)
 	require.Empty(t, hear("order-1", group))
 	require.Empty(t, hear("order-eu+1", group))
-	require.Empty(t, hear("order+1", (*signer)(nil).authority(t, "root").authority(t, "east").door(t, "/group/order", key)), "another root")
+	require.Empty(t, hear("order+1", (*signer)(nil).authority(t, "root").authority(t, "east").peerAuth(t, "/group/order", key)), "another root")
 	require.Len(t, hear("order+1", group), 1)
 }

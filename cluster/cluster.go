@@ -29,7 +29,7 @@ type Cluster struct {
 	views     *viewPublisher
 
 	// Homes.
-	homes     *homes
+	homes     *homeTable
 	ownHomes  *ownHomes
 	claimer   *claimer
 	homeGuard *homeGuard
@@ -39,14 +39,14 @@ type Cluster struct {
 
 // New checks the parameters. It opens nothing and starts nothing.
 func New(p Params) (*Cluster, error) {
-	if err := p.complete(); err != nil {
+	if err := p.validateAndSetDefaults(); err != nil {
 		return nil, err
 	}
-	names, err := p.hashes()
+	names, err := p.moduleNamesByHash()
 	if err != nil {
 		return nil, err
 	}
-	own, err := p.record()
+	ownRecord, err := p.initialRecord()
 	if err != nil {
 		return nil, err
 	}
@@ -54,30 +54,30 @@ func New(p Params) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := &nodeEnv{p: p, name: gossipName(p.Node, p.Boot), life: newLifecycle(),
-		roster: newRoster(entry{record: own, node: p.Node, boot: p.Boot}, names),
-		lines:  gossiplog.New(p.Log, func() { p.Metrics.refused.WithLabelValues(reasonGarbage).Inc() })}
+	env := &nodeEnv{params: p, gossipName: gossipName(p.Node, p.Boot), life: newLifecycle(),
+		roster: newRoster(member{nodeRecord: ownRecord, node: p.Node, boot: p.Boot}, names),
+		log:    gossiplog.New(p.Log, func() { p.Metrics.refused.WithLabelValues(reasonGarbage).Inc() })}
 	return assemble(env, seeds), nil
 }
 
 // assemble creates the parts of a Cluster. Each part depends only on parts that are created before it.
 func assemble(env *nodeEnv, seeds []seed) *Cluster {
-	c := &Cluster{nodeEnv: env, contact: &peerContact{changed: &env.changed}, homes: newHomes(&env.changed)}
-	lost, feed := newLost(), newFeed(env.roster.view())
-	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: lost, lookup: net.DefaultResolver.LookupHost,
-		queue: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peers() + 1 }, RetransmitMult: 4}}
+	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, homes: newHomeTable(&env.stateChanged)}
+	lost, feed := newLostPeers(), newViewFeed(env.roster.view())
+	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: lost, lookupHost: net.DefaultResolver.LookupHost,
+		broadcasts: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peerCount() + 1 }, RetransmitMult: 4}}
 	c.announcer = &announcer{nodeEnv: env, gossip: c.gossip}
 	admission := &admission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
 	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: lost, seeds: seeds,
-		dialing: make(map[string]bool), joined: make(map[string]bool)}
-	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, here: make(map[string]bool), waiting: make(map[string]entry)}
+		inProgress: make(map[string]bool), joined: make(map[string]bool)}
+	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, confirmed: make(map[string]bool), unconfirmed: make(map[string]member)}
 	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: lost, feed: feed,
-		stale: stale{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
+		stale: staleNodes{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
 
 	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
 	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: lost, feed: feed}
 	c.ownHomes = &ownHomes{life: env.life, homeGossip: homeGossip, homes: c.homes,
-		marks: marks{given: make(map[string]string)}, settled: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
+		markGen: markGenerator{releaseMarks: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
 	c.claimer = &claimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
 		homeGossip: homeGossip, homes: c.homes, ownHomes: c.ownHomes, files: c.files}
 	c.homeGuard = &homeGuard{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
@@ -89,61 +89,61 @@ func assemble(env *nodeEnv, seeds []seed) *Cluster {
 
 // SetAddr says where others call this node, host:port of the node port, which is open by now. It comes before Start.
 func (c *Cluster) SetAddr(addr string) error {
-	if err := checkAddr(addr); err != nil {
+	if err := validateAddr(addr); err != nil {
 		return fmt.Errorf("node address: %w", err)
 	}
-	c.p.Addr = addr
-	c.roster.edit(func(r *record) { r.addr = addr })
+	c.params.Addr = addr
+	c.roster.editSelf(func(r *nodeRecord) { r.addr = addr })
 	return nil
 }
 
 // SetBind has Start listen at another address, ip:port, before it is called or after a *BindError.
 func (c *Cluster) SetBind(addr string) error {
-	if err := c.p.checkBind(addr); err != nil {
+	if err := c.params.validateBind(addr); err != nil {
 		return err
 	}
-	c.p.Bind = addr
+	c.params.Bind = addr
 	return nil
 }
 
 // Start opens the gossip port and begins to join; it returns before that is done. It takes no context for longer than it
 // runs. A port that is taken is a *BindError.
 func (c *Cluster) Start(ctx context.Context) (err error) {
-	if c.p.Addr == "" {
+	if c.params.Addr == "" {
 		return errors.New("start: no node address is set")
 	}
 	if !c.life.startOnce() {
 		return fmt.Errorf("start: %w", ErrStopped)
 	}
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.life.cancel = cancel
 	defer func() {
-		if _, taken := errors.AsType[*BindError](err); taken { // nothing runs yet: SetBind and another try may help
+		if _, isBindError := errors.AsType[*BindError](err); isBindError { // nothing runs yet: SetBind and another try may help
 			cancel()
-			c.life.setStage(fresh)
+			c.life.setStage(stageNew)
 			return
 		}
 		if err != nil {
-			c.life.setStage(stopping)
-			c.end()
-			close(c.life.ended)
+			c.life.setStage(stageStopping)
+			c.shutdown()
+			close(c.life.stopped)
 		}
 	}()
-	if err := c.files.recall(); err != nil {
+	if err := c.files.load(); err != nil {
 		return err
 	}
-	if err := c.gossip.open(ctx, run, c.delegate); err != nil {
+	if err := c.gossip.open(ctx, runCtx, c.delegate); err != nil {
 		return err
 	}
 	c.views.publish(time.Now())
 	for _, loop := range [...]func(context.Context){
-		c.views.publishViews, c.joiner.keepJoined, c.nameGuard.guardName, c.homeGuard.guardHomes,
-		c.files.remember, c.homeGuard.stalls.keepTouch, c.loopback.confirmLater,
+		c.views.run, c.joiner.run, c.nameGuard.run, c.homeGuard.run,
+		c.files.run, c.homeGuard.stalls.run, c.loopback.run,
 	} {
-		c.life.group.Go(func() { loop(run) })
+		c.life.group.Go(func() { loop(runCtx) })
 	}
-	c.announcer.group.Go(func() { c.announcer.announceChanges(run) })
-	c.lines.Start()
+	c.announcer.group.Go(func() { c.announcer.run(runCtx) })
+	c.log.Start()
 	return nil
 }
 
@@ -165,20 +165,20 @@ func (c *Cluster) Watch() (<-chan *View, func()) { return c.views.feed.watch() }
 // running node stays among them, as draining: callers then find out by themselves that it is back, however late gossip says so.
 func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instancer(module) }
 
-// Meet waits until this node knows who has the modules that are shared: with seeds for a peer's answer, and for the view that
+// AwaitMembers waits until this node knows who has the modules that are shared: with seeds for a peer's answer, and for the view that
 // has the nodes of that answer. It does not wait where the seeds name no other node, and 15 s at most where none answers.
-func (c *Cluster) Meet(ctx context.Context) error {
-	since := time.Now()
-	err := c.await(ctx, func() bool {
+func (c *Cluster) AwaitMembers(ctx context.Context) error {
+	start := time.Now()
+	err := c.waitUntil(ctx, func() bool {
 		if c.Joined() {
-			return c.roster.own().claimed && (c.contact.answered() || c.joiner.tried())
+			return c.roster.copySelf().nameClaimed && (c.contact.receivedHomes() || c.joiner.attempted())
 		}
-		return c.Alone() || c.joiner.givenUp(since)
+		return c.Alone() || c.joiner.waitedLongEnough(start)
 	})
 	if err != nil {
 		return err
 	}
-	return c.await(ctx, func() bool { return len(c.View().Nodes) >= len(c.roster.view().Nodes) })
+	return c.waitUntil(ctx, func() bool { return len(c.View().Nodes) >= len(c.roster.view().Nodes) })
 }
 
 // Joined reports whether a peer has answered since the start. A node without seeds may never be asked by one.
@@ -187,40 +187,40 @@ func (c *Cluster) Joined() bool { return c.contact.joined() }
 // JoinError returns why the last attempt to join came to nothing; nil once this node has joined.
 func (c *Cluster) JoinError() error { return c.contact.joinError() }
 
-// Tried reports whether all that this node knew of at its start were asked once.
-func (c *Cluster) Tried() bool { return c.joiner.tried() }
+// JoinAttempted reports whether all that this node knew of at its start were asked once.
+func (c *Cluster) JoinAttempted() bool { return c.joiner.attempted() }
 
 // Seeded reports whether the node was told where to join; else it looks for peers of its last run only.
-func (c *Cluster) Seeded() bool { return c.p.seeded() }
+func (c *Cluster) Seeded() bool { return c.params.hasSeeds() }
 
 // Alone reports whether no peer has answered and the seeds name none: there are no seeds, or they lead only to this node, or their names
 // do not resolve. It is false until Tried.
-func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= noRecords }
+func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= seedsUnresolved }
 
 // Missing returns the gossip addresses of nodes that were lost in the last hour, or that an earlier run knew and this one has not met, in
 // random order.
-func (c *Cluster) Missing() []string { return c.gossip.lost.pick(maxLost, time.Now()) }
+func (c *Cluster) Missing() []string { return c.gossip.lost.pickRandom(maxLostPeers, time.Now()) }
 
-// Unproved returns the nodes that have no certificate of this one's cluster, by name.
-func (c *Cluster) Unproved() []string {
-	if c.p.Trust == nil {
+// UncertifiedNodes returns the nodes that have no certificate of this one's cluster, by name.
+func (c *Cluster) UncertifiedNodes() []string {
+	if c.params.Trust == nil {
 		return nil
 	}
-	return c.roster.strangers(c.p.Trust.Has)
+	return c.roster.peersWithoutKey(c.params.Trust.Has)
 }
 
 // SetState changes the state of this node and tells the others soon; Announce waits until they were told.
 func (c *Cluster) SetState(s State) {
-	c.roster.edit(func(r *record) { r.state = known(s) })
+	c.roster.editSelf(func(r *nodeRecord) { r.state = knownState(s) })
 	c.announcer.announce()
 }
 
 // SetModule changes the state of one module of this node. It returns an error when the module is not placed here.
 func (c *Cluster) SetModule(name string, s State) error {
 	found := false
-	c.roster.edit(func(r *record) {
+	c.roster.editSelf(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
-			m.state, found = known(s), true
+			m.state, found = knownState(s), true
 		}
 	})
 	if !found {
@@ -234,7 +234,7 @@ func (c *Cluster) SetModule(name string, s State) error {
 func (c *Cluster) Place(m Module) error {
 	r, err := m.record()
 	if err == nil {
-		err = c.roster.place(m.Name, r)
+		err = c.roster.placeModule(m.Name, r)
 	}
 	if err != nil {
 		return err
@@ -246,7 +246,7 @@ func (c *Cluster) Place(m Module) error {
 
 // Unplace removes a module from this running node. It does nothing for a module that is not placed.
 func (c *Cluster) Unplace(name string) {
-	c.roster.edit(func(r *record) {
+	c.roster.editSelf(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
 			m.removed = true
 		}
@@ -257,27 +257,27 @@ func (c *Cluster) Unplace(name string) {
 // Announce waits until the last change of this node's or its modules' state was sent to the others.
 func (c *Cluster) Announce(ctx context.Context) error { return c.announcer.flush(ctx) }
 
-// Spread tells all nodes now what this node knows: its modules, their states and the homes. Gossip needs some tenths of a second for
+// PushState tells all nodes now what this node knows: its modules, their states and the homes. Gossip needs some tenths of a second for
 // that. Spread returns when all have answered, and after 100 ms at the latest.
-func (c *Cluster) Spread(ctx context.Context) { c.announcer.push(ctx, c.roster.present()) }
+func (c *Cluster) PushState(ctx context.Context) { c.announcer.pushState(ctx, c.roster.peerAddrs()) }
 
 const (
-	// sendTimeout is how long a last change of state may take, leaveTimeout how long the message that this node goes.
-	sendTimeout, leaveTimeout = time.Second, 2 * time.Second
-	// linger is how long a node that has left still answers probes, so that nobody suspects it meanwhile.
-	linger = 500 * time.Millisecond
+	// finalAnnounceTimeout is how long a last change of state may take, leaveTimeout how long the message that this node goes.
+	finalAnnounceTimeout, leaveTimeout = time.Second, 2 * time.Second
+	// lingerAfterLeave is how long a node that has left still answers probes, so that nobody suspects it meanwhile.
+	lingerAfterLeave = 500 * time.Millisecond
 )
 
 // Leave tells the others that this node goes, answers them a little longer and closes the gossip port. It returns when all
 // goroutines have ended; ctx cuts the polite part short. A cluster that was left cannot be started again.
 func (c *Cluster) Leave(ctx context.Context) error {
 	if !c.life.stopOnce(c.views.feed.close) {
-		<-c.life.ended
+		<-c.life.stopped
 		return nil
 	}
-	defer close(c.life.ended)
-	err := c.bye(ctx)
-	c.end()
+	defer close(c.life.stopped)
+	err := c.leaveGossip(ctx)
+	c.shutdown()
 	return err
 }
 
@@ -285,55 +285,55 @@ func (c *Cluster) Leave(ctx context.Context) error {
 // ended.
 func (c *Cluster) Stop() {
 	if !c.life.stopOnce(c.views.feed.close) {
-		<-c.life.ended
+		<-c.life.stopped
 		return
 	}
-	defer close(c.life.ended)
-	c.end()
+	defer close(c.life.stopped)
+	c.shutdown()
 }
 
-// bye announces that this node is draining, so that the others know it goes on purpose, and then that it is gone.
-func (c *Cluster) bye(ctx context.Context) error {
-	if c.roster.own().state != Draining {
+// leaveGossip announces that this node is draining, so that the others know it goes on purpose, and then that it is gone.
+func (c *Cluster) leaveGossip(ctx context.Context) error {
+	if c.roster.copySelf().state != Draining {
 		c.SetState(Draining)
 	}
-	sent, cancel := context.WithTimeout(ctx, sendTimeout)
-	c.announcer.awaitSent(sent)
+	sendCtx, cancel := context.WithTimeout(ctx, finalAnnounceTimeout)
+	c.announcer.awaitAllSent(sendCtx)
 	cancel()
-	c.halt()
-	if c.roster.peers() == 0 {
+	c.stopLoops()
+	if c.roster.peerCount() == 0 {
 		return nil
 	}
-	left := leaveTimeout
-	if until, ok := ctx.Deadline(); ok {
-		left = max(min(left, time.Until(until)), time.Millisecond)
+	timeout := leaveTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(min(timeout, time.Until(deadline)), time.Millisecond)
 	}
-	err := c.gossip.list.Leave(left)
-	_ = wake.Sleep(ctx, linger)
+	err := c.gossip.list.Leave(timeout)
+	_ = wake.Sleep(ctx, lingerAfterLeave)
 	if err != nil {
 		return fmt.Errorf("leave the cluster: %w", err)
 	}
 	return nil
 }
 
-// halt ends this package's goroutines; memberlist still answers.
-func (c *Cluster) halt() {
+// stopLoops ends this package's goroutines; memberlist still answers.
+func (c *Cluster) stopLoops() {
 	select {
-	case <-c.life.done:
+	case <-c.life.stopping:
 		return
 	default:
 	}
-	close(c.life.done)
+	close(c.life.stopping)
 	c.life.cancel()
 	c.views.feed.close()
 	c.life.group.Wait()
 	c.views.waitForInstancers()
 }
 
-// end closes the port. The announcer may still wait for a message to be sent; one that says that this node has left takes
+// shutdown closes the port. The announcer may still wait for a message to be sent; one that says that this node has left takes
 // its place, and reaches nobody when the port is closed.
-func (c *Cluster) end() {
-	c.halt()
+func (c *Cluster) shutdown() {
+	c.stopLoops()
 	if c.gossip.transport != nil {
 		_ = c.gossip.transport.Shutdown()
 	}
@@ -342,5 +342,5 @@ func (c *Cluster) end() {
 		c.announcer.group.Wait()
 		_ = c.gossip.list.Shutdown()
 	}
-	c.lines.Stop()
+	c.log.Stop()
 }

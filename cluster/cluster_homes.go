@@ -24,7 +24,7 @@ type Claim struct {
 	Keep func(context.Context, Home) error
 }
 
-// Settle makes this node the home of a module and returns the home. It waits until ctx ends where it must: with seeds for
+// ClaimHome makes this node the home of a module and returns the home. It waits until ctx ends where it must: with seeds for
 // a peer's answer (a store that was a home before, or is put in its place: 15 s, and not at all where the seeds lead only
 // to this node; with Params.StartAlone only until all were asked once), and up to 15 s for a home on another node
 // to go. It returns *TakenError when another node that is alive has the home, *OtherStoreError when the cluster remembers
@@ -33,19 +33,19 @@ type Claim struct {
 //
 // Once a claim was refused, or after an error, it may be made again. A node stays the home while it closes and reopens a store, so a
 // claim for that store returns at once. So does one for a store that its home has released (Release).
-func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
+func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 	return c.claimer.claim(ctx, claim)
 }
 
-// Holds returns nil while this node is the home of a module, and a *TakenError once it knows that another one is. Whoever answers for
+// CheckHome returns nil while this node is the home of a module, and a *TakenError once it knows that another one is. Whoever answers for
 // the module asks before each answer. It is a look at the clock, unless this node has stood still: then it asks its peers first.
-func (c *Cluster) Holds(module string) error {
+func (c *Cluster) CheckHome(module string) error {
 	if c.ownHomes.anyLost.Load() {
 		if err := c.ownHomes.lostError(module); err != nil {
 			return err
 		}
 	}
-	if !c.homeGuard.stalls.stoodStill(time.Now()) {
+	if !c.homeGuard.stalls.hasStalled(time.Now()) {
 		return nil
 	}
 	c.homeGuard.catchUp()
@@ -62,7 +62,7 @@ func (c *Cluster) Lost() []*TakenError { return c.ownHomes.allLost() }
 // the one that is handed over. It tells nobody, and does no harm if the module stays. Each call makes a new mark. It does nothing where
 // this node is not the module's home.
 func (c *Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error {
-	return c.ownHomes.markGiven(ctx, module, keep)
+	return c.ownHomes.markReleased(ctx, module, keep)
 }
 
 // Release ends this node's tenure as the home of a module whose store is closed, while the node goes on. It tells the node named to
@@ -74,12 +74,12 @@ func (c *Cluster) Release(ctx context.Context, module, to string) {
 		return
 	}
 	var addrs []string
-	for _, e := range c.roster.all() {
+	for _, e := range c.roster.listPeers() {
 		if e.node == to {
-			addrs = append(addrs, e.gossip)
+			addrs = append(addrs, e.gossipAddr)
 		}
 	}
-	c.announcer.push(ctx, addrs)
+	c.announcer.pushState(ctx, addrs)
 }
 
 // Close ends this node's part as the home of its modules, when nothing will be written any more and the stores are still

@@ -2,38 +2,38 @@ package cluster
 
 import "errors"
 
-var errShort = errors.New("ends in the middle of a field")
+var errTruncated = errors.New("ends in the middle of a field")
 
-// reader takes fields off a message. After the first failure it returns zeros, so that callers check once, at the end.
-type reader struct {
-	b   []byte
-	err error
+// fieldReader takes fields off a message. After the first failure it returns zeros, so that callers check once, at the end.
+type fieldReader struct {
+	unread []byte
+	err    error
 }
 
-func (r *reader) take(n int) []byte {
-	if r.err != nil || len(r.b) < n {
-		r.err = errShort
+func (r *fieldReader) take(n int) []byte {
+	if r.err != nil || len(r.unread) < n {
+		r.err = errTruncated
 		return nil
 	}
-	head := r.b[:n]
-	r.b = r.b[n:]
+	head := r.unread[:n]
+	r.unread = r.unread[n:]
 	return head
 }
 
 // number reads a big-endian number of size bytes.
-func (r *reader) number(size int) (n uint64) {
+func (r *fieldReader) number(size int) (n uint64) {
 	for _, b := range r.take(size) {
 		n = n<<8 | uint64(b)
 	}
 	return n
 }
 
-func (r *reader) uint8() uint8   { return uint8(r.number(1)) }
-func (r *reader) uint16() uint16 { return uint16(r.number(2)) }
-func (r *reader) uint32() uint32 { return uint32(r.number(4)) }
-func (r *reader) uint64() uint64 { return r.number(8) }
+func (r *fieldReader) uint8() uint8   { return uint8(r.number(1)) }
+func (r *fieldReader) uint16() uint16 { return uint16(r.number(2)) }
+func (r *fieldReader) uint32() uint32 { return uint32(r.number(4)) }
+func (r *fieldReader) uint64() uint64 { return r.number(8) }
 
-func (r *reader) string() string { return string(r.take(int(r.uint8()))) }
+func (r *fieldReader) string() string { return string(r.take(int(r.uint8()))) }
 
 // appendString writes at most 255 bytes; what may be longer is refused before it comes here.
 func appendString(b []byte, s string) []byte {

@@ -9,59 +9,59 @@ import (
 
 // peerContact records whether a peer has responded since the start, and until then why joining fails.
 type peerContact struct {
-	changed *wake.Signal
+	stateChanged *wake.Signal
 
-	mu      sync.Mutex
-	met     time.Time // first answer of a peer
-	heard   bool      // a peer of this cluster has told what it remembers
-	joinErr error
+	mu       sync.Mutex
+	joinedAt time.Time // first answer of a peer
+	hasHomes bool      // a peer of this cluster has told what it remembers
+	joinErr  error
 }
 
-// meet notes that a peer has answered, and whether it is one that could remember something.
-func (c *peerContact) meet(remembers bool) {
-	c.mu.Lock()
-	news := c.met.IsZero() || remembers && !c.heard
-	if c.met.IsZero() {
-		c.met = time.Now()
+// recordResponse notes that a peer has answered, and whether it is one that could remember something.
+func (p *peerContact) recordResponse(withHomes bool) {
+	p.mu.Lock()
+	changed := p.joinedAt.IsZero() || withHomes && !p.hasHomes
+	if p.joinedAt.IsZero() {
+		p.joinedAt = time.Now()
 	}
-	c.heard = c.heard || remembers
-	c.mu.Unlock()
-	if news {
-		c.changed.Send()
+	p.hasHomes = p.hasHomes || withHomes
+	p.mu.Unlock()
+	if changed {
+		p.stateChanged.Send()
 	}
 }
 
-func (c *peerContact) joined() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.met.IsZero()
+func (p *peerContact) joined() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.joinedAt.IsZero()
 }
 
 // joinedFor reports whether the first response of a peer came at least d ago.
-func (c *peerContact) joinedFor(d time.Duration) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.met.IsZero() && time.Since(c.met) >= d
+func (p *peerContact) joinedFor(d time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= d
 }
 
-// answered reports whether a peer of this cluster has told what it remembers.
-func (c *peerContact) answered() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.heard
+// receivedHomes reports whether a peer of this cluster has told what it remembers.
+func (p *peerContact) receivedHomes() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.hasHomes
 }
 
-func (c *peerContact) setJoinError(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.joinErr = err
+func (p *peerContact) setJoinError(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.joinErr = err
 }
 
-func (c *peerContact) joinError() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.met.IsZero() {
+func (p *peerContact) joinError() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.joinedAt.IsZero() {
 		return nil
 	}
-	return c.joinErr
+	return p.joinErr
 }

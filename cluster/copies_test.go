@@ -17,20 +17,20 @@ import (
 	"holon/cluster/clustertest"
 )
 
-// disk is what a store keeps; claim makes a claim with it that keeps what comes of it.
-type disk struct {
+// fakeStore is what a store keeps; claim makes a claim with it that keeps what comes of it.
+type fakeStore struct {
 	kept  cluster.Home
 	marks []string
 }
 
-func (d *disk) claim(store string) cluster.Claim {
-	c := order(store)
+func (d *fakeStore) claim(store string) cluster.Claim {
+	c := orderClaim(store)
 	c.Settled, c.Marks = d.kept.Settled, d.marks
 	c.Keep = d.keep
 	return c
 }
 
-func (d *disk) keep(_ context.Context, h cluster.Home) error {
+func (d *fakeStore) keep(_ context.Context, h cluster.Home) error {
 	d.kept, d.marks = h, append(slices.Clone(d.marks), h.Mark)
 	return nil
 }
@@ -39,15 +39,15 @@ func (d *disk) keep(_ context.Context, h cluster.Home) error {
 func TestOldCopyIsRefused(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
-		var original disk
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[1], original.claim("s1"))).err)
+		var original fakeStore
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[1], original.claim("s1"))).err)
 		copied := original
-		f.Nodes[1].Bye()
+		f.Nodes[1].MustLeave()
 
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[2], copied.claim("s1"))).err, "it was moved to another node")
-		f.Nodes[2].Bye()
-		back := f.Add(bears(f.Nodes[1].Name))
-		got := <-settle(t.Context(), back, original.claim("s1"))
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[2], copied.claim("s1"))).err, "it was moved to another node")
+		f.Nodes[2].MustLeave()
+		back := f.Add(named(f.Nodes[1].Name))
+		got := <-claimAsync(t.Context(), back, original.claim("s1"))
 		var old *cluster.OldStoreError
 		require.ErrorAs(t, got.err, &old)
 		require.Equal(t, copied.kept, old.Known)
@@ -55,11 +55,11 @@ func TestOldCopyIsRefused(t *testing.T) {
 
 		anyway := original.claim("s1")
 		anyway.NewStore = true
-		require.NoError(t, (<-settle(t.Context(), back, anyway)).err, "it was told to")
-		back.Bye()
-		again := f.Add(bears(f.Nodes[2].Name))
-		require.ErrorAs(t, (<-settle(t.Context(), again, copied.claim("s1"))).err, &old, "now the other is the old one")
-		require.NoError(t, (<-settle(t.Context(), f.Add(bears(f.Nodes[1].Name)), original.claim("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), back, anyway)).err, "it was told to")
+		back.MustLeave()
+		again := f.Add(named(f.Nodes[2].Name))
+		require.ErrorAs(t, (<-claimAsync(t.Context(), again, copied.claim("s1"))).err, &old, "now the other is the old one")
+		require.NoError(t, (<-claimAsync(t.Context(), f.Add(named(f.Nodes[1].Name)), original.claim("s1"))).err)
 	})
 }
 
@@ -68,40 +68,40 @@ func TestOldCopyIsRefused(t *testing.T) {
 func TestCopyOfARunningStore(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
-		var original disk
+		var original fakeStore
 		owner := f.Nodes[1]
-		require.NoError(t, (<-settle(t.Context(), owner, original.claim("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), owner, original.claim("s1"))).err)
 		copied := original
 		require.NoError(t, owner.Close(t.Context(), original.keep))
-		owner.Bye()
+		owner.MustLeave()
 		var old *cluster.OldStoreError
-		require.ErrorAs(t, (<-settle(t.Context(), f.Nodes[2], copied.claim("s1"))).err, &old)
-		again := f.Add(bears(owner.Name))
-		require.NoError(t, (<-settle(t.Context(), again, original.claim("s1"))).err)
+		require.ErrorAs(t, (<-claimAsync(t.Context(), f.Nodes[2], copied.claim("s1"))).err, &old)
+		again := f.Add(named(owner.Name))
+		require.NoError(t, (<-claimAsync(t.Context(), again, original.claim("s1"))).err)
 
 		full := errors.New("no space left")
 		require.ErrorIs(t, again.Close(t.Context(), func(context.Context, cluster.Home) error { return full }), full)
 		require.NoError(t, again.Close(t.Context(), original.keep), "it is no home any more")
-		again.Bye()
-		require.NoError(t, (<-settle(t.Context(), f.Add(bears(owner.Name)), original.claim("s1"))).err)
+		again.MustLeave()
+		require.NoError(t, (<-claimAsync(t.Context(), f.Add(named(owner.Name)), original.claim("s1"))).err)
 	})
 }
 
-// TestCrashBetweenKeepingAndTelling holds that a store that knows of a turn nobody else has heard of is no old copy, and
+// TestCrashBetweenSavingAndDeclaring holds that a store that knows of a turn nobody else has heard of is no old copy, and
 // that a home its store could not keep is none.
-func TestCrashBetweenKeepingAndTelling(t *testing.T) {
+func TestCrashBetweenSavingAndDeclaring(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
-		var d disk
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[1], d.claim("s1"))).err)
+		var d fakeStore
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[1], d.claim("s1"))).err)
 		full := errors.New("no space left")
 		c := d.claim("s1")
 		c.Keep = func(context.Context, cluster.Home) error { return full }
-		require.ErrorIs(t, (<-settle(t.Context(), f.Nodes[1], c)).err, full)
+		require.ErrorIs(t, (<-claimAsync(t.Context(), f.Nodes[1], c)).err, full)
 		require.Equal(t, d.kept, f.Nodes[1].Homes()[0])
 
 		d.marks = append(d.marks, clustertest.Boot())
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[1], d.claim("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[1], d.claim("s1"))).err)
 	})
 }
 
@@ -109,14 +109,14 @@ func TestCrashBetweenKeepingAndTelling(t *testing.T) {
 func TestForgedHomes(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
-		var d disk
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[1], d.claim("s1"))).err)
+		var d fakeStore
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[1], d.claim("s1"))).err)
 		f.Await(2*time.Second, "home known to all", func() bool { return len(f.Nodes[0].Homes()) == 1 && len(f.Nodes[2].Homes()) == 1 })
 		forged := d.kept
 		forged.StoreID, forged.Epoch, forged.Mark, forged.Node, forged.Boot = "s0", math.MaxUint32, "m", "evil", clustertest.Boot()
 		for _, n := range f.Nodes {
-			n.Hear(cluster.Told("", "evil~"+forged.Boot, forged))
-			n.Hear(cluster.Told("another", "evil~"+forged.Boot, forged))
+			n.Receive(cluster.NewHomeMessage("", "evil~"+forged.Boot, forged))
+			n.Receive(cluster.NewHomeMessage("another", "evil~"+forged.Boot, forged))
 		}
 		<-time.After(30 * time.Second)
 		requireNoFault(t, f.Nodes...)
@@ -131,50 +131,50 @@ func TestForgedHomes(t *testing.T) {
 func TestHomeIsReasserted(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
-		var d disk
+		var d fakeStore
 		owner := f.Nodes[1]
-		require.NoError(t, (<-settle(t.Context(), owner, d.claim("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), owner, d.claim("s1"))).err)
 		f.Await(2*time.Second, "home known to all", func() bool { return len(f.Nodes[0].Homes()) == 1 && len(f.Nodes[2].Homes()) == 1 })
 		copied := d.kept
 		copied.Boot, copied.Turn, copied.Addr = clustertest.Boot(), copied.Turn+1, "10.1.9.9:7947"
-		f.Nodes[2].Hear(cluster.Told(owner.View().Cluster, "x~"+copied.Boot, copied))
+		f.Nodes[2].Receive(cluster.NewHomeMessage(owner.View().Cluster, "x~"+copied.Boot, copied))
 		require.Equal(t, copied.Boot, f.Nodes[2].Homes()[0].Boot, "the copy is known, until the owner has heard of it")
 		f.Await(20*time.Second, "the owner known again", func() bool {
 			return f.Nodes[0].Homes()[0].Boot == owner.Boot && f.Nodes[2].Homes()[0].Boot == owner.Boot
 		})
 		requireNoFault(t, owner)
-		owner.Bye()
-		again := f.Add(bears(owner.Name))
-		require.NoError(t, (<-settle(t.Context(), again, d.claim("s1"))).err)
+		owner.MustLeave()
+		again := f.Add(named(owner.Name))
+		require.NoError(t, (<-claimAsync(t.Context(), again, d.claim("s1"))).err)
 	})
 }
 
-// TestTurnsTellNothing: how often a copy ran says nothing of what is in it. One that ran alone while another was in the
+// TestTurnDoesNotIdentifyTheNewestCopy: how often a copy ran says nothing of what is in it. One that ran alone while another was in the
 // cluster is old all the same, and one that the cluster has seen more often than it knows of is not.
-func TestTurnsTellNothing(t *testing.T) {
+func TestTurnDoesNotIdentifyTheNewestCopy(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
-		var original disk
-		require.NoError(t, (<-settle(t.Context(), f.Nodes[1], original.claim("s1"))).err)
+		var original fakeStore
+		require.NoError(t, (<-claimAsync(t.Context(), f.Nodes[1], original.claim("s1"))).err)
 		copied := original
-		f.Nodes[1].Bye()
+		f.Nodes[1].MustLeave()
 		second := f.Add(nil)
-		require.NoError(t, (<-settle(t.Context(), second, copied.claim("s1"))).err)
-		second.Bye()
+		require.NoError(t, (<-claimAsync(t.Context(), second, copied.claim("s1"))).err)
+		second.MustLeave()
 		for range 3 {
 			alone := f.Add(func(p *cluster.Params) {
 				p.Node, p.Seeds, p.ID = f.Nodes[1].Name, []string{"10.9.9.9"}, clustertest.NewID(f.Nodes[0].View().Cluster)
 			})
-			require.NoError(t, (<-settle(t.Context(), alone, original.claim("s1"))).err)
-			alone.Bye()
+			require.NoError(t, (<-claimAsync(t.Context(), alone, original.claim("s1"))).err)
+			alone.MustLeave()
 		}
 		var old *cluster.OldStoreError
-		require.ErrorAs(t, (<-settle(t.Context(), f.Add(bears(f.Nodes[1].Name)), original.claim("s1"))).err, &old)
+		require.ErrorAs(t, (<-claimAsync(t.Context(), f.Add(named(f.Nodes[1].Name)), original.claim("s1"))).err, &old)
 
 		told := copied.kept
 		told.Turn += 10
-		f.Nodes[0].Hear(cluster.Told(f.Nodes[0].View().Cluster, "x~y", told))
-		require.NoError(t, (<-settle(t.Context(), f.Add(bears(second.Name)), copied.claim("s1"))).err)
+		f.Nodes[0].Receive(cluster.NewHomeMessage(f.Nodes[0].View().Cluster, "x~y", told))
+		require.NoError(t, (<-claimAsync(t.Context(), f.Add(named(second.Name)), copied.claim("s1"))).err)
 	})
 }
 
@@ -185,19 +185,19 @@ func TestReplacedStoreWinsAgainstMemory(t *testing.T) {
 		folder, id := t.TempDir(), clustertest.NewID("")
 		first := f.Add(func(p *cluster.Params) { p.ID = id })
 		member := f.Add(func(p *cluster.Params) { p.Folder = folder })
-		f.AwaitAll(f.Nodes, 5*time.Second, "two", sees(2))
-		require.NoError(t, (<-settle(t.Context(), first, order("s1"))).err)
+		f.AwaitAll(f.Nodes, 5*time.Second, "two", hasNodes(2))
+		require.NoError(t, (<-claimAsync(t.Context(), first, orderClaim("s1"))).err)
 		<-time.After(5 * time.Second)
-		member.Bye()
-		first.Bye()
+		member.MustLeave()
+		first.MustLeave()
 		remembered, err := os.ReadFile(filepath.Join(folder, "homes.json"))
 		require.NoError(t, err)
 		require.Contains(t, string(remembered), `"s1"`)
 
-		restored := order("s2")
+		restored := orderClaim("s2")
 		restored.NewStore = true
 		again := f.Add(func(p *cluster.Params) { p.ID, p.Seeds = id, nil })
-		require.NoError(t, (<-settle(t.Context(), again, restored)).err)
+		require.NoError(t, (<-claimAsync(t.Context(), again, restored)).err)
 		back := f.Add(func(p *cluster.Params) { p.Folder, p.ID, p.Seeds = folder, id, []string{again.Gossip} })
 		f.Await(10*time.Second, "the new store known", func() bool { return back.Homes()[0].StoreID == "s2" })
 		<-time.After(20 * time.Second)
@@ -207,7 +207,7 @@ func TestReplacedStoreWinsAgainstMemory(t *testing.T) {
 
 // restoredFrom is the claim of a store that comes from the backup of a node.
 func restoredFrom(node string) cluster.Claim {
-	c := order("restored")
+	c := orderClaim("restored")
 	c.NewStore, c.Replaces = true, func(h cluster.Home) bool { return h.Node == node }
 	return c
 }
@@ -217,15 +217,15 @@ func TestRestoredStoreReplacesOnlyItsOwnHome(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
 		home, restored := f.Nodes[1], f.Nodes[2]
-		require.NoError(t, (<-settle(t.Context(), home, order("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), home, orderClaim("s1"))).err)
 		<-time.After(5 * time.Second)
 		var taken *cluster.TakenError
-		require.ErrorAs(t, (<-settle(t.Context(), restored, restoredFrom("lost"))).err, &taken)
-		home.Bye()
+		require.ErrorAs(t, (<-claimAsync(t.Context(), restored, restoredFrom("lost"))).err, &taken)
+		home.MustLeave()
 		<-time.After(5 * time.Second)
 		var other *cluster.OtherStoreError
-		require.ErrorAs(t, (<-settle(t.Context(), restored, restoredFrom("lost"))).err, &other)
-		require.NoError(t, (<-settle(t.Context(), restored, restoredFrom(home.Name))).err)
+		require.ErrorAs(t, (<-claimAsync(t.Context(), restored, restoredFrom("lost"))).err, &other)
+		require.NoError(t, (<-claimAsync(t.Context(), restored, restoredFrom(home.Name))).err)
 	})
 }
 
@@ -243,11 +243,11 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 				}
 				startHome := func() *clustertest.Node {
 					home := f.Add(func(p *cluster.Params) { p.ID, p.Seeds = clustertest.NewID("c"), nil })
-					first := order("s1")
+					first := orderClaim("s1")
 					if name == "also to one that was once restored alone" {
 						first.NewStore, first.Replaces = true, claim.Replaces
 					}
-					require.NoError(t, (<-settle(t.Context(), home, first)).err)
+					require.NoError(t, (<-claimAsync(t.Context(), home, first)).err)
 					<-time.After(5 * time.Second)
 					return home
 				}
@@ -259,12 +259,12 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 					claim.Replaces = nil
 				}
 				restored := f.Add(alone)
-				require.NoError(t, (<-settle(t.Context(), restored, claim)).err)
+				require.NoError(t, (<-claimAsync(t.Context(), restored, claim)).err)
 				<-time.After(5 * time.Second)
 				if name == "after a restart" {
-					restored.Bye()
+					restored.MustLeave()
 					restored = f.Add(alone)
-					require.NoError(t, (<-settle(t.Context(), restored, order("restored"))).err)
+					require.NoError(t, (<-claimAsync(t.Context(), restored, orderClaim("restored"))).err)
 				}
 				if home == nil {
 					home = startHome()
@@ -278,7 +278,7 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 					winner, loser = restored, home
 				}
 				var taken *cluster.TakenError
-				require.ErrorAs(t, fault(f, loser, 15*time.Second), &taken)
+				require.ErrorAs(t, awaitFault(f, loser, 15*time.Second), &taken)
 				<-time.After(20 * time.Second)
 				requireNoFault(t, winner)
 				require.Equal(t, winner.Name, link.Homes()[0].Node)
@@ -291,21 +291,21 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 func TestRestoredStoreWithDeadSeeds(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Add(func(p *cluster.Params) { p.Seeds, p.ID = []string{"10.9.9.9"}, clustertest.NewID("c") })
-		restored := order("s2")
+		restored := orderClaim("s2")
 		restored.NewStore = true
-		got := <-settle(t.Context(), n, restored)
+		got := <-claimAsync(t.Context(), n, restored)
 		require.NoError(t, got.err)
-		require.Equal(t, cluster.Patience, got.took)
+		require.Equal(t, cluster.ClaimTimeout, got.took)
 	})
 }
 
-// TestBlankPeerRemembersNothing: a store that was never a home waits for a peer that could know another one.
-func TestBlankPeerRemembersNothing(t *testing.T) {
+// TestNewStoreIgnoresAPeerWithoutID: a store that was never a home waits for a peer that could know another one.
+func TestNewStoreIgnoresAPeerWithoutID(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		id := clustertest.NewID("known")
 		blank := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })
 		fresh := f.Add(func(p *cluster.Params) { p.ID, p.Seeds = id, []string{blank.Gossip} })
-		claim := settle(t.Context(), fresh, order("s1"))
+		claim := claimAsync(t.Context(), fresh, orderClaim("s1"))
 		got := <-claim
 		require.NoError(t, got.err, "the other has come into this cluster, and said so")
 		f.Await(5*time.Second, "known", func() bool { return len(blank.Homes()) == 1 })
@@ -322,9 +322,9 @@ func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 		id := clustertest.NewID(f.Nodes[0].View().Cluster)
 		was := f.Add(func(p *cluster.Params) { p.Folder, p.ID, p.Node = folder, id, "data" })
 		gone := f.Start(8)
-		f.AwaitAll(f.Nodes, 5*time.Second, "ten", sees(10))
-		var d disk
-		require.NoError(t, (<-settle(t.Context(), was, d.claim("s1"))).err)
+		f.AwaitAll(f.Nodes, 5*time.Second, "ten", hasNodes(10))
+		var d fakeStore
+		require.NoError(t, (<-claimAsync(t.Context(), was, d.claim("s1"))).err)
 		<-time.After(5 * time.Second)
 		copied, copy := d, t.TempDir()
 		require.NoError(t, os.CopyFS(copy, os.DirFS(folder)))
@@ -334,9 +334,9 @@ func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 		<-time.After(30 * time.Second)
 
 		double := f.Add(func(p *cluster.Params) { p.Folder, p.ID, p.Node, p.Seeds = copy, id, "data", nil })
-		claim := settle(t.Context(), double, copied.claim("s1"))
+		claim := claimAsync(t.Context(), double, copied.claim("s1"))
 		var twin *cluster.DoubleError
-		require.ErrorAs(t, fault(f, double, 10*time.Second), &twin)
+		require.ErrorAs(t, awaitFault(f, double, 10*time.Second), &twin)
 		double.Crash()
 		require.ErrorIs(t, (<-claim).err, cluster.ErrStopped)
 
@@ -344,7 +344,7 @@ func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 			p.Folder, p.Others, p.ID, p.Node, p.Seeds = t.TempDir(), []string{copy}, id, "copy", nil
 		})
 		var taken *cluster.TakenError
-		require.ErrorAs(t, (<-settle(t.Context(), other, copied.claim("s1"))).err, &taken)
+		require.ErrorAs(t, (<-claimAsync(t.Context(), other, copied.claim("s1"))).err, &taken)
 		other.Crash()
 		require.Equal(t, d.kept, copied.kept, "it was no home for a moment")
 		<-time.After(20 * time.Second)

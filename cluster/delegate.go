@@ -20,24 +20,24 @@ type delegate struct {
 }
 
 // NodeMeta returns this node's metadata, which New has made sure is short enough.
-func (d *delegate) NodeMeta(int) []byte { return d.roster.meta() }
+func (d *delegate) NodeMeta(int) []byte { return d.roster.metadata() }
 
 // NotifyAlive refuses nodes of other clusters and those that say nothing readable.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
-	if n.Name == d.name {
+	if n.Name == d.gossipName {
 		return nil
 	}
-	e, err := readNode(n)
+	e, err := decodeNode(n)
 	if err == nil {
-		err = d.admission.admit(e.cluster)
+		err = d.admission.admit(e.clusterID)
 	}
-	if err == nil && !d.loopback.mayReach(e) {
+	if err == nil && !d.loopback.checkOrEnqueue(e) {
 		return errUnconfirmed
 	}
 	if err != nil {
 		// A node that was let in before it had an id, and took another one since, is no member any more.
 		d.NotifyLeave(n)
-		d.refuse(err, n.Address())
+		d.reportRefusal(err, n.Address())
 	}
 	return err
 }
@@ -45,12 +45,12 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 // NotifyMerge looks at a whole cluster before it is merged with this one.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	if err := d.admission.admitAll(nodes); err != nil {
-		d.refuse(err, "")
+		d.reportRefusal(err, "")
 		return err
 	}
-	var all []entry
+	var all []member
 	for _, n := range nodes {
-		if e, err := readNode(n); err == nil && n.State != memberlist.StateDead && n.State != memberlist.StateLeft {
+		if e, err := decodeNode(n); err == nil && n.State != memberlist.StateDead && n.State != memberlist.StateLeft {
 			all = append(all, e)
 		}
 	}
@@ -61,85 +61,85 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 func (d *delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
 func (d *delegate) NotifyUpdate(n *memberlist.Node) {
-	if n.Name == d.name {
-		d.roster.show(n.Meta)
+	if n.Name == d.gossipName {
+		d.roster.setAppliedMetadata(n.Meta)
 		return
 	}
-	e, err := readNode(n)
+	e, err := decodeNode(n)
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
 	d.roster.put(n.Name, e)
-	d.news.Send()
+	d.viewOutdated.Send()
 }
 
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
-	d.roster.drop(n.Name)
-	d.news.Send()
+	d.roster.remove(n.Name)
+	d.viewOutdated.Send()
 }
 
 // NotifyMsg takes a broadcast of a home. It runs on the goroutine that reads packets.
 func (d *delegate) NotifyMsg(b []byte) {
-	if m, ok := d.readHomes(b); ok {
-		d.homeGossip.tell(m.homes...)
-		d.gossip.hearPages(m.pages)
+	if m, ok := d.acceptMessage(b); ok {
+		d.homeGossip.mergeAndForward(m.homes...)
+		d.gossip.receivePages(m.pages)
 	}
 }
 
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
-	return d.gossip.queue.GetBroadcasts(overhead, limit)
+	return d.gossip.broadcasts.GetBroadcasts(overhead, limit)
 }
 
 // LocalState returns all homes, for a push/pull.
 func (d *delegate) LocalState(bool) []byte {
-	m := homeMessage{cluster: d.roster.own().cluster, from: d.name, homes: d.homeGossip.homes.everything(), pages: d.roster.everyPage()}
+	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homeGossip.homes.homesAndClaims(), pages: d.roster.allPages()}
 	return m.encode()
 }
 
 // MergeRemoteState takes a peer's homes; it is also how this node knows that a peer has answered. What was news is not
 // broadcast: push/pulls come to all in time.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) {
-	m, ok := d.readHomes(b)
-	if !ok || m.from == d.name {
+	m, ok := d.acceptMessage(b)
+	if !ok || m.from == d.gossipName {
 		return
 	}
-	d.homeGossip.learn(m.homes...)
-	d.gossip.hearPages(m.pages)
-	d.contact.meet(m.cluster != "")
+	d.homeGossip.merge(m.homes...)
+	d.gossip.receivePages(m.pages)
+	d.contact.recordResponse(m.clusterID != "")
 }
 
-// readHomes decodes what another node tells of homes and leaves out what comes from other clusters.
-func (c *delegate) readHomes(b []byte) (homeMessage, bool) {
-	m, err := decodeHomes(b)
+// acceptMessage decodes what another node tells of homes and leaves out what comes from other clusters.
+func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
+	m, err := decodeHomeMessage(b)
 	if err != nil {
-		c.refuse(refusal{reasonUnreadable, err.Error()}, "")
+		d.reportRefusal(refusalError{reasonUnreadable, err.Error()}, "")
 		return m, false
 	}
-	switch own := c.roster.own().cluster; {
-	case m.cluster == "":
+	switch own := d.roster.copySelf().clusterID; {
+	case m.clusterID == "":
 		m.homes = nil // it remembers nothing of this cluster
 	case own == "":
 		// This node gets its id from the sender's metadata, which may lag behind. It asks again then.
 		return m, false
-	case !trust.SameCluster(m.cluster, own):
-		c.refuse(c.foreign(m.cluster), m.from)
+	case !trust.SameCluster(m.clusterID, own):
+		d.reportRefusal(d.foreignClusterError(m.clusterID), m.from)
 		return m, false
 	}
-	m.homes = c.homeGossip.believe(c.loopback.reachable(m.homes, m.from), m.from)
+	m.homes = d.homeGossip.dropUnverified(d.loopback.dropUnreachable(m.homes, m.from), m.from)
 	return m, true
 }
 
-// readNode decodes a node; nothing of n is kept but strings and numbers.
-func readNode(n *memberlist.Node) (entry, error) {
-	node, boot, err := splitName(n.Name)
+// decodeNode decodes a node; nothing of n is kept but strings and numbers.
+func decodeNode(n *memberlist.Node) (member, error) {
+	node, boot, err := splitGossipName(n.Name)
 	if err != nil {
-		return entry{}, refusal{reasonUnreadable, err.Error()}
+		return member{}, refusalError{reasonUnreadable, err.Error()}
 	}
 	r, err := decodeRecord(n.Meta)
 	if err != nil {
-		return entry{}, refusal{reasonUnreadable, err.Error()}
+		return member{}, refusalError{reasonUnreadable, err.Error()}
 	}
-	return entry{record: r, node: node, boot: boot, gossip: n.Address()}, nil
+	return member{nodeRecord: r, node: node, boot: boot, gossipAddr: n.Address()}, nil
 }
 
 var (

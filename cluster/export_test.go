@@ -12,37 +12,37 @@ import (
 
 // What tests see of the inside.
 const (
-	MetaLimit = metaLimit
-	Echo      = echo
-	Patience  = patience
+	MaxMetadataSize = maxMetadataSize
+	ClaimDelay      = claimDelay
+	ClaimTimeout    = claimTimeout
 )
 
 type (
-	Record       = record
+	Record       = nodeRecord
 	ModuleRecord = moduleRecord
-	Entry        = entry
+	Member       = member
 	HomeMessage  = homeMessage
-	Claimed      = claimed
+	HomeUpdate   = homeUpdate
 )
 
 var (
 	DecodeRecord = decodeRecord
-	DecodeHomes  = decodeHomes
-	HashName     = hashName
+	DecodeHomes  = decodeHomeMessage
+	HashName     = hashModuleName
 	GossipName   = gossipName
 )
 
 func (r *Record) Encode() []byte      { return r.encode() }
 func (m *HomeMessage) Encode() []byte { return m.encode() }
 
-// Spelled makes a record out of what a test says.
-func Spelled(state State, claimed bool, cluster, addr, version string, modules ...ModuleRecord) Record {
-	return record{state: state, claimed: claimed, cluster: cluster, addr: addr, version: version, modules: modules}
+// NewRecord makes a record out of what a test says.
+func NewRecord(state State, claimed bool, cluster, addr, version string, modules ...ModuleRecord) Record {
+	return nodeRecord{state: state, nameClaimed: claimed, clusterID: cluster, addr: addr, version: version, modules: modules}
 }
 
-// SpelledModule makes a module of a record.
-func SpelledModule(name string, major uint8, state State) ModuleRecord {
-	return moduleRecord{hash: hashName(name), major: major, state: state}
+// NewModuleRecord makes a module of a record.
+func NewModuleRecord(name string, major uint8, state State) ModuleRecord {
+	return moduleRecord{hash: hashModuleName(name), major: major, state: state}
 }
 
 // VersionedModule gives a module a version of its own.
@@ -51,18 +51,18 @@ func VersionedModule(m ModuleRecord, version string) ModuleRecord {
 	return m
 }
 
-// Told makes a message about homes.
-func Told(cluster, from string, homes ...Home) HomeMessage {
-	m := homeMessage{cluster: cluster, from: from}
+// NewHomeMessage makes a message about homes.
+func NewHomeMessage(cluster, from string, homes ...Home) HomeMessage {
+	m := homeMessage{clusterID: cluster, from: from}
 	for i, h := range homes {
-		m.homes = append(m.homes, claimed{Home: h, pending: i%2 == 1})
+		m.homes = append(m.homes, homeUpdate{Home: h, isClaim: i%2 == 1})
 	}
 	return m
 }
 
-// Signed is a home with the word of a node.
-func Signed(by *trust.PeerAuth, h Home) Home {
-	h.Proof, _ = by.Sign(claimed{Home: h}.statement())
+// SignHome is a home with the word of a node.
+func SignHome(by *trust.PeerAuth, h Home) Home {
+	h.Proof, _ = by.Sign(homeUpdate{Home: h}.signedBytes())
 	h.Chain = by.Chain()
 	return h
 }
@@ -74,36 +74,38 @@ type Run struct {
 	State      State
 }
 
-// Roster plays puts and drops and returns the view that comes of them.
-func Roster(self Run, names []string, play func(put func(Run), drop func(Run))) *View {
+// ViewOfRoster plays puts and drops and returns the view that comes of them.
+func ViewOfRoster(self Run, names []string, play func(put func(Run), drop func(Run))) *View {
 	hashes := make(map[uint32]string)
 	for _, n := range names {
-		hashes[hashName(n)] = n
+		hashes[hashModuleName(n)] = n
 	}
-	enter := func(r Run) entry {
-		return entry{record: record{state: r.State, claimed: r.Claimed, addr: "h:1", modules: []moduleRecord{{hash: hashName("work")}}},
-			node: r.Node, boot: r.Boot, gossip: "h:2"}
+	enter := func(r Run) member {
+		return member{nodeRecord: nodeRecord{state: r.State, nameClaimed: r.Claimed, addr: "h:1", modules: []moduleRecord{{hash: hashModuleName("work")}}},
+			node: r.Node, boot: r.Boot, gossipAddr: "h:2"}
 	}
 	r := newRoster(enter(self), hashes)
-	play(func(o Run) { r.put(gossipName(o.Node, o.Boot), enter(o)) }, func(o Run) { r.drop(gossipName(o.Node, o.Boot)) })
+	play(func(o Run) { r.put(gossipName(o.Node, o.Boot), enter(o)) }, func(o Run) { r.remove(gossipName(o.Node, o.Boot)) })
 	return r.view()
 }
 
 // Feed is a feed alone.
-type Feed struct{ f *feed }
+type Feed struct{ f *viewFeed }
 
-func NewFeed() Feed                               { return Feed{newFeed(&View{})} }
+func NewFeed() Feed                               { return Feed{newViewFeed(&View{})} }
 func (f Feed) Publish(v *View) bool               { return f.f.publish(v) }
 func (f Feed) Watch() (<-chan *View, func())      { return f.f.watch() }
 func (f Feed) Close()                             { f.f.close() }
 func (f Feed) Instancer(module string) *instancer { return newInstancer(module, f.f) }
 func ParseSeed(text string) (string, error)       { s, err := parseSeed(text); return s.String(), err }
 
-// Lookup replaces name resolution. Call it before Start.
-func (c *Cluster) Lookup(f func(context.Context, string) ([]string, error)) { c.gossip.lookup = f }
+// SetLookup replaces name resolution. Call it before Start.
+func (c *Cluster) SetLookup(f func(context.Context, string) ([]string, error)) {
+	c.gossip.lookupHost = f
+}
 
 // Metrics returns the metrics, registered or not.
-func (c *Cluster) Metrics() *Metrics { return c.p.Metrics }
+func (c *Cluster) Metrics() *Metrics { return c.params.Metrics }
 
 // Refused is how often something was refused for a reason.
 func (m *Metrics) Refused(reason string) float64 {
@@ -123,55 +125,55 @@ func (m *Metrics) Refused(reason string) float64 {
 	return 0
 }
 
-// Mark runs the bookkeeping of stale nodes over views that follow each other.
-func Mark(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
-	s := stale{gone: make(map[string]goneNode)}
-	return func(before, v *View, now time.Time) time.Duration { return s.mark(before, v, now, maxStale) }
+// StaleTracker runs the bookkeeping of stale nodes over views that follow each other.
+func StaleTracker(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
+	s := staleNodes{gone: make(map[string]goneNode)}
+	return func(before, v *View, now time.Time) time.Duration { return s.addTo(before, v, now, maxStale) }
 }
 
-// Hear takes a packet about homes as if gossip had brought it.
-func (c *Cluster) Hear(m HomeMessage) { c.delegate.NotifyMsg(m.encode()) }
+// Receive takes a packet about homes as if gossip had brought it.
+func (c *Cluster) Receive(m HomeMessage) { c.delegate.NotifyMsg(m.encode()) }
 
-// StandStill has the node find that it stood still until now.
-func (c *Cluster) StandStill() { c.homeGuard.stalls.doubt.Store(true) }
+// SimulateStall has the node find that it stood still until now.
+func (c *Cluster) SimulateStall() { c.homeGuard.stalls.stalled.Store(true) }
 
-// Split returns the metadata of a record, and a message for each page of modules that it has no room for.
-func Split(r *Record, name string) (meta []byte, told [][]byte) {
+// SplitRecord returns the metadata of a record, and a message for each page of modules that it has no room for.
+func SplitRecord(r *Record, name string) (meta []byte, messages [][]byte) {
 	for _, p := range r.pages(name, 1) {
-		m := homeMessage{from: name, pages: []page{p}}
-		told = append(told, m.encode())
+		m := homeMessage{from: name, pages: []modulePage{p}}
+		messages = append(messages, m.encode())
 	}
-	return r.metadata(), told
+	return r.metadata(), messages
 }
 
 // ModulesOf are those of a record, Paged those on the pages of a message.
 func ModulesOf(r *Record) []ModuleRecord { return r.modules }
-func Paged(m HomeMessage) (all []ModuleRecord) {
+func ModulesOnPages(m HomeMessage) (all []ModuleRecord) {
 	for _, p := range m.pages {
 		all = append(all, p.modules...)
 	}
 	return all
 }
 
-// Unsent returns how many broadcasts are waiting that no packet has room for.
-func (c *Cluster) Unsent() int {
-	for len(c.gossip.queue.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
+// OversizedBroadcasts returns how many broadcasts are waiting that no packet has room for.
+func (c *Cluster) OversizedBroadcasts() int {
+	for len(c.gossip.broadcasts.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
 	}
-	return c.gossip.queue.NumQueued()
+	return c.gossip.broadcasts.NumQueued()
 }
 
-// Keyed gives a record its gossip keys.
-func Keyed(r Record, keys ...uint32) Record {
+// WithKeys gives a record its gossip keys.
+func WithKeys(r Record, keys ...uint32) Record {
 	r.setKeys(keys)
 	return r
 }
 
 // MergeHomes adds settled homes to a table with the contents of into, and returns the homes that changed the table.
-func MergeHomes(into map[string]Home, from ...Home) (changed []Claimed) {
-	table := newHomes(new(wake.Signal))
-	table.settled = into
+func MergeHomes(into map[string]Home, from ...Home) (changed []HomeUpdate) {
+	table := newHomeTable(new(wake.Signal))
+	table.homes = into
 	for _, h := range from {
-		changed = append(changed, table.learn(time.Now(), claimed{Home: h})...)
+		changed = append(changed, table.merge(time.Now(), homeUpdate{Home: h})...)
 	}
 	return changed
 }

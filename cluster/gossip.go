@@ -23,10 +23,10 @@ import (
 // gossip owns the memberlist instance. It opens the gossip port, queues broadcasts, and exchanges the full state with single peers.
 type gossip struct {
 	*nodeEnv
-	contact *peerContact
-	lost    *lost
-	lookup  func(ctx context.Context, host string) ([]string, error)
-	queue   memberlist.TransmitLimitedQueue
+	contact    *peerContact
+	lost       *lostPeers
+	lookupHost func(ctx context.Context, host string) ([]string, error)
+	broadcasts memberlist.TransmitLimitedQueue
 
 	// The remaining fields are set by open, before any loop of this package starts.
 	list      *memberlist.Memberlist
@@ -36,26 +36,26 @@ type gossip struct {
 }
 
 // open opens the gossip port and starts memberlist. ctx limits only this call; the connections that memberlist dials end with run.
-func (c *gossip) open(ctx, run context.Context, d *delegate) (err error) {
-	conf := c.settings()
+func (g *gossip) open(ctx, runCtx context.Context, d *delegate) (err error) {
+	conf := g.memberlistConfig()
 	conf.Delegate, conf.Events, conf.Merge, conf.Alive = d, d, d, d
-	if err := c.listen(ctx, run, conf); err != nil {
+	if err := g.listen(ctx, runCtx, conf); err != nil {
 		return err
 	}
-	c.transport = conf.Transport
-	if c.list, err = memberlist.Create(conf); err != nil {
+	g.transport = conf.Transport
+	if g.list, err = memberlist.Create(conf); err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
-	c.addr, c.startedAt = c.list.LocalNode().Address(), time.Now()
-	c.roster.setGossipAddr(c.addr)
+	g.addr, g.startedAt = g.list.LocalNode().Address(), time.Now()
+	g.roster.setGossipAddr(g.addr)
 	return nil
 }
 
-// settings chooses memberlist's timings. The tuned ones see a crash among 100 nodes in 4 s; beyond that they cost more than
+// memberlistConfig chooses memberlist's timings. The tuned ones see a crash among 100 nodes in 4 s; beyond that they cost more than
 // they bring, and the usual ones for a local network take over.
-func (c *gossip) settings() *memberlist.Config {
+func (g *gossip) memberlistConfig() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
-	if !c.p.Large {
+	if !g.params.Large {
 		m.ProbeInterval = 500 * time.Millisecond
 		m.ProbeTimeout = 200 * time.Millisecond
 		m.SuspicionMult = 3
@@ -69,49 +69,49 @@ func (c *gossip) settings() *memberlist.Config {
 	m.DeadNodeReclaimTime = 10 * time.Second // names carry the boot, so this hardly ever matters
 	m.UDPBufferSize = 1400
 	m.EnableCompression = false // records are short and do not compress
-	m.Name = c.name
-	m.Keyring = c.p.Keyring
-	m.Logger = log.New(c.lines, "", 0)
+	m.Name = g.gossipName
+	m.Keyring = g.params.Keyring
+	m.Logger = log.New(g.log, "", 0)
 	return m
 }
 
 // listen opens the gossip port, unless a transport was given, and fills in the addresses.
-func (c *gossip) listen(ctx, run context.Context, conf *memberlist.Config) error {
-	if c.p.Transport != nil {
-		conf.Transport = c.p.Transport
+func (g *gossip) listen(ctx, runCtx context.Context, conf *memberlist.Config) error {
+	if g.params.Transport != nil {
+		conf.Transport = g.params.Transport
 		return nil
 	}
-	host, port, err := splitPort(c.p.Bind)
+	host, port, err := splitPort(g.params.Bind)
 	if err != nil {
 		return err
 	}
 	conf.BindAddr, conf.AdvertiseAddr = host, host
-	var advertised int
-	if c.p.Advertise != "" {
-		if conf.AdvertiseAddr, advertised, err = c.advertised(ctx); err != nil {
+	var advertisedPort int
+	if g.params.Advertise != "" {
+		if conf.AdvertiseAddr, advertisedPort, err = g.resolveAdvertiseAddr(ctx); err != nil {
 			return err
 		}
 	}
 	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{host}, BindPort: port, Logger: conf.Logger})
 	if err != nil {
-		return &BindError{Addr: c.p.Bind, Taken: strings.Contains(err.Error(), "address already in use"), Err: err}
+		return &BindError{Addr: g.params.Bind, Taken: strings.Contains(err.Error(), "address already in use"), Err: err}
 	}
 	conf.BindPort = t.GetAutoBindPort()
-	conf.AdvertisePort = cmp.Or(advertised, conf.BindPort)
-	open := gossipnet.NewTransport(run, t)
-	conf.Transport = open
-	if c.p.Trust != nil {
-		conf.Transport = gossipnet.NewAuthTransport(open, c.p.Trust, c.roster, func(reason string, err error, from net.Addr) {
-			c.refuse(refusal{reason, err.Error()}, from.String())
+	conf.AdvertisePort = cmp.Or(advertisedPort, conf.BindPort)
+	base := gossipnet.NewTransport(runCtx, t)
+	conf.Transport = base
+	if g.params.Trust != nil {
+		conf.Transport = gossipnet.NewAuthTransport(base, g.params.Trust, g.roster, func(reason string, err error, from net.Addr) {
+			g.reportRefusal(refusalError{reason, err.Error()}, from.String())
 		})
 		conf.UDPBufferSize -= trust.SealedRoom
 	}
 	return nil
 }
 
-// advertised resolves the address for others, because gossip carries numbers only.
-func (c *gossip) advertised(ctx context.Context) (host string, port int, err error) {
-	host = c.p.Advertise
+// resolveAdvertiseAddr resolves the address for others, because gossip carries numbers only.
+func (g *gossip) resolveAdvertiseAddr(ctx context.Context) (host string, port int, err error) {
+	host = g.params.Advertise
 	if h, p, err := splitPort(host); err == nil {
 		host, port = h, p
 	}
@@ -119,11 +119,11 @@ func (c *gossip) advertised(ctx context.Context) (host string, port int, err err
 	if net.ParseIP(host) != nil {
 		return host, port, nil
 	}
-	ips, err := c.awaitName(ctx, host)
+	ips, err := g.awaitDNS(ctx, host)
 	if err != nil {
 		return "", 0, err
 	}
-	if bound, _, err := splitPort(c.p.Bind); err == nil && net.ParseIP(bound).IsLoopback() {
+	if bound, _, err := splitPort(g.params.Bind); err == nil && net.ParseIP(bound).IsLoopback() {
 		return ips[0], port, nil
 	}
 	// Many machines have their own name in /etc/hosts as 127.0.1.1.
@@ -135,18 +135,18 @@ func (c *gossip) advertised(ctx context.Context) (host string, port int, err err
 	return ips[outside], port, nil
 }
 
-// awaitName resolves this node's name for others. Platforms often publish it only after the process has started.
-func (c *gossip) awaitName(ctx context.Context, host string) ([]string, error) {
-	say := rate.Sometimes{First: 1, Interval: 30 * time.Second}
+// awaitDNS resolves this node's name for others. Platforms often publish it only after the process has started.
+func (g *gossip) awaitDNS(ctx context.Context, host string) ([]string, error) {
+	logSometimes := rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for {
-		ips, err := c.lookup(ctx, host)
+		ips, err := g.lookupHost(ctx, host)
 		if err == nil {
 			return ips, nil
 		}
-		say.Do(func() {
-			c.p.Log.Warn("waiting for DNS to have the name that this node advertises", "name", host, "err", err, "hint", "check --advertise, or use an IP address")
+		logSometimes.Do(func() {
+			g.params.Log.Warn("waiting for DNS to have the name that this node advertises", "name", host, "err", err, "hint", "check --advertise, or use an IP address")
 		})
-		if err := c.life.pause(ctx, nil, searchEvery); err != nil {
+		if err := g.life.wait(ctx, nil, searchInterval); err != nil {
 			return nil, err
 		}
 	}
@@ -154,112 +154,112 @@ func (c *gossip) awaitName(ctx context.Context, host string) ([]string, error) {
 
 // join exchanges all state with the node at an address. Only what memberlist then tells the delegate says whether that
 // was a peer.
-func (c *gossip) join(addr string) error {
-	err := c.mayJoin(addr)
+func (g *gossip) join(addr string) error {
+	err := g.checkJoinable(addr)
 	if err == nil {
-		_, err = c.list.Join([]string{addr})
+		_, err = g.list.Join([]string{addr})
 	}
-	if err == nil && !c.contact.joined() {
+	if err == nil && !g.contact.joined() {
 		err = ErrOnlySelf
 	}
 	if err != nil {
-		c.p.Metrics.joins.WithLabelValues("failed").Inc()
-		return first(err)
+		g.params.Metrics.joins.WithLabelValues("failed").Inc()
+		return firstError(err)
 	}
-	c.p.Metrics.joins.WithLabelValues("ok").Inc()
+	g.params.Metrics.joins.WithLabelValues("ok").Inc()
 	return nil
 }
 
-var errElsewhere = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
+var errPeerOnOtherMachine = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
 
-// mayJoin keeps a node that announces loopback from telling another machine so.
-func (c *gossip) mayJoin(addr string) error {
-	if c.p.Transport != nil || !onLoopback(c.addr) && !onLoopback(c.p.Addr) || onThisMachine(addr) {
+// checkJoinable keeps a node that announces loopback from telling another machine so.
+func (g *gossip) checkJoinable(addr string) error {
+	if g.params.Transport != nil || !isLoopback(g.addr) && !isLoopback(g.params.Addr) || isOnThisMachine(addr) {
 		return nil
 	}
-	return fmt.Errorf("%s is %w", addr, errElsewhere)
+	return fmt.Errorf("%s is %w", addr, errPeerOnOtherMachine)
 }
 
 // exchange tells the nodes at some gossip addresses what this node knows, and learns what they know. It returns those that have answered
 // within a second.
-func (c *gossip) exchange(addrs []string) (answered []string) {
-	return c.exchangeWithin(context.Background(), askWithin, addrs)
+func (g *gossip) exchange(addrs []string) (responded []string) {
+	return g.exchangeWithin(context.Background(), exchangeTimeout, addrs)
 }
 
 // exchangeWithin is like exchange, but waits until the timeout or the end of ctx. The exchanges that have not ended by then go on.
-func (c *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (answered []string) {
+func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (responded []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers := make(chan string, len(addrs))
-	if !c.life.beginTasks(len(addrs)) {
+	results := make(chan string, len(addrs))
+	if !g.life.beginTasks(len(addrs)) {
 		return nil
 	}
 	for _, addr := range addrs {
 		go func() {
-			defer c.life.group.Done()
-			if c.join(addr) != nil { // counted there
+			defer g.life.group.Done()
+			if g.join(addr) != nil { // counted there
 				addr = ""
 			}
-			answers <- addr
+			results <- addr
 		}()
 	}
 	for range addrs {
 		select {
-		case addr := <-answers:
+		case addr := <-results:
 			if addr != "" {
-				answered = append(answered, addr)
+				responded = append(responded, addr)
 			}
 		case <-ctx.Done():
-			return answered
+			return responded
 		}
 	}
-	return answered
+	return responded
 }
 
-// others returns the gossip addresses of all other nodes, some that were lost among them.
-func (c *gossip) others() []string {
-	return append(c.lost.pick(firstLost, time.Now()), c.roster.present()...)
+// presentAndLostAddrs returns the gossip addresses of all other nodes, some that were lost among them.
+func (g *gossip) presentAndLostAddrs() []string {
+	return append(g.lost.pickRandom(lostBeforeJoin, time.Now()), g.roster.peerAddrs()...)
 }
 
 // sendToAll gives each member a message on a connection of its own, in the background. Whoever misses it has it from the next push/pull.
-func (c *gossip) sendToAll(msg []byte) {
-	if !c.life.beginTasks(1) {
+func (g *gossip) sendToAll(msg []byte) {
+	if !g.life.beginTasks(1) {
 		return
 	}
 	go func() {
-		defer c.life.group.Done()
-		var all sync.WaitGroup
-		for _, e := range c.roster.all() {
-			host, port, err := splitPort(e.gossip)
+		defer g.life.group.Done()
+		var sends sync.WaitGroup
+		for _, e := range g.roster.listPeers() {
+			host, port, err := splitPort(e.gossipAddr)
 			if err != nil {
 				continue
 			}
 			to := &memberlist.Node{Name: gossipName(e.node, e.boot), Addr: net.ParseIP(host), Port: uint16(port)}
-			all.Go(func() { _ = c.list.SendReliable(to, msg) })
+			sends.Go(func() { _ = g.list.SendReliable(to, msg) })
 		}
-		all.Wait()
+		sends.Wait()
 	}()
 }
 
-// tellPages passes pages on.
-func (c *gossip) tellPages(pages []page) {
+// broadcastPages passes pages on.
+func (g *gossip) broadcastPages(pages []modulePage) {
 	for _, p := range pages {
-		m := homeMessage{cluster: c.roster.own().cluster, from: c.name, pages: []page{p}}
-		c.queue.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.name, msg: m.encode()})
+		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []modulePage{p}}
+		g.broadcasts.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.gossipName, msg: m.encode()})
 	}
 }
 
-// hearPages learns pages and passes on what was news.
-func (c *gossip) hearPages(pages []page) {
-	if news := c.roster.turn(pages); len(news) > 0 {
-		c.news.Send()
-		c.tellPages(news)
+// receivePages learns pages and passes on what was news.
+func (g *gossip) receivePages(pages []modulePage) {
+	if newPages := g.roster.mergePages(pages); len(newPages) > 0 {
+		g.viewOutdated.Send()
+		g.broadcastPages(newPages)
 	}
 }
 
-// otherFamily reports whether a gossip address is this machine's in the IP version that this node does not listen on.
-func (c *gossip) otherFamily(addr string) bool {
-	return strings.HasPrefix(addr, "[") != strings.HasPrefix(c.addr, "[") && onThisMachine(addr)
+// isOwnInOtherIPVersion reports whether a gossip address is this machine's in the IP version that this node does not listen on.
+func (g *gossip) isOwnInOtherIPVersion(addr string) bool {
+	return strings.HasPrefix(addr, "[") != strings.HasPrefix(g.addr, "[") && isOnThisMachine(addr)
 }
 
 // broadcast is one home on its way to all; a newer word on the same module takes its place in the queue.
@@ -279,8 +279,8 @@ func (b *broadcast) Message() []byte { return b.msg }
 
 func (b *broadcast) Finished() {}
 
-// first takes the one error out of memberlist's list of one, which spans lines.
-func first(err error) error {
+// firstError takes the one error out of memberlist's list of one, which spans lines.
+func firstError(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
 		if errs := list.WrappedErrors(); len(errs) > 0 {
 			return errs[0]

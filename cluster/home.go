@@ -39,7 +39,7 @@ type Home struct {
 // of two is commutative, associative and idempotent, and all nodes come to the same home.
 func (h Home) compare(o Home) int {
 	return cmp.Or(
-		h.older(o),
+		h.compareStores(o),
 		cmp.Compare(o.Turn, h.Turn),
 		strings.Compare(h.Boot, o.Boot),
 		strings.Compare(h.Mark, o.Mark),
@@ -48,8 +48,8 @@ func (h Home) compare(o Home) int {
 	)
 }
 
-// older orders the stores of homes, whoever has them.
-func (h Home) older(o Home) int {
+// compareStores orders the stores of homes, whoever has them.
+func (h Home) compareStores(o Home) int {
 	return cmp.Or(
 		cmp.Compare(o.Epoch, h.Epoch),
 		h.Settled.Compare(o.Settled),
@@ -60,9 +60,9 @@ func (h Home) older(o Home) int {
 // sameRun reports whether both are the same run of a node.
 func (h Home) sameRun(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
-// settles reports whether this home is what has come of a claim. A run that has released a home may claim it again.
-func (h Home) settles(claim Home) bool {
-	return h.sameRun(claim) && (!h.isGiven() || h.compare(claim) < 0)
+// resolvesClaim reports whether this home is what has come of a claim. A run that has released a home may claim it again.
+func (h Home) resolvesClaim(claim Home) bool {
+	return h.sameRun(claim) && (!h.isReleased() || h.compare(claim) < 0)
 }
 
 // succeed makes h the next turn of the store whose last known home is previous.
@@ -73,38 +73,40 @@ func (h *Home) succeed(previous Home) {
 	}
 }
 
-// run is the run that has the home, as far as the home tells of it.
-func (h Home) run() entry { return entry{record: record{addr: h.Addr}, node: h.Node, boot: h.Boot} }
+// nodeEntry is the run that has the home, as far as the home tells of it.
+func (h Home) nodeEntry() member {
+	return member{nodeRecord: nodeRecord{addr: h.Addr}, node: h.Node, boot: h.Boot}
+}
 
 const (
-	// closed ends the mark of a store that was closed in order.
-	closed = ".closed"
-	// given ends the mark of a store that its node has closed and given away. Releases that know no moves take it for closed.
-	given = ".given" + closed
-	// provisional is part of the marks of a restored store that became a home while no other node could object. Release 0.3 ignores it.
-	provisional = ".provisional"
+	// closedSuffix ends the mark of a store that was closed in order.
+	closedSuffix = ".closed"
+	// releasedSuffix ends the mark of a store that its node has closed and given away. Releases that know no moves take it for closed.
+	releasedSuffix = ".given" + closedSuffix
+	// provisionalTag is part of the marks of a restored store that became a home while no other node could object. Release 0.3 ignores it.
+	provisionalTag = ".provisional"
 )
 
-func (h Home) isProvisional() bool { return strings.Contains(h.Mark, provisional) }
+func (h Home) isProvisional() bool { return strings.Contains(h.Mark, provisionalTag) }
 
-// isGiven reports whether the run that had the home has released it. That run may still be alive.
-func (h Home) isGiven() bool { return strings.HasSuffix(h.Mark, given) }
+// isReleased reports whether the run that had the home has released it. That run may still be alive.
+func (h Home) isReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
-// markedIn reports whether a store with these marks has all that was written up to this home's mark. A home that was released without a
+// isCoveredBy reports whether a store with these marks has all that was written up to this home's mark. A home that was released without a
 // last mark is known by the mark of its tenure.
-func (h Home) markedIn(marks []string) bool {
-	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, given))
+func (h Home) isCoveredBy(marks []string) bool {
+	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, releasedSuffix))
 }
 
 // isClosed reports whether the run that had the home has closed its store.
-func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closed) }
+func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
 
-// check holds a home to what a claim may say.
-func (h Home) check() error {
+// validate holds a home to what a claim may say.
+func (h Home) validate() error {
 	for _, s := range [...]string{h.Module, h.StoreID, h.Mark, h.Node, h.Boot} {
-		if err := checkName(s); err != nil {
+		if err := validateName(s); err != nil {
 			return fmt.Errorf("home: %w", err)
 		}
 	}
-	return checkAddr(h.Addr)
+	return validateAddr(h.Addr)
 }

@@ -14,27 +14,27 @@ const maxHomes = 256
 
 const flagPending = 1
 
-// claimed is a home as it travels: pending while its node has not settled it yet.
-type claimed struct {
+// homeUpdate is a home as it travels: pending while its node has not settled it yet.
+type homeUpdate struct {
 	Home
-	pending bool
+	isClaim bool
 }
 
 // homeMessage is what nodes tell each other of homes. doc.go has the format.
 type homeMessage struct {
-	cluster, from string
-	homes         []claimed
-	pages         []page
+	clusterID, from string
+	homes           []homeUpdate
+	pages           []modulePage
 }
 
 func (m *homeMessage) encode() []byte {
 	b := []byte{formatVersion}
-	b = appendString(b, m.cluster)
+	b = appendString(b, m.clusterID)
 	b = appendString(b, m.from)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(m.homes)))
 	for _, h := range m.homes {
 		var flags byte
-		if h.pending {
+		if h.isClaim {
 			flags = flagPending
 		}
 		b = append(b, flags)
@@ -46,48 +46,48 @@ func (m *homeMessage) encode() []byte {
 		b = appendString(b, h.Node)
 		b = appendString(b, h.Boot)
 		b = appendString(b, h.Addr)
-		more := appendString(nil, h.Mark)
+		extension := appendString(nil, h.Mark)
 		if h.Proof != "" {
-			more = append(binary.BigEndian.AppendUint16(more, uint16(len(h.Proof))), h.Proof...)
+			extension = append(binary.BigEndian.AppendUint16(extension, uint16(len(h.Proof))), h.Proof...)
 			if h.Chain != "" {
-				more = append(binary.BigEndian.AppendUint16(more, uint16(len(h.Chain))), h.Chain...)
+				extension = append(binary.BigEndian.AppendUint16(extension, uint16(len(h.Chain))), h.Chain...)
 			}
 		}
-		b = append(binary.BigEndian.AppendUint16(b, uint16(len(more))), more...)
+		b = append(binary.BigEndian.AppendUint16(b, uint16(len(extension))), extension...)
 	}
 	return appendPages(b, m.pages)
 }
 
-func decodeHomes(b []byte) (homeMessage, error) {
-	in := reader{b: b}
+func decodeHomeMessage(b []byte) (homeMessage, error) {
+	in := fieldReader{unread: b}
 	format := in.uint8()
-	m := homeMessage{cluster: in.string(), from: in.string()}
+	m := homeMessage{clusterID: in.string(), from: in.string()}
 	if in.err == nil && format != formatVersion {
-		return homeMessage{}, otherFormat("its word on homes", format, "node "+m.from)
+		return homeMessage{}, unknownFormatError("its word on homes", format, "node "+m.from)
 	}
 	n := int(in.uint16())
 	if n > 2*maxHomes {
 		return homeMessage{}, errors.New("too many homes")
 	}
 	for range n {
-		var h claimed
-		h.pending = in.uint8()&flagPending != 0
+		var h homeUpdate
+		h.isClaim = in.uint8()&flagPending != 0
 		h.Module, h.StoreID = in.string(), in.string()
 		h.Settled = time.UnixMicro(int64(in.uint64())).UTC()
 		h.Epoch, h.Turn = in.uint32(), in.uint32()
 		h.Node, h.Boot, h.Addr = in.string(), in.string(), in.string()
-		more := reader{b: in.take(int(in.uint16()))}
-		h.Mark = more.string()
-		if len(more.b) > 0 {
-			h.Proof = trust.Proof(more.take(int(more.uint16())))
+		extension := fieldReader{unread: in.take(int(in.uint16()))}
+		h.Mark = extension.string()
+		if len(extension.unread) > 0 {
+			h.Proof = trust.Proof(extension.take(int(extension.uint16())))
 		}
-		if h.Proof != "" && len(more.b) > 0 {
-			h.Chain = trust.Proof(more.take(int(more.uint16())))
+		if h.Proof != "" && len(extension.unread) > 0 {
+			h.Chain = trust.Proof(extension.take(int(extension.uint16())))
 		}
 		if in.err != nil {
 			return homeMessage{}, fmt.Errorf("homes: %w", in.err)
 		}
-		if err := h.check(); err != nil {
+		if err := h.validate(); err != nil {
 			return homeMessage{}, err
 		}
 		m.homes = append(m.homes, h)
@@ -100,8 +100,8 @@ func decodeHomes(b []byte) (homeMessage, error) {
 	return m, err
 }
 
-// statement is what a node signs of a home. None of the fields can have a line break.
-func (h claimed) statement() []byte {
+// signedBytes is what a node signs of a home. None of the fields can have a line break.
+func (h homeUpdate) signedBytes() []byte {
 	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
-		h.pending, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)
+		h.isClaim, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)
 }

@@ -10,145 +10,145 @@ import (
 	"holon/transport/wake"
 )
 
-// pendingKept is how long a claim that is not settled yet is kept once its node is not in the cluster. A claim may come
+// claimRetention is how long a claim that is not settled yet is kept once its node is not in the cluster. A claim may come
 // before the news of its node.
-const pendingKept = 10 * time.Second
+const claimRetention = 10 * time.Second
 
-// homes is what this node knows of homes: those that are settled, which it remembers for ever, and claims on their way.
+// homeTable is what this node knows of homes: those that are settled, which it remembers for ever, and claims on their way.
 // Its mutex is taken inside memberlist's callbacks.
-type homes struct {
-	changed *wake.Signal
+type homeTable struct {
+	stateChanged *wake.Signal
 
-	mu      sync.Mutex
-	settled map[string]Home
-	pending map[string]pending
+	mu     sync.Mutex
+	homes  map[string]Home
+	claims map[string]receivedClaim
 }
 
-// pending is a claim that is being settled somewhere, and when this node heard of it.
-type pending struct {
+// receivedClaim is a claim that is being settled somewhere, and when this node heard of it.
+type receivedClaim struct {
 	Home
-	heard time.Time
+	receivedAt time.Time
 }
 
-func newHomes(changed *wake.Signal) *homes {
-	return &homes{changed: changed, settled: make(map[string]Home), pending: make(map[string]pending)}
+func newHomeTable(changed *wake.Signal) *homeTable {
+	return &homeTable{stateChanged: changed, homes: make(map[string]Home), claims: make(map[string]receivedClaim)}
 }
 
-// learn merges what came from elsewhere or was decided here, and returns what was news.
-func (t *homes) learn(now time.Time, from ...claimed) []claimed {
+// merge merges what came from elsewhere or was decided here, and returns what was news.
+func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var news []claimed
+	var changed []homeUpdate
 	for _, h := range from {
-		if h.pending {
-			if t.learnPending(h.Home, now) {
-				news = append(news, h)
+		if h.isClaim {
+			if t.mergeClaim(h.Home, now) {
+				changed = append(changed, h)
 			}
 			continue
 		}
-		old, ok := t.settled[h.Module]
-		if !ok && len(t.settled) >= maxHomes {
+		old, ok := t.homes[h.Module]
+		if !ok && len(t.homes) >= maxHomes {
 			continue
 		}
 		if !ok || h.compare(old) < 0 {
-			t.settled[h.Module] = h.Home
-			news = append(news, h)
+			t.homes[h.Module] = h.Home
+			changed = append(changed, h)
 		}
-		if p, ok := t.pending[h.Module]; ok && h.settles(p.Home) {
-			delete(t.pending, h.Module)
+		if p, ok := t.claims[h.Module]; ok && h.resolvesClaim(p.Home) {
+			delete(t.claims, h.Module)
 		}
 	}
-	if len(news) > 0 {
-		t.changed.Send()
+	if len(changed) > 0 {
+		t.stateChanged.Send()
 	}
-	return news
+	return changed
 }
 
-func (t *homes) learnPending(h Home, now time.Time) bool {
-	if s, ok := t.settled[h.Module]; ok && s.settles(h) {
+func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
+	if s, ok := t.homes[h.Module]; ok && s.resolvesClaim(h) {
 		return false // it is settled by now
 	}
-	old, ok := t.pending[h.Module]
-	if ok && h.compare(old.Home) >= 0 || !ok && len(t.pending) >= maxHomes {
+	old, ok := t.claims[h.Module]
+	if ok && h.compare(old.Home) >= 0 || !ok && len(t.claims) >= maxHomes {
 		return false
 	}
-	t.pending[h.Module] = pending{Home: h, heard: now}
+	t.claims[h.Module] = receivedClaim{Home: h, receivedAt: now}
 	return true
 }
 
-// look returns what is known of one module.
-func (t *homes) look(module string) (settled Home, has bool, claim Home, claims bool) {
+// lookup returns what is known of one module.
+func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	settled, has = t.settled[module]
-	p, claims := t.pending[module]
-	return settled, has, p.Home, claims
+	home, hasHome = t.homes[module]
+	p, hasClaim := t.claims[module]
+	return home, hasHome, p.Home, hasClaim
 }
 
-// knows reports whether a home is no news.
-func (t *homes) knows(h claimed) bool {
+// contains reports whether a home is no news.
+func (t *homeTable) contains(h homeUpdate) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s, ok := t.settled[h.Module]; ok && (s.compare(h.Home) == 0 || h.pending && s.settles(h.Home)) {
+	if s, ok := t.homes[h.Module]; ok && (s.compare(h.Home) == 0 || h.isClaim && s.resolvesClaim(h.Home)) {
 		return true
 	}
-	p, ok := t.pending[h.Module]
-	return ok && h.pending && p.compare(h.Home) == 0
+	p, ok := t.claims[h.Module]
+	return ok && h.isClaim && p.compare(h.Home) == 0
 }
 
-// withdraw forgets a claim of this node that came to nothing.
-func (t *homes) withdraw(h Home) {
+// withdrawClaim forgets a claim of this node that came to nothing.
+func (t *homeTable) withdrawClaim(h Home) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p, ok := t.pending[h.Module]; ok && p.sameRun(h) {
-		delete(t.pending, h.Module)
+	if p, ok := t.claims[h.Module]; ok && p.sameRun(h) {
+		delete(t.claims, h.Module)
 	}
 }
 
-// sweep forgets claims whose node is gone, or whose store has moved on since, so that others need not wait for them.
-func (t *homes) sweep(now time.Time, alive func(node, boot string) bool) {
+// expireClaims forgets claims whose node is gone, or whose store has moved on since, so that others need not wait for them.
+func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for module, p := range t.pending {
-		s := t.settled[module]
-		if now.Sub(p.heard) > pendingKept && (s.StoreID == p.StoreID && s.Turn > p.Turn || !alive(p.Node, p.Boot)) {
-			delete(t.pending, module)
+	for module, p := range t.claims {
+		s := t.homes[module]
+		if now.Sub(p.receivedAt) > claimRetention && (s.StoreID == p.StoreID && s.Turn > p.Turn || !alive(p.Node, p.Boot)) {
+			delete(t.claims, module)
 		}
 	}
 }
 
 // list returns the settled homes by module.
-func (t *homes) list() []Home {
+func (t *homeTable) list() []Home {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.settled), func(a, b Home) int { return strings.Compare(a.Module, b.Module) })
+	return slices.SortedFunc(maps.Values(t.homes), func(a, b Home) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// seats returns the node that is each module's home, as far as that run of it is in the view.
-func (t *homes) seats(v *View) map[string]string {
+// nodesByModule returns the node that is each module's home, as far as that run of it is in the view.
+func (t *homeTable) nodesByModule(v *View) map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at := make(map[string]string, len(t.settled))
-	for module, h := range t.settled {
+	byModule := make(map[string]string, len(t.homes))
+	for module, h := range t.homes {
 		for _, nodes := range [...][]Node{v.Nodes, v.Stale} {
 			if slices.ContainsFunc(nodes, func(n Node) bool { return n.Name == h.Node && n.Boot == h.Boot }) {
-				at[module] = h.Node
+				byModule[module] = h.Node
 			}
 		}
 	}
-	return at
+	return byModule
 }
 
-// everything returns all that is told in a push/pull.
-func (t *homes) everything() []claimed {
+// homesAndClaims returns all that is told in a push/pull.
+func (t *homeTable) homesAndClaims() []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]claimed, 0, len(t.settled)+len(t.pending))
-	for _, h := range t.settled {
-		out = append(out, claimed{Home: h})
+	out := make([]homeUpdate, 0, len(t.homes)+len(t.claims))
+	for _, h := range t.homes {
+		out = append(out, homeUpdate{Home: h})
 	}
-	for _, p := range t.pending {
-		out = append(out, claimed{Home: p.Home, pending: true})
+	for _, p := range t.claims {
+		out = append(out, homeUpdate{Home: p.Home, isClaim: true})
 	}
 	return out
 }

@@ -11,30 +11,30 @@ import (
 // event only, so a subscriber that does not read holds up nobody, and none is sent to after Deregister has returned.
 type instancer struct {
 	module string
-	feed   *feed
+	feed   *viewFeed
 
-	mu  sync.Mutex
-	out map[chan<- sd.Event]*subscriber
+	mu          sync.Mutex
+	subscribers map[chan<- sd.Event]*subscriber
 }
 
-type subscriber struct{ stop, gone chan struct{} }
+type subscriber struct{ stop, done chan struct{} }
 
-func newInstancer(module string, f *feed) *instancer {
-	return &instancer{module: module, feed: f, out: make(map[chan<- sd.Event]*subscriber)}
+func newInstancer(module string, f *viewFeed) *instancer {
+	return &instancer{module: module, feed: f, subscribers: make(map[chan<- sd.Event]*subscriber)}
 }
 
 // Register sends the present instances to ch, and then each change, until Deregister or the end of the cluster.
 func (i *instancer) Register(ch chan<- sd.Event) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.out[ch] != nil {
+	if i.subscribers[ch] != nil {
 		return
 	}
-	s := &subscriber{stop: make(chan struct{}), gone: make(chan struct{})}
-	i.out[ch] = s
+	s := &subscriber{stop: make(chan struct{}), done: make(chan struct{})}
+	i.subscribers[ch] = s
 	views, cancel := i.feed.watch()
 	go func() {
-		defer close(s.gone)
+		defer close(s.done)
 		defer cancel()
 		i.serve(views, ch, s.stop)
 	}()
@@ -43,12 +43,12 @@ func (i *instancer) Register(ch chan<- sd.Event) {
 // Deregister returns when nothing more will be sent to ch, which may then be closed.
 func (i *instancer) Deregister(ch chan<- sd.Event) {
 	i.mu.Lock()
-	s := i.out[ch]
-	delete(i.out, ch)
+	s := i.subscribers[ch]
+	delete(i.subscribers, ch)
 	i.mu.Unlock()
 	if s != nil {
 		close(s.stop)
-		<-s.gone
+		<-s.done
 	}
 }
 
@@ -56,8 +56,8 @@ func (i *instancer) Deregister(ch chan<- sd.Event) {
 func (i *instancer) wait() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for _, s := range i.out {
-		<-s.gone
+	for _, s := range i.subscribers {
+		<-s.done
 	}
 }
 
@@ -74,7 +74,7 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 			if !ok {
 				return
 			}
-			offer, out = i.strings(v), ch
+			offer, out = i.instanceStrings(v), ch
 			if !first && slices.Equal(offer, sent) {
 				out = nil
 			}
@@ -86,7 +86,7 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 	}
 }
 
-func (i *instancer) strings(v *View) []string {
+func (i *instancer) instanceStrings(v *View) []string {
 	found := v.instances(i.module, true)
 	out := make([]string, len(found))
 	for n, instance := range found {

@@ -56,7 +56,7 @@ func TestSeedIsResolvedAnew(t *testing.T) {
 		late, err := f.New(func(p *cluster.Params) { p.Seeds = []string{"seeds.example"} })
 		require.NoError(t, err)
 		var asked atomic.Int32
-		late.Lookup(func(context.Context, string) ([]string, error) {
+		late.SetLookup(func(context.Context, string) ([]string, error) {
 			if asked.Add(1) < 3 {
 				return nil, errors.New("no such host")
 			}
@@ -66,7 +66,7 @@ func TestSeedIsResolvedAnew(t *testing.T) {
 		defer late.Crash()
 		f.Await(time.Second, "an error", func() bool { return late.JoinError() != nil })
 		require.ErrorContains(t, late.JoinError(), "no such host")
-		f.AwaitAll([]*clustertest.Node{first, late}, 5*time.Second, "joined", sees(2))
+		f.AwaitAll([]*clustertest.Node{first, late}, 5*time.Second, "joined", hasNodes(2))
 	})
 }
 
@@ -77,7 +77,7 @@ func TestLastPeersAreJoined(t *testing.T) {
 		folder := t.TempDir()
 		keep := func(p *cluster.Params) { p.Folder, p.Node = folder, "keeps" }
 		n := f.Add(keep)
-		f.AwaitAll(f.Nodes, 5*time.Second, "three", sees(3))
+		f.AwaitAll(f.Nodes, 5*time.Second, "three", hasNodes(3))
 		f.Await(5*time.Second, "peers written", func() bool {
 			b, err := os.ReadFile(filepath.Join(folder, "peers.json"))
 			return err == nil && len(b) > 60
@@ -97,7 +97,7 @@ func TestLastPeersAreJoined(t *testing.T) {
 func TestLossyNetwork(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(10)
-		f.AwaitAll(f.Nodes, 5*time.Second, "full view", sees(10))
+		f.AwaitAll(f.Nodes, 5*time.Second, "full view", hasNodes(10))
 		f.Net.Lose(0.2)
 		f.Nodes[4].SetState(cluster.Draining)
 		took := f.AwaitAll(f.Nodes, 10*time.Second, "change seen", func(v *cluster.View) bool {
@@ -106,7 +106,7 @@ func TestLossyNetwork(t *testing.T) {
 		})
 		t.Logf("change seen after %s with 20 %% loss", took)
 		<-time.After(time.Minute)
-		f.AwaitAll(f.Nodes, time.Second, "all still there", sees(10))
+		f.AwaitAll(f.Nodes, time.Second, "all still there", hasNodes(10))
 	})
 }
 
@@ -134,21 +134,21 @@ func TestStaleInstances(t *testing.T) {
 		f.AwaitAll(f.Nodes, 5*time.Second, "three ready", func(v *cluster.View) bool { return len(v.Instances("work")) == 3 })
 		old := f.Nodes[2]
 		f.Net.Cut(one.Gossip)
-		f.AwaitAll([]*clustertest.Node{one}, 20*time.Second, "alone", sees(1))
+		f.AwaitAll([]*clustertest.Node{one}, 20*time.Second, "alone", hasNodes(1))
 		require.Len(t, one.View().Instances("work"), 3)
 
 		old.Crash()
 		again := f.Add(func(p *cluster.Params) { p.Node, p.Seeds = old.Name, []string{f.Nodes[1].Gossip} })
 		f.Net.Heal()
-		f.AwaitAll([]*clustertest.Node{one, f.Nodes[1], again}, 20*time.Second, "healed", sees(3))
+		f.AwaitAll([]*clustertest.Node{one, f.Nodes[1], again}, 20*time.Second, "healed", hasNodes(3))
 		n, _ := one.View().Node(old.Name)
 		require.Equal(t, again.Boot, n.Boot)
 		require.Empty(t, one.View().Stale)
 
 		// Those that leave in order are not offered.
-		f.Nodes[1].Bye()
-		again.Bye()
-		f.AwaitAll([]*clustertest.Node{one}, 5*time.Second, "alone again", sees(1))
+		f.Nodes[1].MustLeave()
+		again.MustLeave()
+		f.AwaitAll([]*clustertest.Node{one}, 5*time.Second, "alone again", hasNodes(1))
 		require.Len(t, one.View().Instances("work"), 1)
 	})
 }

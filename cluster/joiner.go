@@ -14,32 +14,32 @@ import (
 )
 
 const (
-	// rejoinEvery is how often the cluster is joined anew, ±20 %, for ever: that heals partitions.
-	rejoinEvery = 10 * time.Second
-	// searchEvery is how often a node with seeds looks for addresses that it has not joined, during its first searchFor. Replicas that
+	// rejoinInterval is how often the cluster is joined anew, ±20 %, for ever: that heals partitions.
+	rejoinInterval = 10 * time.Second
+	// searchInterval is how often a node with seeds looks for addresses that it has not joined, during its first searchDuration. Replicas that
 	// start together appear in DNS one by one.
-	searchEvery, searchFor = time.Second, time.Minute
+	searchInterval, searchDuration = time.Second, time.Minute
 )
 
-// soon are the pauses before the first attempts that follow one that came to nothing.
-var soon = [...]time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
+// firstRetryDelays are the pauses before the first attempts that follow one that came to nothing.
+var firstRetryDelays = [...]time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
 
 const (
-	// allLost is how many of those that were there before are asked at the start: as many as are remembered. firstLost is how many are
-	// asked at once before a peer has answered, laterLost how many afterwards.
-	allLost, firstLost, laterLost = maxLost, 3, 1
-	// maxUnknown is how many addresses of one seed that are not members are tried at once, maxMembers how many members in a round.
-	maxUnknown, maxMembers = 32, 2
+	// lostInFirstRound is how many of those that were there before are asked at the start: as many as are remembered. lostBeforeJoin is how many are
+	// asked at once before a peer has answered, lostAfterJoin how many afterwards.
+	lostInFirstRound, lostBeforeJoin, lostAfterJoin = maxLostPeers, 3, 1
+	// maxNewAddrsPerSeed is how many addresses of one seed that are not members are tried at once, maxMembersPerRound how many members in a round.
+	maxNewAddrsPerSeed, maxMembersPerRound = 32, 2
 )
 
-// outcome is what a round of joins has found out about the seeds. Of several seeds the lowest counts.
-type outcome int
+// seedOutcome is what a round of joins has found out about the seeds. Of several seeds the lowest counts.
+type seedOutcome int
 
 const (
-	untried   outcome = iota
-	others            // a seed has an address that is not this node's
-	noRecords         // a seed's name did not resolve
-	onlySelf          // all addresses are this node's own, or there are no seeds
+	seedsUntried    seedOutcome = iota
+	seedsHavePeers              // a seed has an address that is not this node's
+	seedsUnresolved             // a seed's name did not resolve
+	seedsOnlySelf               // all addresses are this node's own, or there are no seeds
 )
 
 // joiner searches for peers for as long as the node runs: it joins the seeds, and nodes that were lost.
@@ -48,84 +48,84 @@ type joiner struct {
 	gossip    *gossip
 	contact   *peerContact
 	admission *admission
-	lost      *lost
+	lost      *lostPeers
 	seeds     []seed
 
-	mu   sync.Mutex
-	last outcome
-	// dialing are the addresses with a join under way. joined are those that have answered since the last full round.
-	dialing, joined map[string]bool
+	mu          sync.Mutex
+	lastOutcome seedOutcome
+	// inProgress are the addresses with a join under way. joined are those that have answered since the last full round.
+	inProgress, joined map[string]bool
 }
 
-// keepJoined starts rounds of joins. A round that waits for DNS or for a dead address does not put off the next one.
-func (c *joiner) keepJoined(ctx context.Context) {
+// run starts rounds of joins. A round that waits for DNS or for a dead address does not put off the next one.
+func (j *joiner) run(ctx context.Context) {
 	var nextFull time.Time
 	for n := 0; ; n++ {
-		again := c.again.Next()
-		r := &round{c: c, first: n == 0, full: !time.Now().Before(nextFull) || !c.contact.joined() || c.roster.own().cluster == "", outcome: onlySelf}
-		if r.full {
-			nextFull = time.Now().Add(rejoinEvery * 8 / 10)
+		rejoin := j.rejoinNow.Next()
+		r := &joinRound{joiner: j, isFirst: n == 0, isFull: !time.Now().Before(nextFull) || !j.contact.joined() || j.roster.copySelf().clusterID == "", outcome: seedsOnlySelf}
+		if r.isFull {
+			nextFull = time.Now().Add(rejoinInterval * 8 / 10)
 		}
-		c.life.group.Go(func() { r.run(ctx) })
+		j.life.group.Go(func() { r.run(ctx) })
 		select {
-		case <-time.After(c.rest(n)):
-		case <-again:
+		case <-time.After(j.delayAfter(n)):
+		case <-rejoin:
 			nextFull = time.Time{}
 		case <-ctx.Done():
 			return
 		}
-		c.admission.found()
+		j.admission.createIDIfNeeded()
 	}
 }
 
-// rest returns the pause after attempt n.
-func (c *joiner) rest(n int) time.Duration {
-	every := rejoinEvery
+// delayAfter returns the pause after attempt n.
+func (j *joiner) delayAfter(n int) time.Duration {
+	delay := rejoinInterval
 	switch {
-	case c.contact.joined() && c.roster.own().cluster == "":
-		every = foundAfter / 4 // nobody has an id yet
-	case n < len(soon) && !c.contact.joined():
-		every = soon[n]
+	case j.contact.joined() && j.roster.copySelf().clusterID == "":
+		delay = createIDAfter / 4 // nobody has an id yet
+	case n < len(firstRetryDelays) && !j.contact.joined():
+		delay = firstRetryDelays[n]
 	}
-	if c.p.seeded() && time.Since(c.gossip.startedAt) < searchFor {
-		every = min(every, searchEvery)
+	if j.params.hasSeeds() && time.Since(j.gossip.startedAt) < searchDuration {
+		delay = min(delay, searchInterval)
 	}
-	return wake.Jitter(every)
+	return wake.Jitter(delay)
 }
 
-var errDialing = errors.New("a join is under way")
+var errJoinInProgress = errors.New("a join is under way")
 
-// dial joins an address, unless that is under way or has succeeded since the last full round.
-func (c *joiner) dial(addr string) error {
-	c.mu.Lock()
-	busy, done := c.dialing[addr], c.joined[addr]
+// joinOnce joins an address, unless that is under way or has succeeded since the last full round.
+func (j *joiner) joinOnce(addr string) error {
+	j.mu.Lock()
+	busy, done := j.inProgress[addr], j.joined[addr]
 	if !busy && !done {
-		c.dialing[addr] = true
+		j.inProgress[addr] = true
 	}
-	c.mu.Unlock()
+	j.mu.Unlock()
 	switch {
 	case done:
 		return nil
 	case busy:
-		return errDialing
+		return errJoinInProgress
 	}
-	err := c.gossip.join(addr)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.dialing, addr)
+	err := j.gossip.join(addr)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	delete(j.inProgress, addr)
 	if err == nil {
-		c.joined[addr] = true
+		j.joined[addr] = true
 	}
 	return err
 }
 
-func (c *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
+func (j *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
 	if ip := net.ParseIP(s.host); ip != nil {
 		return []string{net.JoinHostPort(ip.String(), s.port)}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	ips, err := c.gossip.lookup(ctx, s.host)
+	ips, err := j.gossip.lookupHost(ctx, s.host)
 	if err != nil {
 		return nil, fmt.Errorf("look up seed %s: %w", s, err)
 	}
@@ -136,72 +136,72 @@ func (c *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
 	return addrs, nil
 }
 
-func (s *joiner) outcome() outcome {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
+func (j *joiner) outcome() seedOutcome {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.lastOutcome
 }
 
-// tried reports whether all that this node knew of at its start were asked.
-func (c *joiner) tried() bool { return c.outcome() != untried }
+// attempted reports whether all that this node knew of at its start were asked.
+func (j *joiner) attempted() bool { return j.outcome() != seedsUntried }
 
-// givenUp reports whether a node that has not joined has waited long enough for a peer.
-func (c *joiner) givenUp(since time.Time) bool {
-	return c.tried() && (!c.p.seeded() || c.p.StartAlone || time.Since(since) >= patience)
+// waitedLongEnough reports whether a node that has not joined has waited long enough for a peer.
+func (j *joiner) waitedLongEnough(start time.Time) bool {
+	return j.attempted() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
 }
 
-// round is one attempt to join. It resolves all seeds and dials their addresses at once, so that one that does not answer costs no time.
-type round struct {
-	c *joiner
+// joinRound is one attempt to join. It resolves all seeds and dials their addresses at once, so that one that does not answer costs no time.
+type joinRound struct {
+	joiner *joiner
 	// A full round also asks some members and some lost nodes. Any other asks only addresses that are new.
-	first, full bool
-	group       sync.WaitGroup
+	isFirst, isFull bool
+	group           sync.WaitGroup
 
-	mu      sync.Mutex
-	members int
-	outcome outcome
+	mu          sync.Mutex
+	membersSeen int
+	outcome     seedOutcome
 	// seedErr and lostErr say why a seed and a lost node were not joined.
 	seedErr, lostErr error
 }
 
-func (r *round) run(ctx context.Context) {
-	c := r.c
-	if r.full {
-		c.mu.Lock()
-		clear(c.joined)
-		c.mu.Unlock()
-		r.askLost()
+func (r *joinRound) run(ctx context.Context) {
+	j := r.joiner
+	if r.isFull {
+		j.mu.Lock()
+		clear(j.joined)
+		j.mu.Unlock()
+		r.joinLostPeers()
 	}
-	for _, i := range rand.Perm(len(c.seeds)) {
-		r.group.Go(func() { r.askSeed(ctx, c.seeds[i]) })
+	for _, i := range rand.Perm(len(j.seeds)) {
+		r.group.Go(func() { r.joinSeed(ctx, j.seeds[i]) })
 	}
 	r.group.Wait()
 	if ctx.Err() != nil {
 		return
 	}
-	r.report()
-	c.mu.Lock()
-	news := c.last != r.outcome && (r.first || c.last != untried)
-	if news {
-		c.last = r.outcome
+	r.reportFailure()
+	j.mu.Lock()
+	changed := j.lastOutcome != r.outcome && (r.isFirst || j.lastOutcome != seedsUntried)
+	if changed {
+		j.lastOutcome = r.outcome
 	}
-	c.mu.Unlock()
-	if news {
-		c.changed.Send()
+	j.mu.Unlock()
+	if changed {
+		j.stateChanged.Send()
 	}
 }
 
-func (r *round) askLost() {
-	some := firstLost
+func (r *joinRound) joinLostPeers() {
+	count := lostBeforeJoin
 	switch {
-	case r.first:
-		some = allLost
-	case r.c.contact.joined():
-		some = laterLost
+	case r.isFirst:
+		count = lostInFirstRound
+	case r.joiner.contact.joined():
+		count = lostAfterJoin
 	}
-	for _, addr := range r.c.lost.pick(some, time.Now()) {
+	for _, addr := range r.joiner.lost.pickRandom(count, time.Now()) {
 		r.group.Go(func() {
-			if err := r.c.dial(addr); err != nil && !errors.Is(err, errDialing) {
+			if err := r.joiner.joinOnce(addr); err != nil && !errors.Is(err, errJoinInProgress) {
 				r.mu.Lock()
 				defer r.mu.Unlock()
 				r.lostErr = err
@@ -210,51 +210,51 @@ func (r *round) askLost() {
 	}
 }
 
-func (r *round) askSeed(ctx context.Context, s seed) {
-	addrs, err := r.c.resolveSeed(ctx, s)
+func (r *joinRound) joinSeed(ctx context.Context, s seed) {
+	addrs, err := r.joiner.resolveSeed(ctx, s)
 	if err != nil {
-		r.note(noRecords, err)
+		r.recordOutcome(seedsUnresolved, err)
 		return
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	members, unknown := r.c.roster.present(), 0
+	members, unknown := r.joiner.roster.peerAddrs(), 0
 	for _, addr := range addrs {
 		switch {
-		case addr == r.c.gossip.addr:
-			r.note(onlySelf, ErrOnlySelf)
+		case addr == r.joiner.gossip.addr:
+			r.recordOutcome(seedsOnlySelf, ErrOnlySelf)
 			continue
-		case slices.Contains(members, addr) && r.c.contact.joined():
-			if r.note(others, nil); !r.mayAskMember() {
+		case slices.Contains(members, addr) && r.joiner.contact.joined():
+			if r.recordOutcome(seedsHavePeers, nil); !r.mayJoinMember() {
 				continue
 			}
 		default:
-			if unknown++; unknown > maxUnknown {
+			if unknown++; unknown > maxNewAddrsPerSeed {
 				continue
 			}
 		}
 		r.group.Go(func() {
-			err := r.c.dial(addr)
-			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.c.gossip.addr) && r.c.gossip.otherFamily(addr) {
-				r.note(onlySelf, ErrOnlySelf)
+			err := r.joiner.joinOnce(addr)
+			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.joiner.gossip.addr) && r.joiner.gossip.isOwnInOtherIPVersion(addr) {
+				r.recordOutcome(seedsOnlySelf, ErrOnlySelf)
 				return
 			}
-			r.note(others, err)
+			r.recordOutcome(seedsHavePeers, err)
 		})
 	}
 }
 
-func (r *round) mayAskMember() bool {
+func (r *joinRound) mayJoinMember() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.members++
-	return r.full && r.members <= maxMembers
+	r.membersSeen++
+	return r.isFull && r.membersSeen <= maxMembersPerRound
 }
 
-// note keeps the lowest outcome and its error, which says most.
-func (r *round) note(o outcome, err error) {
+// recordOutcome keeps the lowest outcome and its error, which says most.
+func (r *joinRound) recordOutcome(o seedOutcome, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if errors.Is(err, errDialing) {
+	if errors.Is(err, errJoinInProgress) {
 		err = nil // the round that dials reports it
 	}
 	if o < r.outcome || o == r.outcome && err != nil {
@@ -262,23 +262,23 @@ func (r *round) note(o outcome, err error) {
 	}
 }
 
-// report keeps and logs why the round came to nothing.
-func (r *round) report() {
-	c, err := r.c, r.seedErr
-	if !c.p.seeded() {
+// reportFailure keeps and logs why the round came to nothing.
+func (r *joinRound) reportFailure() {
+	j, err := r.joiner, r.seedErr
+	if !j.params.hasSeeds() {
 		err = r.lostErr
 	}
 	if err == nil {
 		return
 	}
-	c.contact.setJoinError(err)
+	j.contact.setJoinError(err)
 	switch {
-	case c.contact.joined():
-	case errors.Is(err, ErrOnlySelf) && c.p.seeded():
-		c.lines.Info("alone", "the seeds lead to this node only, still looking for others")
-	case c.p.seeded() || errors.Is(err, errElsewhere):
-		c.lines.Warn("join", "no peer answers yet, still trying", "err", err.Error())
+	case j.contact.joined():
+	case errors.Is(err, ErrOnlySelf) && j.params.hasSeeds():
+		j.log.Info("alone", "the seeds lead to this node only, still looking for others")
+	case j.params.hasSeeds() || errors.Is(err, errPeerOnOtherMachine):
+		j.log.Warn("join", "no peer answers yet, still trying", "err", err.Error())
 	default: // it was split once, and may be meant to be by itself again
-		c.lines.Debug("join", "no peer of the last run answers, still trying for an hour", "err", err.Error())
+		j.log.Debug("join", "no peer of the last run answers, still trying for an hour", "err", err.Error())
 	}
 }

@@ -8,11 +8,11 @@ import (
 
 // lifecycle records whether the cluster runs, tracks its background goroutines, and collects the faults that must end the node.
 type lifecycle struct {
-	group  sync.WaitGroup
-	cancel context.CancelFunc
-	done   chan struct{} // closed when the goroutines are to end
-	ended  chan struct{} // closed when all is over
-	faults chan error
+	group    sync.WaitGroup
+	cancel   context.CancelFunc
+	stopping chan struct{} // closed when the goroutines are to end
+	stopped  chan struct{} // closed when all is over
+	faults   chan error
 
 	mu    sync.Mutex
 	stage stage
@@ -21,74 +21,74 @@ type lifecycle struct {
 type stage int
 
 const (
-	fresh stage = iota
-	running
-	stopping
+	stageNew stage = iota
+	stageRunning
+	stageStopping
 )
 
 func newLifecycle() *lifecycle {
-	return &lifecycle{cancel: func() {}, done: make(chan struct{}), ended: make(chan struct{}), faults: make(chan error, 8)}
+	return &lifecycle{cancel: func() {}, stopping: make(chan struct{}), stopped: make(chan struct{}), faults: make(chan error, 8)}
 }
 
 // startOnce reports whether the caller is the one to start the cluster. A cluster that runs or has stopped keeps its stage.
-func (c *lifecycle) startOnce() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stage != fresh {
+func (l *lifecycle) startOnce() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stage != stageNew {
 		return false
 	}
-	c.stage = running
+	l.stage = stageRunning
 	return true
 }
 
-func (c *lifecycle) setStage(next stage) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stage = next
+func (l *lifecycle) setStage(next stage) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stage = next
 }
 
 // stopOnce reports whether the caller is the one to stop a running cluster.
-func (c *lifecycle) stopOnce(closeFeed func()) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch c.stage {
-	case fresh:
-		close(c.ended)
-		close(c.done)
+func (l *lifecycle) stopOnce(closeFeed func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch l.stage {
+	case stageNew:
+		close(l.stopped)
+		close(l.stopping)
 		closeFeed()
-		c.stage = stopping
+		l.stage = stageStopping
 		return false
-	case running:
-		c.stage = stopping
+	case stageRunning:
+		l.stage = stageStopping
 		return true
 	default:
 		return false
 	}
 }
 
-func (c *lifecycle) isRunning() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.stage == running
+func (l *lifecycle) isRunning() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stage == stageRunning
 }
 
 // beginTasks adds n tasks to group, each of which must call group.Done. It adds none and returns false unless the cluster is running,
 // because the shutdown would not wait for them.
-func (c *lifecycle) beginTasks(n int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stage == running {
-		c.group.Add(n)
+func (l *lifecycle) beginTasks(n int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stage == stageRunning {
+		l.group.Add(n)
 	}
-	return c.stage == running
+	return l.stage == stageRunning
 }
 
-// pause waits for a change, at most d.
-func (c *lifecycle) pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
+// wait waits for a change, at most d.
+func (l *lifecycle) wait(ctx context.Context, wakeup <-chan struct{}, timeout time.Duration) error {
 	select {
-	case <-changed:
-	case <-time.After(d):
-	case <-c.done:
+	case <-wakeup:
+	case <-time.After(timeout):
+	case <-l.stopping:
 		return ErrStopped
 	case <-ctx.Done():
 		return ctx.Err()
@@ -96,12 +96,12 @@ func (c *lifecycle) pause(ctx context.Context, changed <-chan struct{}, d time.D
 	return nil
 }
 
-func (c *lifecycle) fail(err error) {
+func (l *lifecycle) reportFault(err error) {
 	select {
-	case c.faults <- err:
+	case l.faults <- err:
 	default: // eight faults nobody looked at say enough
 	}
 }
 
-// never is long enough for a timer that nobody waits for.
-const never = 24 * time.Hour
+// noTimeout is long enough for a timer that nobody waits for.
+const noTimeout = 24 * time.Hour

@@ -20,7 +20,7 @@ func TestLoopbackOfAnotherMachine(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, far.Start(t.Context())) // without Add, which would have it answer at its address
 		defer far.Crash()
-		require.NoError(t, (<-settle(t.Context(), far, order("s1"))).err)
+		require.NoError(t, (<-claimAsync(t.Context(), far, orderClaim("s1"))).err)
 		<-time.After(30 * time.Second)
 		for _, n := range public {
 			require.Len(t, n.View().Nodes, 2)
@@ -30,8 +30,8 @@ func TestLoopbackOfAnotherMachine(t *testing.T) {
 		far.Crash()
 
 		near := f.Add(func(p *cluster.Params) { p.Addr = "127.0.0.1:7957" })
-		f.AwaitAll(public, 2*time.Second, "the node of this machine", sees(3))
-		require.NoError(t, (<-settle(t.Context(), near, order("s2"))).err)
+		f.AwaitAll(public, 2*time.Second, "the node of this machine", hasNodes(3))
+		require.NoError(t, (<-claimAsync(t.Context(), near, orderClaim("s2"))).err)
 		f.Await(2*time.Second, "its home", func() bool { return len(public[1].Homes()) == 1 })
 	})
 }
@@ -43,7 +43,7 @@ func TestNoRefusalBeforeANodeHasAnID(t *testing.T) {
 		n := f.Add(func(p *cluster.Params) {
 			p.Seeds, p.Log = []string{"10.9.9.9"}, slog.New(slog.NewTextHandler(&log, nil))
 		})
-		n.Hear(cluster.Told("shop", cluster.GossipName("other", clustertest.Boot())))
+		n.Receive(cluster.NewHomeMessage("shop", cluster.GossipName("other", clustertest.Boot())))
 		n.Crash()
 		require.NotContains(t, log.String(), "refused a node")
 		require.False(t, n.Joined())

@@ -4,16 +4,16 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Metrics are those of a node's part in the cluster.
 type Metrics struct {
-	members *prometheus.GaugeVec
-	views   prometheus.Counter
-	joins   *prometheus.CounterVec
-	refused *prometheus.CounterVec
+	members     *prometheus.GaugeVec
+	viewChanges prometheus.Counter
+	joins       *prometheus.CounterVec
+	refused     *prometheus.CounterVec
 }
 
 // NewMetrics registers the families.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := newMetrics()
-	for _, c := range [...]prometheus.Collector{m.members, m.views, m.joins, m.refused} {
+	for _, c := range [...]prometheus.Collector{m.members, m.viewChanges, m.joins, m.refused} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}
@@ -26,7 +26,7 @@ func newMetrics() *Metrics {
 		members: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "holon_cluster_members", Help: "Nodes in this node's view, by state; stale ones are no longer members.",
 		}, []string{"state"}),
-		views: prometheus.NewCounter(prometheus.CounterOpts{
+		viewChanges: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "holon_cluster_view_changes_total", Help: "Views made because something changed."}),
 		joins: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_cluster_joins_total", Help: "Attempts to join a seed or a lost node, by outcome (ok, failed).",
@@ -38,8 +38,8 @@ func newMetrics() *Metrics {
 	}
 }
 
-func (m *Metrics) viewed(v *View) {
-	m.views.Inc()
+func (m *Metrics) recordView(v *View) {
+	m.viewChanges.Inc()
 	var counts [Draining + 1]int
 	for _, n := range v.Nodes {
 		counts[n.State]++

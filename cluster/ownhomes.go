@@ -16,194 +16,194 @@ import (
 type ownHomes struct {
 	life       *lifecycle
 	homeGossip *homeGossip
-	homes      *homes
-	marks      marks
+	homes      *homeTable
+	markGen    markGenerator
 
-	// declaring is held while a home of this node begins, ends or is asserted again. It is taken before mu.
-	declaring sync.Mutex
+	// declareMu is held while a home of this node begins, ends or is asserted again. It is taken before mu.
+	declareMu sync.Mutex
 
 	mu        sync.Mutex
-	settled   map[string]Home        // by module
+	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
 	// anyLost is true once lostHomes has an entry. It lets Cluster.Holds avoid the lock.
 	anyLost atomic.Bool
 }
 
 // add begins a tenure: it records the home as this node's and declares it to the cluster.
-func (c *ownHomes) add(home Home) {
-	c.declaring.Lock()
-	defer c.declaring.Unlock()
-	c.mu.Lock()
-	c.settled[home.Module] = home
-	c.mu.Unlock()
-	c.homeGossip.declare(claimed{Home: home})
+func (o *ownHomes) add(home Home) {
+	o.declareMu.Lock()
+	defer o.declareMu.Unlock()
+	o.mu.Lock()
+	o.held[home.Module] = home
+	o.mu.Unlock()
+	o.homeGossip.declare(homeUpdate{Home: home})
 }
 
-// held returns the home of a module, if this node is that.
-func (c *ownHomes) held(module string) (Home, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h, ok := c.settled[module]
+// get returns the home of a module, if this node is that.
+func (o *ownHomes) get(module string) (Home, bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	h, ok := o.held[module]
 	return h, ok
 }
 
-// own returns the homes that this node has.
-func (c *ownHomes) own() []Home {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Collect(maps.Values(c.settled))
+// list returns the homes that this node has.
+func (o *ownHomes) list() []Home {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Collect(maps.Values(o.held))
 }
 
 // reassert declares a home again, unless this node has released it meanwhile.
-func (c *ownHomes) reassert(mine Home) {
-	c.declaring.Lock()
-	defer c.declaring.Unlock()
-	if now, held := c.held(mine.Module); held && now.Mark == mine.Mark {
-		c.homeGossip.declare(claimed{Home: mine})
+func (o *ownHomes) reassert(mine Home) {
+	o.declareMu.Lock()
+	defer o.declareMu.Unlock()
+	if current, held := o.get(mine.Module); held && current.Mark == mine.Mark {
+		o.homeGossip.declare(homeUpdate{Home: mine})
 	}
 }
 
-func (c *ownHomes) markGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error {
-	h, held := c.held(module)
+func (o *ownHomes) markReleased(ctx context.Context, module string, keep func(context.Context, Home) error) error {
+	h, held := o.get(module)
 	if !held {
 		return nil
 	}
-	h.Mark = c.marks.giving(h.Boot)
+	h.Mark = o.markGen.newReleaseMark(h.Boot)
 	if err := keep(ctx, h); err != nil {
 		return fmt.Errorf("mark the store of %s as given: %w", module, err)
 	}
-	c.marks.written(module, h.Mark)
+	o.markGen.recordReleaseMark(module, h.Mark)
 	return nil
 }
 
-func (c *ownHomes) release(module string) bool {
-	c.declaring.Lock()
-	defer c.declaring.Unlock()
-	c.mu.Lock()
-	h, held := c.settled[module]
-	delete(c.settled, module)
-	c.mu.Unlock()
+func (o *ownHomes) release(module string) bool {
+	o.declareMu.Lock()
+	defer o.declareMu.Unlock()
+	o.mu.Lock()
+	h, held := o.held[module]
+	delete(o.held, module)
+	o.mu.Unlock()
 	if !held {
 		return false
 	}
-	mark := c.marks.release(h)
-	known, has, _, _ := c.homes.look(module)
-	if !has || !known.sameRun(h) {
+	mark := o.markGen.takeReleaseMark(h)
+	known, hasKnown, _, _ := o.homes.lookup(module)
+	if !hasKnown || !known.sameRun(h) {
 		return false // another has taken its place
 	}
 	known.Turn, known.Mark = known.Turn+1, mark
-	c.homeGossip.declare(claimed{Home: known})
+	o.homeGossip.declare(homeUpdate{Home: known})
 	return true
 }
 
-func (c *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home) error) error {
-	c.mu.Lock()
-	own := slices.Collect(maps.Values(c.settled))
-	clear(c.settled)
-	c.mu.Unlock()
+func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home) error) error {
+	o.mu.Lock()
+	own := slices.Collect(maps.Values(o.held))
+	clear(o.held)
+	o.mu.Unlock()
 	var errs []error
 	for _, h := range own {
-		known, has, _, _ := c.homes.look(h.Module)
-		if !has || !known.sameRun(h) {
+		known, hasKnown, _, _ := o.homes.lookup(h.Module)
+		if !hasKnown || !known.sameRun(h) {
 			continue
 		}
-		known.Turn, known.Mark = known.Turn+1, h.Mark+closed
+		known.Turn, known.Mark = known.Turn+1, h.Mark+closedSuffix
 		if err := keep(ctx, known); err != nil {
 			errs = append(errs, fmt.Errorf("mark the store of %s as closed: %w", h.Module, err))
 			continue
 		}
-		c.homeGossip.declare(claimed{Home: known})
+		o.homeGossip.declare(homeUpdate{Home: known})
 	}
 	return errors.Join(errs...)
 }
 
-// lose ends this node's part as the home of a module at once: Holds says so before anybody stops the node.
-func (c *ownHomes) lose(mine, winner Home) {
+// markLost ends this node's part as the home of a module at once: Holds says so before anybody stops the node.
+func (o *ownHomes) markLost(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
-	c.mu.Lock()
-	now, held := c.settled[mine.Module]
-	if held = held && now.Mark == mine.Mark; held { // Holds must not find it gone from there and not lost yet
-		c.lostHomes[mine.Module] = err
-		c.anyLost.Store(true)
-		delete(c.settled, mine.Module)
+	o.mu.Lock()
+	current, held := o.held[mine.Module]
+	if held = held && current.Mark == mine.Mark; held { // Holds must not find it gone from there and not lost yet
+		o.lostHomes[mine.Module] = err
+		o.anyLost.Store(true)
+		delete(o.held, mine.Module)
 	}
-	c.mu.Unlock()
+	o.mu.Unlock()
 	if held {
-		c.life.fail(err)
+		o.life.reportFault(err)
 	}
 }
 
-// yield ends this node's part as a home: a newer run of it has taken over, with a copy of its data.
-func (c *ownHomes) yield(to *SupersededError) {
-	for _, mine := range c.own() {
+// yieldAll ends this node's part as a home: a newer run of it has taken over, with a copy of its data.
+func (o *ownHomes) yieldAll(to *SupersededError) {
+	for _, mine := range o.list() {
 		winner := mine
 		winner.Boot, winner.Addr = to.Boot, to.Addr
-		c.lose(mine, winner)
+		o.markLost(mine, winner)
 	}
 }
 
-func (t *ownHomes) lostError(module string) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.lostHomes[module]; err != nil {
+func (o *ownHomes) lostError(module string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err := o.lostHomes[module]; err != nil {
 		return err
 	}
 	return nil
 }
 
-func (c *ownHomes) allLost() []*TakenError {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
+func (o *ownHomes) allLost() []*TakenError {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// marks makes the marks of this run. The first tenure of a run is marked with its boot. Once a home was given away, a store may come back
+// markGenerator makes the marks of this run. The first tenure of a run is marked with its boot. Once a home was given away, a store may come back
 // in the same run, so each further mark has a number of its own.
-type marks struct {
-	mu   sync.Mutex
-	made int
-	// given are the marks that MarkGiven has written, by module.
-	given map[string]string
+type markGenerator struct {
+	mu    sync.Mutex
+	count int
+	// releaseMarks are the marks that MarkGiven has written, by module.
+	releaseMarks map[string]string
 }
 
-// tenure returns the mark for a new claim. That may bring another store, which lacks the mark of an earlier attempt to give the module away.
-func (m *marks) tenure(module, boot string) string {
+// forClaim returns the mark for a new claim. That may bring another store, which lacks the mark of an earlier attempt to give the module away.
+func (m *markGenerator) forClaim(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.given, module)
-	if m.made == 0 {
+	delete(m.releaseMarks, module)
+	if m.count == 0 {
 		return boot
 	}
 	return m.next(boot)
 }
 
-// giving returns the mark for one attempt to give a store away.
-func (m *marks) giving(boot string) string {
+// newReleaseMark returns the mark for one attempt to give a store away.
+func (m *markGenerator) newReleaseMark(boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.next(boot) + given
+	return m.next(boot) + releasedSuffix
 }
 
-func (m *marks) next(boot string) string {
-	m.made++
-	return boot + "." + strconv.Itoa(m.made)
+func (m *markGenerator) next(boot string) string {
+	m.count++
+	return boot + "." + strconv.Itoa(m.count)
 }
 
-// written notes the mark that the store of a module has kept last.
-func (m *marks) written(module, mark string) {
+// recordReleaseMark notes the mark that the store of a module has kept last.
+func (m *markGenerator) recordReleaseMark(module, mark string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.given[module] = mark
+	m.releaseMarks[module] = mark
 }
 
-// release returns the mark with which a home ends.
-func (m *marks) release(h Home) string {
+// takeReleaseMark returns the mark with which a home ends.
+func (m *markGenerator) takeReleaseMark(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.made++
-	mark, ok := m.given[h.Module]
-	if delete(m.given, h.Module); !ok {
-		return h.Mark + given
+	m.count++
+	mark, ok := m.releaseMarks[h.Module]
+	if delete(m.releaseMarks, h.Module); !ok {
+		return h.Mark + releasedSuffix
 	}
 	return mark
 }

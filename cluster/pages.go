@@ -6,27 +6,27 @@ import (
 	"fmt"
 )
 
-// page holds modules of one run of a node that its metadata has no room for. Pages travel behind the homes, where releases
+// modulePage holds modules of one run of a node that its metadata has no room for. Pages travel behind the homes, where releases
 // that know of none pass over them: those see the modules in the metadata alone.
-type page struct {
-	name   string // the run's gossip name
-	number uint8
+type modulePage struct {
+	gossipName string // the run's gossip name
+	number     uint8
 	// revision grows with each change; the highest counts.
 	revision uint32
 	modules  []moduleRecord
 }
 
-// pageLimit is how many bytes a page's modules have at most, so that it fits into a packet, and maxPages how many pages one
+// maxPageSize is how many bytes a page's modules have at most, so that it fits into a packet, and maxPages how many pages one
 // message may have.
 const (
-	pageLimit = 900
-	maxPages  = 4096
+	maxPageSize = 900
+	maxPages    = 4096
 )
 
-// size is how many bytes a module takes on a page, briefSize in the metadata.
-func (m *moduleRecord) size() int { return 7 + len(m.version) }
+// sizeOnPage is how many bytes a module takes on a page, sizeInMetadata in the metadata.
+func (m *moduleRecord) sizeOnPage() int { return 7 + len(m.version) }
 
-func (m *moduleRecord) briefSize() int {
+func (m *moduleRecord) sizeInMetadata() int {
 	if m.version == "" {
 		return 6
 	}
@@ -34,19 +34,19 @@ func (m *moduleRecord) briefSize() int {
 }
 
 // metadata encodes the record with only those modules that fit into the metadata.
-func (r *record) metadata() []byte {
+func (r *nodeRecord) metadata() []byte {
 	short := *r
-	short.modules = placed(r.modules[:r.fitting()])
+	short.modules = withoutRemoved(r.modules[:r.modulesInMetadata()])
 	return short.encode()
 }
 
-// fitting is how many modules fit into the metadata, whatever id the cluster has.
-func (r *record) fitting() int {
+// modulesInMetadata is how many modules fit into the metadata, whatever id the cluster has.
+func (r *nodeRecord) modulesInMetadata() int {
 	bare := *r
 	bare.modules, bare.moreKeys = nil, nil // keys come and go, and must not move modules to other pages
-	room := metaLimit - 1 - len(bare.encode()) + len(r.cluster) - maxID
+	free := maxMetadataSize - 1 - len(bare.encode()) + len(r.clusterID) - maxIDLen
 	for n, m := range r.modules {
-		if room -= m.briefSize(); room < 0 {
+		if free -= m.sizeInMetadata(); free < 0 {
 			return n
 		}
 	}
@@ -55,12 +55,12 @@ func (r *record) fitting() int {
 
 // pages are the modules that are not in the metadata. Which module is on which page does not change while the node runs. A page whose
 // modules were all removed stays, and is empty.
-func (r *record) pages(name string, revision uint32) (all []page) {
-	room := 0
-	for _, m := range r.modules[r.fitting():] {
-		if room -= m.size(); room < 0 {
-			all = append(all, page{name: name, number: uint8(len(all)), revision: revision})
-			room = pageLimit - m.size()
+func (r *nodeRecord) pages(name string, revision uint32) (all []modulePage) {
+	free := 0
+	for _, m := range r.modules[r.modulesInMetadata():] {
+		if free -= m.sizeOnPage(); free < 0 {
+			all = append(all, modulePage{gossipName: name, number: uint8(len(all)), revision: revision})
+			free = maxPageSize - m.sizeOnPage()
 		}
 		if last := &all[len(all)-1]; !m.removed {
 			last.modules = append(last.modules, m)
@@ -69,13 +69,13 @@ func (r *record) pages(name string, revision uint32) (all []page) {
 	return all
 }
 
-func appendPages(b []byte, pages []page) []byte {
+func appendPages(b []byte, pages []modulePage) []byte {
 	if len(pages) == 0 {
 		return b
 	}
 	b = binary.BigEndian.AppendUint16(b, uint16(len(pages)))
 	for _, p := range pages {
-		b = appendString(b, p.name)
+		b = appendString(b, p.gossipName)
 		b = append(b, p.number)
 		b = binary.BigEndian.AppendUint32(b, p.revision)
 		b = append(b, byte(len(p.modules)))
@@ -88,8 +88,8 @@ func appendPages(b []byte, pages []page) []byte {
 }
 
 // readPages reads what may follow the homes.
-func readPages(in *reader) (all []page, err error) {
-	if in.err != nil || len(in.b) == 0 {
+func readPages(in *fieldReader) (all []modulePage, err error) {
+	if in.err != nil || len(in.unread) == 0 {
 		return nil, in.err
 	}
 	n := int(in.uint16())
@@ -97,7 +97,7 @@ func readPages(in *reader) (all []page, err error) {
 		return nil, errors.New("too many pages of modules")
 	}
 	for range n {
-		p := page{name: in.string(), number: in.uint8(), revision: in.uint32()}
+		p := modulePage{gossipName: in.string(), number: in.uint8(), revision: in.uint32()}
 		for range in.uint8() {
 			m := moduleRecord{hash: in.uint32(), major: in.uint8()}
 			m.setFlags(in.uint8())
@@ -108,7 +108,7 @@ func readPages(in *reader) (all []page, err error) {
 			p.modules = append(p.modules, m)
 		}
 		if in.err == nil {
-			_, _, in.err = splitName(p.name)
+			_, _, in.err = splitGossipName(p.gossipName)
 		}
 		if in.err != nil {
 			return nil, fmt.Errorf("pages of modules: %w", in.err)

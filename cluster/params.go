@@ -90,36 +90,36 @@ const (
 	defaultMaxStale = 5 * time.Minute
 )
 
-// complete checks the parameters and fills in what was left out.
-func (p *Params) complete() error {
-	if err := checkName(p.Node); err != nil {
+// validateAndSetDefaults checks the parameters and fills in what was left out.
+func (p *Params) validateAndSetDefaults() error {
+	if err := validateName(p.Node); err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
 	if id, err := uuid.Parse(p.Boot); err != nil || id.Version() != 7 || id.String() != p.Boot {
 		return fmt.Errorf("boot %q is not a UUIDv7 in its usual form", p.Boot)
 	}
-	if err := checkAddr(p.Addr); p.Addr != "" && err != nil {
+	if err := validateAddr(p.Addr); p.Addr != "" && err != nil {
 		return fmt.Errorf("node address: %w", err)
 	}
 	if p.ID == nil || p.Log == nil {
 		return errors.New("cluster needs an id store and a logger")
 	}
 	p.Bind = cmp.Or(p.Bind, defaultBind)
-	if err := p.checkBind(p.Bind); err != nil {
+	if err := p.validateBind(p.Bind); err != nil {
 		return err
 	}
 	p.MaxStale = cmp.Or(p.MaxStale, defaultMaxStale)
-	if !plain(p.Version) {
+	if !isVisibleASCII(p.Version) {
 		return fmt.Errorf("version %q has odd characters", p.Version)
 	}
-	p.Version = p.Version[:min(len(p.Version), maxVersion)]
+	p.Version = p.Version[:min(len(p.Version), maxVersionLen)]
 	if p.Metrics == nil {
 		p.Metrics = newMetrics() // not registered
 	}
 	return nil
 }
 
-func (p *Params) checkBind(bind string) error {
+func (p *Params) validateBind(bind string) error {
 	host, _, err := net.SplitHostPort(bind)
 	if err != nil || net.ParseIP(host) == nil {
 		return fmt.Errorf("gossip address %q is not ip:port", bind)
@@ -130,15 +130,15 @@ func (p *Params) checkBind(bind string) error {
 	return nil
 }
 
-// hashes maps the hash of each known module to its name, and refuses names that nobody could tell apart.
-func (p *Params) hashes() (map[uint32]string, error) {
+// moduleNamesByHash maps the hash of each known module to its name, and refuses names that nobody could tell apart.
+func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 	known := slices.Clone(p.Known)
 	for _, m := range p.Modules {
 		known = append(known, m.Name)
 	}
 	names := make(map[uint32]string, len(known))
 	for _, name := range known {
-		h := hashName(name)
+		h := hashModuleName(name)
 		if other, ok := names[h]; ok && other != name {
 			return nil, fmt.Errorf("modules %q and %q have the same hash: rename one", other, name)
 		}
@@ -147,16 +147,16 @@ func (p *Params) hashes() (map[uint32]string, error) {
 	return names, nil
 }
 
-// record is what the node says of itself at first.
-func (p *Params) record() (record, error) {
-	r := record{addr: p.Addr, version: p.Version}
+// initialRecord is what the node says of itself at first.
+func (p *Params) initialRecord() (nodeRecord, error) {
+	r := nodeRecord{addr: p.Addr, version: p.Version}
 	if p.Trust != nil {
 		r.setKeys(p.Trust.Keys())
 	}
 	for _, m := range p.Modules {
 		placed, err := m.record()
 		if err != nil {
-			return record{}, err
+			return nodeRecord{}, err
 		}
 		r.modules = append(r.modules, placed)
 	}
@@ -168,9 +168,9 @@ func (m Module) record() (moduleRecord, error) {
 		return moduleRecord{}, fmt.Errorf("module %q: major version %d is not within 0 to 255", m.Name, m.Major)
 	}
 	if !validVersion(m.Version) {
-		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersion)
+		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersionLen)
 	}
-	return moduleRecord{hash: hashName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil
+	return moduleRecord{hash: hashModuleName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil
 }
 
-func (p *Params) seeded() bool { return len(p.Seeds) > 0 }
+func (p *Params) hasSeeds() bool { return len(p.Seeds) > 0 }

@@ -12,20 +12,20 @@ import (
 
 const (
 	formatVersion = 1
-	// metaLimit is the most bytes a node's metadata may have, without its further keys. memberlist panics beyond 512.
-	metaLimit = 400
-	// maxID, maxName, maxVersion bound strings of a record, in bytes.
-	maxID, maxName, maxVersion = 40, 128, 32
-	flagState, flagClaimed     = 0x03, 0x80
+	// maxMetadataSize is the most bytes a node's metadata may have, without its further keys. memberlist panics beyond 512.
+	maxMetadataSize = 400
+	// maxIDLen, maxNameLen, maxVersionLen bound strings of a record, in bytes.
+	maxIDLen, maxNameLen, maxVersionLen = 40, 128, 32
+	stateMask, flagNameClaimed          = 0x03, 0x80
 )
 
-// record is what a node says of itself in its metadata. doc.go has the format.
-type record struct {
+// nodeRecord is what a node says of itself in its metadata. doc.go has the format.
+type nodeRecord struct {
 	state State
-	// claimed means that the node has met others and made sure that nobody else alive bears its name.
-	claimed                bool
-	cluster, addr, version string
-	modules                []moduleRecord
+	// nameClaimed means that the node has met others and made sure that nobody else alive bears its name.
+	nameClaimed              bool
+	clusterID, addr, version string
+	modules                  []moduleRecord
 	// key is the number of that with which packets to the node are sealed, 0 for one that reads none. It reads those of moreKeys too.
 	key      uint32
 	moreKeys []uint32
@@ -55,23 +55,23 @@ func (m *moduleRecord) flags() byte {
 }
 
 func (m *moduleRecord) setFlags(b byte) {
-	m.state, m.shared = known(State(b&^flagShared)), b&flagShared != 0
+	m.state, m.shared = knownState(State(b&^flagShared)), b&flagShared != 0
 }
 
-func hashName(module string) uint32 {
+func hashModuleName(module string) uint32 {
 	h := fnv.New32a()
 	h.Write([]byte(module))
 	return h.Sum32()
 }
 
-func (r *record) encode() []byte {
+func (r *nodeRecord) encode() []byte {
 	b := make([]byte, 0, 64+6*len(r.modules))
-	flags := byte(r.state) & flagState
-	if r.claimed {
-		flags |= flagClaimed
+	flags := byte(r.state) & stateMask
+	if r.nameClaimed {
+		flags |= flagNameClaimed
 	}
 	b = append(b, formatVersion, flags)
-	b = appendString(b, r.cluster)
+	b = appendString(b, r.clusterID)
 	b = appendString(b, r.addr)
 	b = appendString(b, r.version)
 	b = append(b, byte(len(r.modules)))
@@ -97,31 +97,31 @@ func (r *record) encode() []byte {
 }
 
 // keys are all with which packets to the node may be sealed, the one that it prefers first.
-func (r *record) keys() []uint32 {
+func (r *nodeRecord) keys() []uint32 {
 	if r.key == 0 {
 		return nil
 	}
 	return append([]uint32{r.key}, r.moreKeys...)
 }
 
-func (r *record) setKeys(keys []uint32) {
+func (r *nodeRecord) setKeys(keys []uint32) {
 	r.key, r.moreKeys = 0, nil
 	if len(keys) > 0 {
 		r.key, r.moreKeys = keys[0], keys[1:]
 	}
 }
 
-func decodeRecord(meta []byte) (record, error) {
-	in := reader{b: meta}
+func decodeRecord(meta []byte) (nodeRecord, error) {
+	in := fieldReader{unread: meta}
 	format, flags := in.uint8(), in.uint8()
-	r := record{state: knownOfNode(State(flags & flagState)), claimed: flags&flagClaimed != 0}
-	r.cluster, r.addr, r.version = in.string(), in.string(), in.string()
+	r := nodeRecord{state: knownNodeState(State(flags & stateMask)), nameClaimed: flags&flagNameClaimed != 0}
+	r.clusterID, r.addr, r.version = in.string(), in.string(), in.string()
 	if in.err == nil && format != formatVersion {
-		return record{}, otherFormat("its metadata", format, "release "+r.version)
+		return nodeRecord{}, unknownFormatError("its metadata", format, "release "+r.version)
 	}
 	n := int(in.uint8())
 	if in.err == nil && n > 0 {
-		r.modules = make([]moduleRecord, 0, min(n, len(in.b)/6))
+		r.modules = make([]moduleRecord, 0, min(n, len(in.unread)/6))
 	}
 	for range n {
 		m := moduleRecord{hash: in.uint32(), major: in.uint8()}
@@ -131,36 +131,36 @@ func decodeRecord(meta []byte) (record, error) {
 		}
 		r.modules = append(r.modules, m)
 	}
-	if len(in.b) > 0 { // else it is from before modules had versions
+	if len(in.unread) > 0 { // else it is from before modules had versions
 		for range in.uint8() {
 			if i, version := int(in.uint8()), in.string(); in.err == nil && i < len(r.modules) {
 				r.modules[i].version = version
 			}
 		}
 	}
-	if len(in.b) > 0 { // else it is from before packets were sealed
+	if len(in.unread) > 0 { // else it is from before packets were sealed
 		r.key = in.uint32()
 	}
-	if len(in.b) > 0 && len(in.b) > 4*int(in.b[0]) {
+	if len(in.unread) > 0 && len(in.unread) > 4*int(in.unread[0]) {
 		for range in.uint8() {
 			r.moreKeys = append(r.moreKeys, in.uint32())
 		}
 	}
 	if in.err != nil {
-		return record{}, fmt.Errorf("metadata %w", in.err)
+		return nodeRecord{}, fmt.Errorf("metadata %w", in.err)
 	}
-	return r, r.check()
+	return r, r.validate()
 }
 
-// otherFormat says who speaks a format that this release does not, and what to do.
-func otherFormat(what string, format uint8, who string) error {
+// unknownFormatError says who speaks a format that this release does not, and what to do.
+func unknownFormatError(what string, format uint8, writer string) error {
 	return fmt.Errorf("%s has format %d, as %.64q writes it, and this release reads format %d: run one release on all nodes, the later one",
-		what, format, who, formatVersion)
+		what, format, writer, formatVersion)
 }
 
-// check holds a record to what can be shown and put into an instance's string.
-func (r *record) check() error {
-	if len(r.cluster) > maxID || !plain(r.cluster) {
+// validate holds a record to what can be shown and put into an instance's string.
+func (r *nodeRecord) validate() error {
+	if len(r.clusterID) > maxIDLen || !isVisibleASCII(r.clusterID) {
 		return errors.New("cluster id is too long or has odd characters")
 	}
 	if !validVersion(r.version) {
@@ -171,45 +171,47 @@ func (r *record) check() error {
 			return errors.New("a module's version is too long or has odd characters")
 		}
 	}
-	return checkAddr(r.addr)
+	return validateAddr(r.addr)
 }
 
-func validVersion(version string) bool { return len(version) <= maxVersion && plain(version) }
+func validVersion(version string) bool {
+	return len(version) <= maxVersionLen && isVisibleASCII(version)
+}
 
-func checkAddr(addr string) error {
+func validateAddr(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil || host == "" || port == "" || len(addr) > maxName || strings.ContainsAny(addr, "@;~") || !plain(addr) {
+	if err != nil || host == "" || port == "" || len(addr) > maxNameLen || strings.ContainsAny(addr, "@;~") || !isVisibleASCII(addr) {
 		return fmt.Errorf("%q is not a host:port", addr)
 	}
 	return nil
 }
 
-// plain reports whether s has visible ASCII characters only.
-func plain(s string) bool {
+// isVisibleASCII reports whether s has visible ASCII characters only.
+func isVisibleASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// gossipName joins a node's name and boot; splitName takes them apart and checks them.
+// gossipName joins a node's name and boot; splitGossipName takes them apart and checks them.
 func gossipName(node, boot string) string { return node + "~" + boot }
 
-func splitName(name string) (node, boot string, err error) {
+func splitGossipName(name string) (node, boot string, err error) {
 	node, boot, ok := strings.Cut(name, "~")
-	if !ok || checkName(node) != nil || checkName(boot) != nil {
+	if !ok || validateName(node) != nil || validateName(boot) != nil {
 		return "", "", errors.New("gossip name is not node~boot")
 	}
 	return node, boot, nil
 }
 
-func checkName(s string) error {
-	if s == "" || len(s) > maxName || !plain(s) || strings.ContainsAny(s, "~@;/") {
-		return fmt.Errorf("name %q must have 1 to %d visible ASCII characters and none of ~@;/", s, maxName)
+func validateName(s string) error {
+	if s == "" || len(s) > maxNameLen || !isVisibleASCII(s) || strings.ContainsAny(s, "~@;/") {
+		return fmt.Errorf("name %q must have 1 to %d visible ASCII characters and none of ~@;/", s, maxNameLen)
 	}
 	return nil
 }
 
 // module returns a module that is placed, or nil.
-func (r *record) module(name string) *moduleRecord {
-	hash := hashName(name)
+func (r *nodeRecord) module(name string) *moduleRecord {
+	hash := hashModuleName(name)
 	for i := range r.modules {
 		if m := &r.modules[i]; m.hash == hash && !m.removed {
 			return m
@@ -218,8 +220,8 @@ func (r *record) module(name string) *moduleRecord {
 	return nil
 }
 
-// placed leaves out the modules that were removed.
-func placed(modules []moduleRecord) []moduleRecord {
+// withoutRemoved leaves out the modules that were removed.
+func withoutRemoved(modules []moduleRecord) []moduleRecord {
 	removed := func(m moduleRecord) bool { return m.removed }
 	if !slices.ContainsFunc(modules, removed) {
 		return modules

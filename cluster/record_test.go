@@ -16,7 +16,7 @@ import (
 func modules(n int) (records []cluster.ModuleRecord, list []cluster.Module) {
 	for i := range n {
 		name := fmt.Sprintf("module%d", i)
-		records = append(records, cluster.SpelledModule(name, uint8(i), cluster.State(i%3)))
+		records = append(records, cluster.NewModuleRecord(name, uint8(i), cluster.State(i%3)))
 		list = append(list, cluster.Module{Name: name, Major: i})
 	}
 	return records, list
@@ -28,10 +28,10 @@ func TestRecordRoundTrip(t *testing.T) {
 	versioned := slices.Clone(all[:3])
 	versioned[1] = cluster.VersionedModule(versioned[1], "1.4.2")
 	for _, r := range []cluster.Record{
-		cluster.Spelled(cluster.Ready, true, "c", "h:1", "v1", versioned...),
-		cluster.Spelled(cluster.Starting, false, "", "h:1", ""),
-		cluster.Spelled(cluster.Ready, true, strings.Repeat("c", 40), "[::1]:7947", "v1.2.3", all...),
-		cluster.Spelled(cluster.Draining, false, "c", strings.Repeat("a", 60)+":7947", "v1", all[:1]...),
+		cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v1", versioned...),
+		cluster.NewRecord(cluster.Starting, false, "", "h:1", ""),
+		cluster.NewRecord(cluster.Ready, true, strings.Repeat("c", 40), "[::1]:7947", "v1.2.3", all...),
+		cluster.NewRecord(cluster.Draining, false, "c", strings.Repeat("a", 60)+":7947", "v1", all[:1]...),
 	} {
 		got, err := cluster.DecodeRecord(r.Encode())
 		require.NoError(t, err)
@@ -52,19 +52,19 @@ func TestMetadataFits(t *testing.T) {
 			for i := range all {
 				all[i] = cluster.VersionedModule(all[i], version)
 			}
-			r := cluster.Spelled(cluster.Ready, true, "c", strings.Repeat("a", 100)+":7947", strings.Repeat("v", 32), all...)
-			meta, told := cluster.Split(&r, "n~b")
-			require.Less(t, len(meta)+40, cluster.MetaLimit, "the cluster's id may be longer")
+			r := cluster.NewRecord(cluster.Ready, true, "c", strings.Repeat("a", 100)+":7947", strings.Repeat("v", 32), all...)
+			meta, told := cluster.SplitRecord(&r, "n~b")
+			require.Less(t, len(meta)+40, cluster.MaxMetadataSize, "the cluster's id may be longer")
 			got, err := cluster.DecodeRecord(meta)
 			require.NoError(t, err)
-			fits := len(r.Encode())-1+40 < cluster.MetaLimit
+			fits := len(r.Encode())-1+40 < cluster.MaxMetadataSize
 			require.Equal(t, fits, len(told) == 0, "%d modules of version %q", count, version)
 			paged := cluster.ModulesOf(&got)
 			for _, b := range told {
 				require.Less(t, len(b), 1200, "more than a packet has room for")
 				m, err := cluster.DecodeHomes(b)
 				require.NoError(t, err)
-				paged = append(paged, cluster.Paged(m)...)
+				paged = append(paged, cluster.ModulesOnPages(m)...)
 			}
 			require.ElementsMatch(t, all, paged)
 		}
@@ -122,7 +122,7 @@ func TestManyModules(t *testing.T) {
 
 func TestRecordRefused(t *testing.T) {
 	t.Parallel()
-	good := cluster.Spelled(cluster.Ready, true, "c", "h:1", "v", cluster.SpelledModule("work", 1, cluster.Ready))
+	good := cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v", cluster.NewModuleRecord("work", 1, cluster.Ready))
 	b := good.Encode()
 	const key, versions = 4, 1 // which earlier releases do not say
 	for n := range len(b) {
@@ -134,7 +134,7 @@ func TestRecordRefused(t *testing.T) {
 		}
 		require.Error(t, err, "%d bytes", n)
 	}
-	versioned := cluster.Spelled(cluster.Ready, true, "c", "h:1", "v", cluster.VersionedModule(cluster.SpelledModule("work", 1, cluster.Failing), "1.4.2"))
+	versioned := cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v", cluster.VersionedModule(cluster.NewModuleRecord("work", 1, cluster.Failing), "1.4.2"))
 	with := versioned.Encode()
 	with = with[:len(with)-key]
 	_, err := cluster.DecodeRecord(with[:len(with)-1])
@@ -146,7 +146,7 @@ func TestRecordRefused(t *testing.T) {
 	_, err = cluster.DecodeRecord(other)
 	require.ErrorContains(t, err, `format 2, as "release v" writes it, and this release reads format 1`)
 	for _, addr := range []string{"", "h", "h:", ":1", "h:1;ready", "h@x:1", "h h:1", "h:1\n"} {
-		bad := cluster.Spelled(cluster.Ready, true, "c", addr, "v")
+		bad := cluster.NewRecord(cluster.Ready, true, "c", addr, "v")
 		_, err := cluster.DecodeRecord(bad.Encode())
 		require.Error(t, err, "%q", addr)
 	}
@@ -155,15 +155,15 @@ func TestRecordRefused(t *testing.T) {
 // TestNewerState holds that a state of a later version gets no calls.
 func TestNewerState(t *testing.T) {
 	t.Parallel()
-	r := cluster.Spelled(3, false, "", "h:1", "", cluster.SpelledModule("work", 1, 9))
+	r := cluster.NewRecord(3, false, "", "h:1", "", cluster.NewModuleRecord("work", 1, 9))
 	got, err := cluster.DecodeRecord(r.Encode())
 	require.NoError(t, err)
-	require.Equal(t, cluster.Spelled(cluster.Starting, false, "", "h:1", "", cluster.SpelledModule("work", 1, cluster.Starting)), got)
+	require.Equal(t, cluster.NewRecord(cluster.Starting, false, "", "h:1", "", cluster.NewModuleRecord("work", 1, cluster.Starting)), got)
 }
 
 func FuzzDecodeRecord(f *testing.F) {
 	all, _ := modules(3)
-	r := cluster.Spelled(cluster.Ready, true, "c", "h:1", "v", all...)
+	r := cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v", all...)
 	f.Add(r.Encode())
 	f.Add([]byte{})
 	f.Add([]byte{1, 0xff, 0, 3, 'h', ':', '1', 0, 255})
@@ -179,12 +179,12 @@ func FuzzDecodeRecord(f *testing.F) {
 }
 
 func FuzzDecodeHomes(f *testing.F) {
-	m := cluster.Told("c", "n~b", home("order", "s1"), home("user", "s2"))
+	m := cluster.NewHomeMessage("c", "n~b", home("order", "s1"), home("user", "s2"))
 	f.Add(m.Encode())
 	f.Add([]byte{1, 0, 0, 0xff, 0xff})
 	all, _ := modules(100)
-	big := cluster.Spelled(cluster.Ready, true, "c", "h:1", "v", all...)
-	_, pages := cluster.Split(&big, "n~b")
+	big := cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v", all...)
+	_, pages := cluster.SplitRecord(&big, "n~b")
 	f.Add(pages[0])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := cluster.DecodeHomes(b)

@@ -17,37 +17,37 @@ import (
 var orderModule = cluster.Module{Name: "order", Major: 1}
 
 // homeFleet starts nodes that accept only signed homes. The first one serves order with a store.
-func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *disk {
+func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *fakeStore {
 	t.Helper()
 	a := newAuthority(t)
 	for range size {
 		f.Add(func(p *cluster.Params) {
-			door, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: p.Node, Modules: []string{"order"}}), false)
+			auth, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: p.Node, Modules: []string{"order"}}), false)
 			require.NoError(t, err)
-			p.Known, p.Trust = append(p.Known, "order"), door
+			p.Known, p.Trust = append(p.Known, "order"), auth
 		})
 	}
-	f.AwaitAll(f.Nodes, fullView, "full view", sees(size))
-	var d disk
+	f.AwaitAll(f.Nodes, fullViewTimeout, "full view", hasNodes(size))
+	var d fakeStore
 	for _, n := range f.Nodes {
 		n.SetState(cluster.Ready)
 	}
-	serve(t, f.Nodes[0], &d)
-	<-time.After(fullView) // what was queued goes out
+	takeOverHome(t, f.Nodes[0], &d)
+	<-time.After(fullViewTimeout) // what was queued goes out
 	return &d
 }
 
-// serve is the target's part of a move.
-func serve(t *testing.T, n *clustertest.Node, d *disk) {
+// takeOverHome is the target's part of a move.
+func takeOverHome(t *testing.T, n *clustertest.Node, d *fakeStore) {
 	t.Helper()
 	require.NoError(t, n.Place(orderModule))
-	require.NoError(t, (<-settle(t.Context(), n, d.claim("s1"))).err)
+	require.NoError(t, (<-claimAsync(t.Context(), n, d.claim("s1"))).err)
 	require.NoError(t, n.SetModule("order", cluster.Ready))
-	n.Spread(t.Context())
+	n.PushState(t.Context())
 }
 
-// give is the source's part, up to the point of no return.
-func give(t *testing.T, from, to *clustertest.Node, d *disk) {
+// releaseHome is the source's part, up to the point of no return.
+func releaseHome(t *testing.T, from, to *clustertest.Node, d *fakeStore) {
 	t.Helper()
 	require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
 	require.NoError(t, from.SetModule("order", cluster.Starting))
@@ -61,11 +61,11 @@ func servedBy(n *clustertest.Node) func(*cluster.View) bool {
 	}
 }
 
-func requireUntroubled(t *testing.T, nodes ...*clustertest.Node) {
+func requireNothingLost(t *testing.T, nodes ...*clustertest.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		require.Empty(t, n.Fault(), n.Name)
-		require.NoError(t, n.Holds("order"), n.Name)
+		require.NoError(t, n.CheckHome("order"), n.Name)
 	}
 }
 
@@ -75,26 +75,26 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		d := homeFleet(t, f, 8)
 		from, to := f.Nodes[0], f.Nodes[1]
-		var old []disk
+		var old []fakeStore
 		for range 4 {
 			require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
 			old = append(old, *d) // of a move that was given up
-			require.NoError(t, (<-settle(t.Context(), from, d.claim("s1"))).err)
+			require.NoError(t, (<-claimAsync(t.Context(), from, d.claim("s1"))).err)
 
 			began := time.Now()
-			give(t, from, to, d)
+			releaseHome(t, from, to, d)
 			<-time.After(time.Millisecond) // a node answers before it takes in what it was told
 			for _, copied := range old {
-				require.ErrorAs(t, (<-settle(t.Context(), to, copied.claim("s1"))).err, new(*cluster.OldStoreError))
+				require.ErrorAs(t, (<-claimAsync(t.Context(), to, copied.claim("s1"))).err, new(*cluster.OldStoreError))
 			}
 			old = append(old, *d) // what the source keeps
-			serve(t, to, d)
+			takeOverHome(t, to, d)
 			others := slices.DeleteFunc(slices.Clone(f.Nodes), func(n *clustertest.Node) bool { return n == to })
 			f.AwaitAll(others, 20*time.Millisecond, "the new home", servedBy(to))
 			require.Less(t, time.Since(began), 20*time.Millisecond)
 
 			from.Unplace("order")
-			from.Spread(t.Context())
+			from.PushState(t.Context())
 			f.AwaitAll(f.Nodes, 120*time.Millisecond, "the module to leave", func(v *cluster.View) bool {
 				n, _ := v.Node(from.Name)
 				_, has := n.Module("order")
@@ -105,10 +105,10 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 			<-time.After(time.Second)
 		}
 		require.Len(t, slices.Compact(slices.Sorted(slices.Values(d.marks))), 13, "5 tenures and 8 attempts")
-		<-time.After(fullView)
-		from.StandStill()
+		<-time.After(fullViewTimeout)
+		from.SimulateStall()
 		began := time.Now()
-		requireUntroubled(t, f.Nodes...)
+		requireNothingLost(t, f.Nodes...)
 		require.Less(t, time.Since(began), time.Second, "no claim of a move is left that a home would wait for")
 		f.AwaitAll(f.Nodes, 0, "the home to stay", servedBy(from))
 	})
@@ -119,72 +119,72 @@ func TestReleasedHome(t *testing.T) {
 	within := func(t *testing.T, limit time.Duration, n *clustertest.Node, claim cluster.Claim) {
 		t.Helper()
 		began := time.Now()
-		require.NoError(t, (<-settle(t.Context(), n, claim)).err)
+		require.NoError(t, (<-claimAsync(t.Context(), n, claim)).err)
 		require.LessOrEqual(t, time.Since(began), limit)
 	}
-	for name, test := range map[string]func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk){
-		"earlier releases take it for closed": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
-			give(t, a, b, d)
+	for name, test := range map[string]func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore){
+		"earlier releases take it for closed": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
+			releaseHome(t, a, b, d)
 			require.True(t, strings.HasSuffix(a.Homes()[0].Mark, ".closed"))
 		},
-		"the target restarts before it has settled": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
-			give(t, a, b, d)
+		"the target restarts before it has settled": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
+			releaseHome(t, a, b, d)
 			b.Crash()
-			within(t, 900*time.Millisecond, f.Add(bears(b.Name)), d.claim("s1")) // less than a claim must stand
+			within(t, 900*time.Millisecond, f.Add(named(b.Name)), d.claim("s1")) // less than a claim must stand
 		},
-		"the store could not be marked": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"the store could not be marked": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			a.Release(t.Context(), "order", b.Name)
 			within(t, 10*time.Millisecond, b, d.claim("s1"))
 		},
-		"a store that was replaced after an attempt": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"a store that was replaced after an attempt": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
-			var restored disk
+			var restored fakeStore
 			claim := restored.claim("s2")
 			claim.NewStore = true
 			within(t, 2*time.Second, a, claim)
-			<-time.After(fullView)
+			<-time.After(fullViewTimeout)
 			a.Release(t.Context(), "order", b.Name)
 			within(t, 10*time.Millisecond, b, restored.claim("s2"))
 		},
-		"the target never settles and gives it back": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
-			give(t, a, b, d)
+		"the target never settles and gives it back": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
+			releaseHome(t, a, b, d)
 			give := *d
 			require.NoError(t, b.MarkGiven(t.Context(), "order", d.keep))
 			require.Equal(t, give, *d)
 			b.Release(t.Context(), "order", a.Name)
 			within(t, 0, a, d.claim("s1"))
 		},
-		"a restore takes its place": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
-			give(t, a, b, d)
+		"a restore takes its place": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
+			releaseHome(t, a, b, d)
 			b.Crash()
-			require.ErrorAs(t, (<-settle(t.Context(), a, order("s2"))).err, new(*cluster.OtherStoreError))
-			restored := order("s2")
+			require.ErrorAs(t, (<-claimAsync(t.Context(), a, orderClaim("s2"))).err, new(*cluster.OtherStoreError))
+			restored := orderClaim("s2")
 			restored.NewStore = true
 			within(t, 2*time.Second, f.Nodes[2], restored)
 		},
-		"the source dies before it has released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"the source dies before it has released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
 			a.Crash()
 			within(t, 10*time.Second, b, d.claim("s1"))
 		},
-		"a marked store is not released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"a marked store is not released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
-			require.ErrorAs(t, (<-settle(t.Context(), b, d.claim("s1"))).err, new(*cluster.TakenError))
+			require.ErrorAs(t, (<-claimAsync(t.Context(), b, d.claim("s1"))).err, new(*cluster.TakenError))
 		},
-		"the source is cut off as it releases": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"the source is cut off as it releases": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			f.Net.Cut(a.Gossip)
 			began := time.Now()
-			give(t, a, b, d)
+			releaseHome(t, a, b, d)
 			require.LessOrEqual(t, time.Since(began), 110*time.Millisecond)
-			serve(t, b, d)
+			takeOverHome(t, b, d)
 			f.Net.Heal()
 			f.AwaitAll(f.Nodes, 30*time.Second, "one home", servedBy(b))
 		},
-		"a third node is cut off": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *disk) {
+		"a third node is cut off": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			f.Net.Cut(f.Nodes[2].Gossip)
 			began := time.Now()
-			give(t, a, b, d)
-			serve(t, b, d)
+			releaseHome(t, a, b, d)
+			takeOverHome(t, b, d)
 			require.LessOrEqual(t, time.Since(began), 110*time.Millisecond)
 			<-time.After(time.Minute)
 			f.Net.Heal()
@@ -196,8 +196,8 @@ func TestReleasedHome(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 				d := homeFleet(t, f, 3)
 				test(t, f, f.Nodes[0], f.Nodes[1], d)
-				<-time.After(fullView)
-				requireUntroubled(t, f.Nodes...)
+				<-time.After(fullViewTimeout)
+				requireNothingLost(t, f.Nodes...)
 			})
 		})
 	}
@@ -208,15 +208,15 @@ func TestForcedHomeWins(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		d := homeFleet(t, f, 3)
 		a, b := f.Nodes[0], f.Nodes[1]
-		give(t, a, b, d)
+		releaseHome(t, a, b, d)
 		f.Net.Cut(b.Gossip)
-		serve(t, b, d)
-		forced := order("s2")
+		takeOverHome(t, b, d)
+		forced := orderClaim("s2")
 		forced.NewStore = true
-		require.NoError(t, (<-settle(t.Context(), a, forced)).err)
+		require.NoError(t, (<-claimAsync(t.Context(), a, forced)).err)
 		f.Net.Heal()
-		f.Await(30*time.Second, "the target to yield", func() bool { return b.Holds("order") != nil })
-		requireUntroubled(t, a)
+		f.Await(30*time.Second, "the target to yield", func() bool { return b.CheckHome("order") != nil })
+		requireNothingLost(t, a)
 	})
 }
 
@@ -230,10 +230,10 @@ func TestPlaceBeyondTheMetadata(t *testing.T) {
 		}
 		knows := func(p *cluster.Params) { p.Known = append(p.Known, names...) }
 		big, other := f.Add(knows), f.Add(knows)
-		f.AwaitAll(f.Nodes, fullView, "full view", sees(2))
+		f.AwaitAll(f.Nodes, fullViewTimeout, "full view", hasNodes(2))
 		shows := func(want ...string) {
 			t.Helper()
-			big.Spread(t.Context())
+			big.PushState(t.Context())
 			<-time.After(70 * time.Millisecond)
 			for _, n := range []*clustertest.Node{big, other} {
 				var got []string

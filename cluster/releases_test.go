@@ -16,9 +16,9 @@ func TestFirstRelease(t *testing.T) {
 	said := formatstest.Kept(t, "0.1")
 	r, err := cluster.DecodeRecord(said["record"])
 	require.NoError(t, err)
-	require.Equal(t, cluster.Spelled(cluster.Ready, true, "byyqdh7jk2m4n6p8", "127.0.0.1:7947", "0.1.0",
-		cluster.SpelledModule("order", 1, cluster.Ready),
-		cluster.VersionedModule(cluster.SpelledModule("market", 1, cluster.Failing), "1.4.2")), r)
+	require.Equal(t, cluster.NewRecord(cluster.Ready, true, "byyqdh7jk2m4n6p8", "127.0.0.1:7947", "0.1.0",
+		cluster.NewModuleRecord("order", 1, cluster.Ready),
+		cluster.VersionedModule(cluster.NewModuleRecord("market", 1, cluster.Failing), "1.4.2")), r)
 	m, err := cluster.DecodeHomes(said["homes"])
 	require.NoError(t, err)
 	home := cluster.Home{
@@ -27,7 +27,7 @@ func TestFirstRelease(t *testing.T) {
 	}
 	other := home
 	other.Module = "user"
-	require.Equal(t, cluster.Told("byyqdh7jk2m4n6p8", "n1~b1", home, other), m)
+	require.Equal(t, cluster.NewHomeMessage("byyqdh7jk2m4n6p8", "n1~b1", home, other), m)
 }
 
 // TestFirstPages reads a page of modules as the first release that wrote some did.
@@ -38,9 +38,9 @@ func TestFirstPages(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, said, m.Encode())
 	require.Equal(t, []cluster.ModuleRecord{
-		cluster.SpelledModule("order", 1, cluster.Ready),
-		cluster.VersionedModule(cluster.SpelledModule("market", 1, cluster.Failing), "1.4.2"),
-	}, cluster.Paged(m))
+		cluster.NewModuleRecord("order", 1, cluster.Ready),
+		cluster.VersionedModule(cluster.NewModuleRecord("market", 1, cluster.Failing), "1.4.2"),
+	}, cluster.ModulesOnPages(m))
 }
 
 // TestFirstKeysAndChains reads several gossip keys and the chain of a home as the first release that had both wrote them.
@@ -49,10 +49,10 @@ func TestFirstKeysAndChains(t *testing.T) {
 	said := formatstest.Kept(t, "bf0921e")
 	r, err := cluster.DecodeRecord(said["record"])
 	require.NoError(t, err)
-	require.Equal(t, cluster.Keyed(cluster.Spelled(cluster.Ready, true, "secret", "10.0.0.5:7947", "0.1.0"), 0xba667178, 7), r)
+	require.Equal(t, cluster.WithKeys(cluster.NewRecord(cluster.Ready, true, "secret", "10.0.0.5:7947", "0.1.0"), 0xba667178, 7), r)
 	m, err := cluster.DecodeHomes(said["homes"])
 	require.NoError(t, err)
-	require.Equal(t, cluster.Told("shop", "order+1~b1", cluster.Home{
+	require.Equal(t, cluster.NewHomeMessage("shop", "order+1~b1", cluster.Home{
 		Module: "order", StoreID: "s1", Settled: time.UnixMicro(1770000000000001).UTC(), Node: "order+1", Boot: "b1", Addr: "10.0.0.5:7947",
 		Mark: "b1", Proof: "proof", Chain: "chain",
 	}), m)

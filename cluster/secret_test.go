@@ -14,8 +14,8 @@ import (
 	"holon/transport/trust"
 )
 
-// secretDoor returns a door, and what replaces its secrets.
-func secretDoor(t *testing.T, node, list string) (*trust.PeerAuth, func(string)) {
+// newSecretAuth returns a door, and what replaces its secrets.
+func newSecretAuth(t *testing.T, node, list string) (*trust.PeerAuth, func(string)) {
 	t.Helper()
 	var now atomic.Value
 	now.Store(list)
@@ -30,10 +30,10 @@ func secretDoor(t *testing.T, node, list string) (*trust.PeerAuth, func(string))
 func TestRetiredKeyIsForMembers(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
-	door, set := secretDoor(t, "n", old+","+next)
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", door })
+	auth, set := newSecretAuth(t, "n", old+","+next)
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", auth })
 	set(next)
-	behind, _ := secretDoor(t, "behind", old)
+	behind, _ := newSecretAuth(t, "behind", old)
 	packet, _ := behind.Seal([]byte("rumour"), behind.Key())
 	c, err := net.Dial("udp", n.Cluster.Addr())
 	require.NoError(t, err)
@@ -46,9 +46,9 @@ func TestRetiredKeyIsForMembers(t *testing.T) {
 // TestHomeUnderASecretHasNoProof: nobody would check it, and it has the node's certificate, which names all modules of the program.
 func TestHomeUnderASecretHasNoProof(t *testing.T) {
 	t.Parallel()
-	door, _ := secretDoor(t, "n", trust.NewSecret())
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", door })
-	_, err := n.Settle(t.Context(), order("s1"))
+	auth, _ := newSecretAuth(t, "n", trust.NewSecret())
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", auth })
+	_, err := n.ClaimHome(t.Context(), orderClaim("s1"))
 	require.NoError(t, err)
 	require.Empty(t, n.Cluster.Homes()[0].Proof)
 }

@@ -43,8 +43,8 @@ func parseSeed(text string) (seed, error) {
 		s = seed{host: host, port: port}
 	}
 	n, err := strconv.ParseUint(s.port, 10, 16)
-	odd := !plain(s.host) || strings.ContainsAny(s.host, "/@;~[]") || strings.Contains(s.host, ":") && net.ParseIP(s.host) == nil
-	if err != nil || n == 0 || s.host == "" || odd {
+	invalidHost := !isVisibleASCII(s.host) || strings.ContainsAny(s.host, "/@;~[]") || strings.Contains(s.host, ":") && net.ParseIP(s.host) == nil
+	if err != nil || n == 0 || s.host == "" || invalidHost {
 		return seed{}, fmt.Errorf("seed %q is not a host or host:port", text)
 	}
 	return s, nil

@@ -42,9 +42,9 @@ func TestOnRealSockets(t *testing.T) {
 	t.Parallel()
 	a := startReal(t, func(p *cluster.Params) { p.Node = "a" })
 	b := startReal(t, func(p *cluster.Params) { p.Node, p.Seeds = "b", []string{a.Cluster.Addr()} })
-	clustertest.Await(t, 10*time.Second, "both", func() bool { return sees(2)(a.View()) && sees(2)(b.View()) })
+	clustertest.Await(t, 10*time.Second, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
 	require.NoError(t, b.Leave(t.Context()))
-	clustertest.Await(t, 10*time.Second, "one", func() bool { return sees(1)(a.View()) })
+	clustertest.Await(t, 10*time.Second, "one", func() bool { return hasNodes(1)(a.View()) })
 	require.NoError(t, b.Leave(t.Context()), "twice")
 	require.NoError(t, a.Leave(t.Context()))
 }
@@ -56,7 +56,7 @@ func TestAdvertisedName(t *testing.T) {
 	named := func(bind string, ips ...string) *clustertest.Node {
 		n, err := clustertest.NewFleet(t).New(onSockets(func(p *cluster.Params) { p.Bind, p.Advertise = bind, "this-host.example" }))
 		require.NoError(t, err)
-		n.Lookup(func(_ context.Context, host string) ([]string, error) {
+		n.SetLookup(func(_ context.Context, host string) ([]string, error) {
 			require.Equal(t, "this-host.example", host)
 			return ips, nil
 		})
@@ -92,8 +92,8 @@ func TestPortTaken(t *testing.T) {
 	other.Stop()
 }
 
-// TestStopDoesNotWaitForSilence holds that a seed that takes connections and says nothing holds up no exit.
-func TestStopDoesNotWaitForSilence(t *testing.T) {
+// TestStopDoesNotWaitForASilentSeed holds that a seed that takes connections and says nothing holds up no exit.
+func TestStopDoesNotWaitForASilentSeed(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -119,7 +119,7 @@ func (l *logBuffer) Write(b []byte) (int, error) {
 	return l.b.Write(b)
 }
 
-func (l *logBuffer) lines() int {
+func (l *logBuffer) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return bytes.Count(l.b.Bytes(), []byte("\n"))
@@ -131,7 +131,7 @@ func TestGarbage(t *testing.T) {
 	var logged logBuffer
 	a := startReal(t, func(p *cluster.Params) { p.Node, p.Log = "a", slog.New(slog.NewTextHandler(&logged, nil)) })
 	b := startReal(t, func(p *cluster.Params) { p.Node, p.Seeds = "b", []string{a.Cluster.Addr()} })
-	clustertest.Await(t, 10*time.Second, "both", func() bool { return sees(2)(a.View()) && sees(2)(b.View()) })
+	clustertest.Await(t, 10*time.Second, "both", func() bool { return hasNodes(2)(a.View()) && hasNodes(2)(b.View()) })
 
 	udp, err := net.Dial("udp", a.Cluster.Addr())
 	require.NoError(t, err)
@@ -158,8 +158,8 @@ func TestGarbage(t *testing.T) {
 		require.NoError(t, tcp.Close())
 	}
 	clustertest.Await(t, 20*time.Second, "counted", func() bool { return a.Metrics().Refused("garbage") > 500 })
-	t.Logf("%.0f refused, %d lines logged", a.Metrics().Refused("garbage"), logged.lines())
-	require.Less(t, logged.lines(), 100)
+	t.Logf("%.0f refused, %d lines logged", a.Metrics().Refused("garbage"), logged.count())
+	require.Less(t, logged.count(), 100)
 	require.Len(t, a.View().Nodes, 2)
 	b.SetState(cluster.Ready)
 	clustertest.Await(t, 10*time.Second, "still listening", func() bool { n, ok := a.View().Node("b"); return ok && n.State == cluster.Ready })
@@ -184,8 +184,8 @@ type writer func([]byte) (int, error)
 
 func (w writer) Write(b []byte) (int, error) { return w(b) }
 
-// TestLinesAreSeldom holds the pace of lines of one kind: one at once, then ever more seldom while they keep coming.
-func TestLinesAreSeldom(t *testing.T) {
+// TestLogIsThrottled holds the pace of lines of one kind: one at once, then ever more seldom while they keep coming.
+func TestLogIsThrottled(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, _ *clustertest.Fleet) {
 		var logged logBuffer
 		l := gossiplog.New(slog.New(slog.NewTextHandler(&logged, nil)), func() {})
@@ -199,6 +199,6 @@ func TestLinesAreSeldom(t *testing.T) {
 			<-tick.C
 		}
 		l.Stop()
-		require.Equal(t, 6, logged.lines()) // at 0, 1, 3, 7, 15 and 31 s
+		require.Equal(t, 6, logged.count()) // at 0, 1, 3, 7, 15 and 31 s
 	})
 }

@@ -20,14 +20,14 @@ import (
 
 const (
 	homesFile = "homes.json"
-	// writeEvery is how long changes gather until they are written.
-	writeEvery = 2 * time.Second
+	// saveInterval is how long changes gather until they are written.
+	saveInterval = 2 * time.Second
 )
 
 const (
 	peersFile = "peers.json"
-	// maxPeers is how many addresses are kept: some of them will answer.
-	maxPeers = 20
+	// maxSavedPeers is how many addresses are kept: some of them will answer.
+	maxSavedPeers = 20
 )
 
 // diskFormat is the newest format of homes.json and peers.json that is read, and the one written.
@@ -51,9 +51,9 @@ type stateFiles struct {
 	*nodeEnv
 	admission  *admission
 	homeGossip *homeGossip
-	homes      *homes
-	lost       *lost
-	feed       *feed
+	homes      *homeTable
+	lost       *lostPeers
+	feed       *viewFeed
 
 	// savedID and savedPeers are the values that were written last. Only the goroutine that saves them uses these fields.
 	savedID    string
@@ -63,141 +63,141 @@ type stateFiles struct {
 	savedHomes homesOnDisk
 }
 
-// recall reads what earlier runs wrote. Lost peers only make a join slower; damaged homes are an error, because without
+// load reads what earlier runs wrote. Lost peers only make a join slower; damaged homes are an error, because without
 // them an empty store could take the place of the real one.
-func (c *stateFiles) recall() error {
-	if err := c.admission.firstID(); err != nil {
+func (f *stateFiles) load() error {
+	if err := f.admission.loadID(); err != nil {
 		return err
 	}
-	c.lost.add(time.Now(), c.p.Nearby...)
-	if c.p.Folder == "" {
+	f.lost.add(time.Now(), f.params.Nearby...)
+	if f.params.Folder == "" {
 		return nil
 	}
-	if err := c.recallHomes(c.p.Folder); err != nil {
+	if err := f.loadHomes(f.params.Folder); err != nil {
 		return err
 	}
-	c.recallPeers(c.p.Folder)
-	for _, folder := range c.p.Others {
-		if err := c.recallHomes(folder); err != nil {
-			c.p.Log.Warn("cannot read the homes that another node of this data dir has saved, continuing without them", "err", err)
+	f.loadPeers(f.params.Folder)
+	for _, folder := range f.params.Others {
+		if err := f.loadHomes(folder); err != nil {
+			f.params.Log.Warn("cannot read the homes that another node of this data dir has saved, continuing without them", "err", err)
 		}
-		c.recallPeers(folder)
+		f.loadPeers(folder)
 	}
 	return nil
 }
 
-// recallHomes takes in what a folder remembers of this cluster.
-func (c *stateFiles) recallHomes(folder string) error {
-	var was homesOnDisk
-	if err := readJSON(filepath.Join(folder, homesFile), &was); err != nil {
+// loadHomes takes in what a folder remembers of this cluster.
+func (f *stateFiles) loadHomes(folder string) error {
+	var saved homesOnDisk
+	if err := readJSON(filepath.Join(folder, homesFile), &saved); err != nil {
 		return fmt.Errorf("remembered homes: %w", err)
 	}
-	if own := c.roster.own().cluster; own == "" && was.Cluster != "" || !trust.SameCluster(was.Cluster, own) {
+	if own := f.roster.copySelf().clusterID; own == "" && saved.Cluster != "" || !trust.SameCluster(saved.Cluster, own) {
 		return nil
 	}
-	for _, h := range was.Homes {
-		if err := h.check(); err != nil {
+	for _, h := range saved.Homes {
+		if err := h.validate(); err != nil {
 			return fmt.Errorf("remembered homes: %s: %w", filepath.Join(folder, homesFile), err)
 		}
-		c.homeGossip.learn(claimed{Home: h})
+		f.homeGossip.merge(homeUpdate{Home: h})
 	}
 	return nil
 }
 
-// recallPeers takes the peers of the last run as lost ones, to be joined again for an hour.
-func (c *stateFiles) recallPeers(folder string) {
+// loadPeers takes the peers of the last run as lost ones, to be joined again for an hour.
+func (f *stateFiles) loadPeers(folder string) {
 	peers, err := LastPeers(folder)
 	if err != nil {
-		c.p.Log.Warn("cannot read the last peers, continuing without them", "err", err)
+		f.params.Log.Warn("cannot read the last peers, continuing without them", "err", err)
 		return
 	}
-	c.lost.add(time.Now(), peers...)
+	f.lost.add(time.Now(), peers...)
 }
 
 // LastPeers returns the gossip addresses of nodes that a node has seen before it stopped, from its folder.
 func LastPeers(folder string) ([]string, error) {
-	var was peersOnDisk
-	if err := readJSON(filepath.Join(folder, peersFile), &was); err != nil {
+	var saved peersOnDisk
+	if err := readJSON(filepath.Join(folder, peersFile), &saved); err != nil {
 		return nil, err
 	}
-	was.Peers = slices.DeleteFunc(was.Peers, func(addr string) bool {
+	saved.Peers = slices.DeleteFunc(saved.Peers, func(addr string) bool {
 		host, _, err := net.SplitHostPort(addr)
 		return err != nil || net.ParseIP(host) == nil
 	})
-	return was.Peers[:min(maxPeers, len(was.Peers))], nil
+	return saved.Peers[:min(maxSavedPeers, len(saved.Peers))], nil
 }
 
-// remember writes peers and homes when they change, and keeps the cluster id.
-func (c *stateFiles) remember(ctx context.Context) {
-	defer c.write()
+// run writes peers and homes when they change, and keeps the cluster id.
+func (f *stateFiles) run(ctx context.Context) {
+	defer f.save()
 	for {
-		changed := c.changed.Next()
-		c.write()
-		if c.life.pause(ctx, changed, never) != nil || c.life.pause(ctx, nil, writeEvery) != nil {
+		changed := f.stateChanged.Next()
+		f.save()
+		if f.life.wait(ctx, changed, noTimeout) != nil || f.life.wait(ctx, nil, saveInterval) != nil {
 			return
 		}
 	}
 }
 
-func (c *stateFiles) write() {
-	id := c.roster.own().cluster
-	if id != "" && id != c.savedID {
-		switch got, err := c.p.ID.Adopt(id); {
+func (f *stateFiles) save() {
+	id := f.roster.copySelf().clusterID
+	if id != "" && id != f.savedID {
+		switch got, err := f.params.ID.Adopt(id); {
 		case err != nil:
-			c.lines.Warn("keep id", "could not save the cluster id", "err", err.Error())
+			f.log.Warn("keep id", "could not save the cluster id", "err", err.Error())
 		case !trust.SameCluster(got, id):
-			c.savedID = id
-			c.life.fail(&ForeignError{Joined: id, Kept: got})
+			f.savedID = id
+			f.life.reportFault(&ForeignError{Joined: id, Kept: got})
 		default:
-			c.savedID = id
+			f.savedID = id
 		}
 	}
-	if c.p.Folder == "" {
+	if f.params.Folder == "" {
 		return
 	}
-	c.writePeers()
-	if err := c.writeHomes(); err != nil {
-		c.lines.Warn("write homes", "could not save the homes", "err", err.Error())
+	f.savePeers()
+	if err := f.saveHomes(); err != nil {
+		f.log.Warn("write homes", "could not save the homes", "err", err.Error())
 	}
 }
 
-// writePeers keeps the last peers there were: once all are gone it is they who may come back.
-func (c *stateFiles) writePeers() {
-	v := c.feed.view()
+// savePeers keeps the last peers there were: once all are gone it is they who may come back.
+func (f *stateFiles) savePeers() {
+	v := f.feed.view()
 	var peers []string
 	for _, n := range v.Nodes {
-		if n.Name != v.Self.Name && len(peers) < maxPeers {
+		if n.Name != v.Self.Name && len(peers) < maxSavedPeers {
 			peers = append(peers, n.Gossip)
 		}
 	}
-	if len(peers) == 0 || slices.Equal(peers, c.savedPeers) {
+	if len(peers) == 0 || slices.Equal(peers, f.savedPeers) {
 		return
 	}
-	if err := writeJSON(filepath.Join(c.p.Folder, peersFile), peersOnDisk{Mark: c.mark(), Peers: peers}); err != nil {
-		c.lines.Warn("write peers", "could not save the peers", "err", err.Error())
+	if err := writeJSON(filepath.Join(f.params.Folder, peersFile), peersOnDisk{Mark: f.fileHeader(), Peers: peers}); err != nil {
+		f.log.Warn("write peers", "could not save the peers", "err", err.Error())
 		return
 	}
-	c.savedPeers = peers
+	f.savedPeers = peers
 }
 
-// writeHomes writes the homes unless they are on disk as they are.
-func (c *stateFiles) writeHomes() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	homes := homesOnDisk{Mark: c.mark(), Cluster: c.roster.own().cluster, Homes: c.homes.list()}
-	if c.p.Folder == "" || len(homes.Homes) == 0 || reflect.DeepEqual(homes, c.savedHomes) {
+// saveHomes writes the homes unless they are on disk as they are.
+func (f *stateFiles) saveHomes() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	homes := homesOnDisk{Mark: f.fileHeader(), Cluster: f.roster.copySelf().clusterID, Homes: f.homes.list()}
+	if f.params.Folder == "" || len(homes.Homes) == 0 || reflect.DeepEqual(homes, f.savedHomes) {
 		return nil
 	}
-	err := writeJSON(filepath.Join(c.p.Folder, homesFile), homes)
+	err := writeJSON(filepath.Join(f.params.Folder, homesFile), homes)
 	if err == nil {
-		c.savedHomes = homes
+		f.savedHomes = homes
 	}
 	return err
 }
 
-// mark is what this release's files begin with.
-func (c *stateFiles) mark() formats.Mark {
-	return formats.Mark{Format: diskFormat, Release: c.p.Version}
+// fileHeader is what this release's files begin with.
+func (f *stateFiles) fileHeader() formats.Mark {
+	return formats.Mark{Format: diskFormat, Release: f.params.Version}
 }
 
 // readJSON leaves to as it is when there is no file.

@@ -18,8 +18,8 @@ type View struct {
 	Nodes []Node
 	// Stale are nodes that were lost together with all others. While nobody can be heard they are still worth a call.
 	Stale []Node
-	// homes are the nodes that have a module's data, by module. Another one that has the module too has other data.
-	homes map[string]string
+	// homeNodes are the nodes that have a module's data, by module. Another one that has the module too has other data.
+	homeNodes map[string]string
 }
 
 // Node is one process of the cluster.
@@ -81,16 +81,16 @@ func (v *View) Peers() int { return max(len(v.Nodes)-1, 0) }
 func (v *View) Instances(module string) []Instance { return v.instances(module, false) }
 
 // instances is Instances, and with restarting also those whose module is Starting on a node that has started.
-func (v *View) instances(module string, restarting bool) []Instance {
+func (v *View) instances(module string, includeRestarting bool) []Instance {
 	var found []Instance
-	home, has := v.homes[module]
+	home, has := v.homeNodes[module]
 	for _, nodes := range [...][]Node{v.Nodes, v.Stale} {
 		for _, n := range nodes {
 			m, placed := n.Module(module)
 			if has && n.Name != home && !m.Shared {
 				continue
 			}
-			if s := n.serves(module); s != Starting || restarting && placed && n.State != Starting {
+			if s := n.effectiveState(module); s != Starting || includeRestarting && placed && n.State != Starting {
 				found = append(found, Instance{Node: n.Name, Boot: n.Boot, Addr: n.Addr, Version: m.Version, State: s})
 			}
 		}
@@ -98,8 +98,8 @@ func (v *View) instances(module string, restarting bool) []Instance {
 	return found
 }
 
-// serves returns the state a caller should assume of a module on the node; Starting also when it is not there.
-func (n *Node) serves(module string) State {
+// effectiveState returns the state a caller should assume of a module on the node; Starting also when it is not there.
+func (n *Node) effectiveState(module string) State {
 	m, ok := n.Module(module)
 	switch {
 	case !ok || n.State == Starting:
@@ -125,8 +125,8 @@ func (n *Node) equal(o *Node) bool {
 		n.State == o.State && slices.Equal(n.Modules, o.Modules)
 }
 
-// same reports whether two views say the same, their versions aside.
-func (v *View) same(o *View) bool {
+// equal reports whether two views say the same, their versions aside.
+func (v *View) equal(o *View) bool {
 	eq := func(a, b Node) bool { return a.equal(&b) }
-	return maps.Equal(v.homes, o.homes) && v.Cluster == o.Cluster && v.Self.equal(&o.Self) && slices.EqualFunc(v.Nodes, o.Nodes, eq) && slices.EqualFunc(v.Stale, o.Stale, eq)
+	return maps.Equal(v.homeNodes, o.homeNodes) && v.Cluster == o.Cluster && v.Self.equal(&o.Self) && slices.EqualFunc(v.Nodes, o.Nodes, eq) && slices.EqualFunc(v.Stale, o.Stale, eq)
 }

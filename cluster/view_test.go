@@ -35,7 +35,7 @@ func TestViewOfRoster(t *testing.T) {
 		gone := rapid.SliceOfN(anyRun(), 0, 3).Draw(t, "gone")
 		order := rapid.Permutation(runs).Draw(t, "order")
 		view := func(runs []cluster.Run, times int) *cluster.View {
-			return cluster.Roster(self, []string{"work"}, func(put, drop func(cluster.Run)) {
+			return cluster.ViewOfRoster(self, []string{"work"}, func(put, drop func(cluster.Run)) {
 				for range times {
 					for _, r := range runs {
 						put(r)
@@ -74,7 +74,7 @@ func TestViewOfRoster(t *testing.T) {
 
 func TestUnknownModuleIsShownByHash(t *testing.T) {
 	t.Parallel()
-	v := cluster.Roster(cluster.Run{Node: "me", Boot: "b"}, nil, func(_, _ func(cluster.Run)) {})
+	v := cluster.ViewOfRoster(cluster.Run{Node: "me", Boot: "b"}, nil, func(_, _ func(cluster.Run)) {})
 	require.Regexp(t, "^#[0-9a-f]{8}$", v.Self.Modules[0].Name)
 }
 
@@ -157,7 +157,7 @@ func TestStale(t *testing.T) {
 		return &cluster.View{Self: me, Nodes: append([]cluster.Node{me}, others...)}
 	}
 	a, b, leaver := node("na", cluster.Ready, cluster.Ready), node("nb", cluster.Ready, cluster.Ready), node("nc", cluster.Draining, cluster.Ready)
-	mark := cluster.Mark(time.Minute)
+	mark := cluster.StaleTracker(time.Minute)
 
 	v := with(a)
 	mark(with(a, b, leaver), v, now)

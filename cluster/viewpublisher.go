@@ -9,91 +9,91 @@ import (
 	"time"
 )
 
-// coalesce is how long changes gather before they become one view.
-const coalesce = 50 * time.Millisecond
+// coalesceDelay is how long changes gather before they become one view.
+const coalesceDelay = 50 * time.Millisecond
 
 // viewPublisher turns the roster and the table of homes into views, and publishes them to watchers and instancers.
 type viewPublisher struct {
 	*nodeEnv
-	homes *homes
-	lost  *lost
-	feed  *feed
-	stale stale
+	homes *homeTable
+	lost  *lostPeers
+	feed  *viewFeed
+	stale staleNodes
 
 	mu         sync.Mutex
 	instancers map[string]*instancer
 }
 
-// publishViews makes a view whenever the roster has changed, and when stale nodes are no longer to be offered.
-func (c *viewPublisher) publishViews(ctx context.Context) {
+// run makes a view whenever the roster has changed, and when stale nodes are no longer to be offered.
+func (p *viewPublisher) run(ctx context.Context) {
 	for {
-		news, newHome := c.news.Next(), c.newHome.Next()
-		expires := c.publish(time.Now())
-		if c.life.pause(ctx, news, expires) != nil || c.life.pause(ctx, newHome, coalesce) != nil {
+		outdated, homeMoved := p.viewOutdated.Next(), p.homeMoved.Next()
+		expires := p.publish(time.Now())
+		if p.life.wait(ctx, outdated, expires) != nil || p.life.wait(ctx, homeMoved, coalesceDelay) != nil {
 			return
 		}
 	}
 }
 
 // publish makes a view out of the roster, and returns when the next one is due even if nothing changes.
-func (c *viewPublisher) publish(now time.Time) time.Duration {
-	before, v := c.feed.view(), c.roster.view()
-	expires := c.stale.mark(before, v, now, c.p.MaxStale)
-	c.lost.note(before, v, now)
-	v.homes = c.homes.seats(v)
-	if c.feed.publish(v) {
-		c.p.Metrics.viewed(v)
+func (p *viewPublisher) publish(now time.Time) time.Duration {
+	before, v := p.feed.view(), p.roster.view()
+	expires := p.stale.addTo(before, v, now, p.params.MaxStale)
+	p.lost.update(before, v, now)
+	v.homeNodes = p.homes.nodesByModule(v)
+	if p.feed.publish(v) {
+		p.params.Metrics.recordView(v)
 	}
 	// Runs that a view does not show matter too, to whoever guards names and homes.
-	c.changed.Send()
+	p.stateChanged.Send()
 	return expires
 }
 
-func (c *viewPublisher) instancer(module string) *instancer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	i := c.instancers[module]
+func (p *viewPublisher) instancer(module string) *instancer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := p.instancers[module]
 	if i == nil {
-		i = newInstancer(module, c.feed)
-		c.instancers[module] = i
+		i = newInstancer(module, p.feed)
+		p.instancers[module] = i
 	}
 	return i
 }
 
 // waitForInstancers returns when the goroutines of all instancers have ended. The feed must be closed.
-func (c *viewPublisher) waitForInstancers() {
-	c.mu.Lock()
-	instancers := slices.Collect(maps.Values(c.instancers))
-	c.mu.Unlock()
+func (p *viewPublisher) waitForInstancers() {
+	p.mu.Lock()
+	instancers := slices.Collect(maps.Values(p.instancers))
+	p.mu.Unlock()
 	for _, i := range instancers {
 		i.wait()
 	}
 }
 
-// feed holds the present view and hands each new one to whoever watches. A watcher's channel holds one view, the newest:
+// viewFeed holds the present view and hands each new one to whoever watches. A watcher's channel holds one view, the newest:
 // who is slow misses those in between and holds up nobody.
-type feed struct {
+type viewFeed struct {
 	mu       sync.Mutex
 	current  *View
 	watchers map[chan *View]struct{}
 	closed   bool
 }
 
-func newFeed(first *View) *feed {
-	return &feed{current: first, watchers: make(map[chan *View]struct{})}
+func newViewFeed(first *View) *viewFeed {
+	return &viewFeed{current: first, watchers: make(map[chan *View]struct{})}
 }
 
-func (f *feed) view() *View {
+func (f *viewFeed) view() *View {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.current
 }
 
 // publish makes v the present view unless it says the same as the one before. It reports whether it did.
-func (f *feed) publish(v *View) bool {
+func (f *viewFeed) publish(v *View) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.closed || v.same(f.current) {
+	if f.closed || v.equal(f.current) {
 		return false
 	}
 	v.Version = f.current.Version + 1
@@ -108,7 +108,7 @@ func (f *feed) publish(v *View) bool {
 	return true
 }
 
-func (f *feed) watch() (<-chan *View, func()) {
+func (f *viewFeed) watch() (<-chan *View, func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ch := make(chan *View, 1)
@@ -129,7 +129,7 @@ func (f *feed) watch() (<-chan *View, func()) {
 }
 
 // close ends all channels. The last view stays readable.
-func (f *feed) close() {
+func (f *viewFeed) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
@@ -139,24 +139,24 @@ func (f *feed) close() {
 	}
 }
 
-// togetherWithin is how long before the last peer others may have been lost to count as lost with it.
-const togetherWithin = 30 * time.Second
+// lostTogetherWindow is how long before the last peer others may have been lost to count as lost with it.
+const lostTogetherWindow = 30 * time.Second
 
-// stale remembers nodes that went without a word, for the case that all of them do: then most likely it is this node
+// staleNodes remembers nodes that went without a word, for the case that all of them do: then most likely it is this node
 // that cannot hear, and the last known addresses are better than none.
-type stale struct {
+type staleNodes struct {
 	gone map[string]goneNode // by node name
-	// since is when the last peer was lost, zero while there is one.
-	since time.Time
+	// aloneSince is when the last peer was lost, zero while there is one.
+	aloneSince time.Time
 }
 
 type goneNode struct {
 	Node
-	at time.Time
+	lostAt time.Time
 }
 
-// mark puts the stale nodes into v, the view after before. It returns how long that view holds by itself.
-func (s *stale) mark(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
+// addTo puts the stale nodes into v, the view after before. It returns how long that view holds by itself.
+func (s *staleNodes) addTo(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.
 		if _, here := v.Node(n.Name); !here && n.State != Draining && n.Name != v.Self.Name {
@@ -164,26 +164,26 @@ func (s *stale) mark(before, v *View, now time.Time, maxStale time.Duration) tim
 		}
 	}
 	for name, n := range s.gone {
-		if _, here := v.Node(name); here || now.Sub(n.at) > maxStale+togetherWithin {
+		if _, here := v.Node(name); here || now.Sub(n.lostAt) > maxStale+lostTogetherWindow {
 			delete(s.gone, name)
 		}
 	}
 	if v.Peers() > 0 {
-		s.since = time.Time{}
-		return never
+		s.aloneSince = time.Time{}
+		return noTimeout
 	}
-	if s.since.IsZero() {
-		s.since = now
+	if s.aloneSince.IsZero() {
+		s.aloneSince = now
 	}
-	left := maxStale - now.Sub(s.since)
-	if left <= 0 {
-		return never
+	remaining := maxStale - now.Sub(s.aloneSince)
+	if remaining <= 0 {
+		return noTimeout
 	}
 	for _, n := range s.gone {
-		if s.since.Sub(n.at) <= togetherWithin {
+		if s.aloneSince.Sub(n.lostAt) <= lostTogetherWindow {
 			v.Stale = append(v.Stale, n.Node)
 		}
 	}
 	slices.SortFunc(v.Stale, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
-	return left
+	return remaining
 }

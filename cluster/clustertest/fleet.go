@@ -18,10 +18,10 @@ import (
 
 // Fleet is a number of nodes on one network. All of them are stopped when the test ends.
 type Fleet struct {
-	t     testing.TB
-	Net   *Network
-	Nodes []*Node
-	count int
+	t       testing.TB
+	Net     *Network
+	Nodes   []*Node
+	created int
 }
 
 // Node is one node of a fleet.
@@ -32,15 +32,15 @@ type Node struct {
 	fleet                    *Fleet
 }
 
-// winddown is how long memberlist's goroutines may take to end after a node has stopped: they wait for their time-outs.
-const winddown = 15 * time.Second
+// shutdownGrace is how long memberlist's goroutines may take to end after a node has stopped: they wait for their time-outs.
+const shutdownGrace = 15 * time.Second
 
 // Run runs a test with a fleet inside a synctest bubble: timers cost no time there, and nothing real may be waited for.
 func Run(t *testing.T, test func(t *testing.T, f *Fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// Time in a bubble stands still once its test has returned.
-		t.Cleanup(func() { <-time.After(winddown) })
+		t.Cleanup(func() { <-time.After(shutdownGrace) })
 		test(t, NewFleet(t))
 	})
 }
@@ -65,15 +65,15 @@ func (f *Fleet) Add(edit func(*cluster.Params)) *Node {
 	require.NoError(f.t, err)
 	require.NoError(f.t, node.Start(f.t.Context()))
 	f.t.Cleanup(node.Crash)
-	f.Net.Answer(node.Addr, node.Name+"~"+node.Boot)
+	f.Net.SetProbeResponder(node.Addr, node.Name+"~"+node.Boot)
 	f.Nodes = append(f.Nodes, node)
 	return node
 }
 
 // New makes a node that is not started and not counted among the nodes.
 func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
-	f.count++
-	i := f.count
+	f.created++
+	i := f.created
 	p := cluster.Params{
 		Node: fmt.Sprintf("n%03d", i), Boot: Boot(), Version: "test",
 		Addr:    fmt.Sprintf("10.1.%d.%d:7947", i/250, 1+i%250),
@@ -84,11 +84,11 @@ func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
 	if len(f.Nodes) > 0 {
 		p.Seeds = []string{f.Nodes[0].Gossip}
 	}
-	p.Transport = transportAt{addr: gossip}
+	p.Transport = transportPlaceholder{addr: gossip}
 	if edit != nil {
 		edit(&p)
 	}
-	if at, ok := p.Transport.(transportAt); ok {
+	if at, ok := p.Transport.(transportPlaceholder); ok {
 		gossip = at.addr
 		p.Transport = f.Net.Transport(gossip)
 	}
@@ -98,28 +98,28 @@ func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
 
 // At makes a node gossip at an address of the network instead of one of its own.
 func At(addr string) func(*cluster.Params) {
-	return func(p *cluster.Params) { p.Transport = transportAt{addr: addr} }
+	return func(p *cluster.Params) { p.Transport = transportPlaceholder{addr: addr} }
 }
 
-// transportAt stands for an address until the node is made.
-type transportAt struct {
+// transportPlaceholder stands for an address until the node is made.
+type transportPlaceholder struct {
 	memberlist.Transport
 	addr string
 }
 
 // Crash ends the node without a word. A node that was left or has crashed is not touched.
 func (n *Node) Crash() {
-	n.fleet.Net.forget(n.Addr, n.Name+"~"+n.Boot)
+	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 	n.Stop()
 }
 
-// Bye leaves the cluster in order.
-func (n *Node) Bye() {
+// MustLeave leaves the cluster in order.
+func (n *Node) MustLeave() {
 	n.fleet.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	require.NoError(n.fleet.t, n.Leave(ctx))
-	n.fleet.Net.forget(n.Addr, n.Name+"~"+n.Boot)
+	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 }
 
 // Await waits until ok holds, at most d, and returns how long that took.

@@ -17,21 +17,21 @@ import (
 // errRefused is what a dial gets where nobody listens.
 var errRefused = errors.New("connection refused")
 
-// inbox is how many packets wait for a receiver before more are lost.
-const inbox = 1024
+// packetQueueSize is how many packets wait for a receiver before more are lost.
+const packetQueueSize = 1024
 
 // Network is a network in memory. Addresses are ip:port; each has one transport at a time.
 type Network struct {
-	mu    sync.Mutex
-	hosts map[string]*Transport
-	side  map[string]int // which side of a cut an address is on
-	loss  float64
-	nodes map[string]string // node address -> node~boot that answers probes there
+	mu         sync.Mutex
+	hosts      map[string]*Transport
+	partitions map[string]int // which side of a cut an address is on
+	lossRate   float64
+	responders map[string]string // node address -> node~boot that answers probes there
 }
 
 // NewNetwork returns a network without hosts.
 func NewNetwork() *Network {
-	return &Network{hosts: make(map[string]*Transport), side: make(map[string]int), nodes: make(map[string]string)}
+	return &Network{hosts: make(map[string]*Transport), partitions: make(map[string]int), responders: make(map[string]string)}
 }
 
 // Transport opens an address; it panics when the address is open already, which is a mistake of the test.
@@ -41,7 +41,7 @@ func (n *Network) Transport(addr string) *Transport {
 	if n.hosts[addr] != nil {
 		panic("address " + addr + " is taken")
 	}
-	t := &Transport{net: n, addr: addr, packets: make(chan *memberlist.Packet, inbox), streams: make(chan net.Conn), down: make(chan struct{})}
+	t := &Transport{net: n, addr: addr, packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn), closed: make(chan struct{})}
 	n.hosts[addr] = t
 	return t
 }
@@ -50,9 +50,9 @@ func (n *Network) Transport(addr string) *Transport {
 func (n *Network) Cut(addrs ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	cut := 1 + slices.Max(append(slices.Collect(maps.Values(n.side)), 0))
+	cut := 1 + slices.Max(append(slices.Collect(maps.Values(n.partitions)), 0))
 	for _, addr := range addrs {
-		n.side[addr] = cut
+		n.partitions[addr] = cut
 	}
 }
 
@@ -60,48 +60,48 @@ func (n *Network) Cut(addrs ...string) {
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.side)
+	clear(n.partitions)
 }
 
 // Lose makes the network lose that share of packets, 0 to 1. Streams are not touched.
 func (n *Network) Lose(share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.loss = share
+	n.lossRate = share
 }
 
-// Answer makes node~boot answer probes at a node address; an empty name makes whoever is there keep silent.
-func (n *Network) Answer(addr, name string) {
+// SetProbeResponder makes node~boot answer probes at a node address; an empty name makes whoever is there keep silent.
+func (n *Network) SetProbeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.nodes[addr] = name
+	n.responders[addr] = name
 }
 
 // Probe is a cluster.Probe: it reports whether that run answers at the node address.
 func (n *Network) Probe(ctx context.Context, addr, node, boot string) bool {
 	n.mu.Lock()
-	name, there := n.nodes[addr]
+	name, exists := n.responders[addr]
 	n.mu.Unlock()
-	if there && name == "" {
+	if exists && name == "" {
 		<-ctx.Done()
 	}
 	return name == node+"~"+boot
 }
 
-// forget makes an address stop answering probes for a run, unless another one answers there by now.
-func (n *Network) forget(addr, name string) {
+// removeResponder makes an address stop answering probes for a run, unless another one answers there by now.
+func (n *Network) removeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.nodes[addr] == name {
-		delete(n.nodes, addr)
+	if n.responders[addr] == name {
+		delete(n.responders, addr)
 	}
 }
 
-// reach returns the transport at to as seen from an address, and whether the way there is open.
-func (n *Network) reach(from, to string) (t *Transport, open bool) {
+// route returns the transport at to as seen from an address, and whether the way there is open.
+func (n *Network) route(from, to string) (t *Transport, open bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.hosts[to], n.side[from] == n.side[to]
+	return n.hosts[to], n.partitions[from] == n.partitions[to]
 }
 
 // Transport is one address of a network.
@@ -111,7 +111,7 @@ type Transport struct {
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	once    sync.Once
-	down    chan struct{}
+	closed  chan struct{}
 }
 
 // Addr returns the address.
@@ -130,13 +130,13 @@ func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	now := time.Now()
 	select {
-	case <-t.down:
+	case <-t.closed:
 		return now, net.ErrClosed
 	default:
 	}
-	to, open := t.net.reach(t.addr, addr)
+	to, open := t.net.route(t.addr, addr)
 	t.net.mu.Lock()
-	lost := t.net.loss > 0 && rand.Float64() < t.net.loss
+	lost := t.net.lossRate > 0 && rand.Float64() < t.net.lossRate
 	t.net.mu.Unlock()
 	if to == nil || !open || lost {
 		return now, nil
@@ -153,12 +153,12 @@ func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // DialTimeout opens a stream. Over a cut it fails after the time-out, where nobody listens at once.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	to, open := t.net.reach(t.addr, addr)
+	to, open := t.net.route(t.addr, addr)
 	expired := time.After(timeout)
 	if !open {
 		select {
 		case <-expired:
-		case <-t.down:
+		case <-t.closed:
 		}
 		return nil, fmt.Errorf("dial %s: i/o timeout", addr)
 	}
@@ -169,7 +169,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	select {
 	case to.streams <- stream{there, address(t.addr)}:
 		return stream{here, address(addr)}, nil
-	case <-to.down:
+	case <-to.closed:
 		return nil, fmt.Errorf("dial %s: %w", addr, errRefused)
 	case <-expired:
 		return nil, fmt.Errorf("dial %s: i/o timeout", addr)
@@ -187,7 +187,7 @@ func (t *Transport) Shutdown() error {
 			delete(t.net.hosts, t.addr)
 		}
 		t.net.mu.Unlock()
-		close(t.down)
+		close(t.closed)
 	})
 	return nil
 }

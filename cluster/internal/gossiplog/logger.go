@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// lineQueue is how many lines wait for a slow log; more are dropped, because who writes them holds memberlist's locks.
-	lineQueue = 64
-	// maxClasses bounds the kinds of lines that are told apart.
-	maxClasses = 64
-	// firstHush and longHush are how long a kind of line is silent after one was written; it doubles while lines keep coming.
-	firstHush, longHush = time.Second, 10 * time.Minute
+	// queueSize is how many lines wait for a slow log; more are dropped, because who writes them holds memberlist's locks.
+	queueSize = 64
+	// maxKinds bounds the kinds of lines that are told apart.
+	maxKinds = 64
+	// minInterval and maxInterval are how long a kind of line is silent after one was written; it doubles while lines keep coming.
+	minInterval, maxInterval = time.Second, 10 * time.Minute
 )
 
 // Logger takes log lines, memberlist's among them, and writes each kind seldom: what a peer can cause it can cause without
@@ -27,22 +27,22 @@ type Logger struct {
 	log       *slog.Logger
 	onGarbage func()
 	throttle  wake.LogThrottle[string]
-	queue     chan line
+	queue     chan entry
 	group     sync.WaitGroup
 
-	mu    sync.Mutex
-	ended bool
+	mu      sync.Mutex
+	stopped bool
 }
 
-type line struct {
+type entry struct {
 	level   slog.Level
 	message string
 	attrs   []any
 }
 
 func New(log *slog.Logger, onGarbage func()) *Logger {
-	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan line, lineQueue),
-		throttle: wake.LogThrottle[string]{Interval: wake.Backoff{Min: firstHush, Max: longHush}, MaxKeys: maxClasses}}
+	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan entry, queueSize),
+		throttle: wake.LogThrottle[string]{Interval: wake.Backoff{Min: minInterval, Max: maxInterval}, MaxKeys: maxKinds}}
 }
 
 func (l *Logger) Start() {
@@ -56,8 +56,8 @@ func (l *Logger) Start() {
 // Stop returns when all lines are written; later ones are dropped.
 func (l *Logger) Stop() {
 	l.mu.Lock()
-	if !l.ended {
-		l.ended = true
+	if !l.stopped {
+		l.stopped = true
 		close(l.queue)
 	}
 	l.mu.Unlock()
@@ -65,25 +65,25 @@ func (l *Logger) Stop() {
 }
 
 func (l *Logger) Debug(kind, message string, attrs ...any) {
-	l.add(kind, line{slog.LevelDebug, message, attrs})
+	l.add(kind, entry{slog.LevelDebug, message, attrs})
 }
 
 func (l *Logger) Info(kind, message string, attrs ...any) {
-	l.add(kind, line{slog.LevelInfo, message, attrs})
+	l.add(kind, entry{slog.LevelInfo, message, attrs})
 }
 
 func (l *Logger) Warn(kind, message string, attrs ...any) {
-	l.add(kind, line{slog.LevelWarn, message, attrs})
+	l.add(kind, entry{slog.LevelWarn, message, attrs})
 }
 
-func (l *Logger) add(kind string, e line) {
+func (l *Logger) add(kind string, e entry) {
 	if !l.log.Enabled(context.Background(), e.level) {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	suppressed, ok := l.throttle.Allow(kind)
-	if !ok || l.ended {
+	if !ok || l.stopped {
 		return
 	}
 	if suppressed > 0 {
@@ -95,32 +95,32 @@ func (l *Logger) add(kind string, e line) {
 	}
 }
 
-// garbage are the beginnings of memberlist's words for what cannot be a message of a node.
-var garbage = regexp.MustCompile(`(?i)^(failed to (receive|decode|read remote|decompress)|received invalid|msg type|missing message|` +
+// garbagePattern are the beginnings of memberlist's words for what cannot be a message of a node.
+var garbagePattern = regexp.MustCompile(`(?i)^(failed to (receive|decode|read remote|decompress)|received invalid|msg type|missing message|` +
 	`got invalid checksum|decrypt packet|discarding|unable to decode|unexpected double|.*label)`)
 
-// variable is what differs between lines of one kind.
-var variable = regexp.MustCompile(`\S*[0-9~@:'"(\[]\S*`)
+// variablePattern is what differs between lines of one kind.
+var variablePattern = regexp.MustCompile(`\S*[0-9~@:'"(\[]\S*`)
 
 // Write takes a line of memberlist's logger: "[LEVEL] memberlist: text".
 func (l *Logger) Write(b []byte) (int, error) {
 	level, text := slog.LevelInfo, strings.TrimSpace(string(b[:min(len(b), 500)]))
-	if word, rest, ok := strings.Cut(strings.TrimPrefix(text, "["), "] "); ok && text[0] == '[' {
-		level, text = levelOf(word), strings.TrimPrefix(rest, "memberlist: ")
+	if levelName, message, ok := strings.Cut(strings.TrimPrefix(text, "["), "] "); ok && text[0] == '[' {
+		level, text = parseLevel(levelName), strings.TrimPrefix(message, "memberlist: ")
 	}
-	if level >= slog.LevelWarn && garbage.MatchString(text) {
+	if level >= slog.LevelWarn && garbagePattern.MatchString(text) {
 		l.onGarbage()
 	}
 	// Of refused nodes this package speaks itself, and with fewer words.
 	if !strings.HasPrefix(text, "ignoring alive message") {
-		kind := strings.Join(strings.Fields(variable.ReplaceAllString(text, "")), " ")
-		l.add("gossip "+kind[:min(len(kind), 40)], line{level, "gossip", []any{"detail", text}})
+		kind := strings.Join(strings.Fields(variablePattern.ReplaceAllString(text, "")), " ")
+		l.add("gossip "+kind[:min(len(kind), 40)], entry{level, "gossip", []any{"detail", text}})
 	}
 	return len(b), nil
 }
 
-func levelOf(word string) slog.Level {
-	switch word {
+func parseLevel(levelName string) slog.Level {
+	switch levelName {
 	case "ERR", "ERROR", "WARN":
 		return slog.LevelWarn
 	case "DEBUG":

@@ -20,24 +20,24 @@ import (
 // packets are sealed for nodes that can read them.
 type AuthTransport struct {
 	*Transport
-	door   *trust.PeerAuth
-	peers  Peers
-	refuse func(reason string, err error, from net.Addr)
+	auth          *trust.PeerAuth
+	peers         Peers
+	reportRefusal func(reason string, err error, from net.Addr)
 
 	// proving are the connections whose other end has not proved itself yet, the oldest first. mu guards them.
-	mu      sync.Mutex
-	proving []net.Conn
-	packets chan *memberlist.Packet
-	streams chan net.Conn
-	// run ends with the transport.
-	run   context.Context
-	end   context.CancelFunc
-	group sync.WaitGroup
+	mu          sync.Mutex
+	handshaking []net.Conn
+	packets     chan *memberlist.Packet
+	streams     chan net.Conn
+	// readCtx ends with the transport.
+	readCtx     context.Context
+	stopReading context.CancelFunc
+	group       sync.WaitGroup
 }
 
 const (
-	// handshake is how long whoever connects has to prove itself.
-	handshake = 3 * time.Second
+	// handshakeTimeout is how long whoever connects has to prove itself.
+	handshakeTimeout = 3 * time.Second
 	// MaxHandshakes is how many may be at it at once, so that strangers do not use up the files that this process may open.
 	MaxHandshakes = 128
 )
@@ -58,114 +58,114 @@ const (
 
 // NewAuthTransport wraps t and starts the goroutines that read from it, which Shutdown ends. It calls refuse for each connection and
 // packet that it refuses.
-func NewAuthTransport(t *Transport, auth *trust.PeerAuth, peers Peers, refuse func(reason string, err error, from net.Addr)) *AuthTransport {
-	g := &AuthTransport{
-		Transport: t, door: auth, peers: peers, refuse: refuse,
+func NewAuthTransport(base *Transport, auth *trust.PeerAuth, peers Peers, refuse func(reason string, err error, from net.Addr)) *AuthTransport {
+	transport := &AuthTransport{
+		Transport: base, auth: auth, peers: peers, reportRefusal: refuse,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
-	g.run, g.end = context.WithCancel(context.WithoutCancel(t.run)) // what arrives is taken until the ports are closed
-	g.group.Go(g.takePackets)
-	g.group.Go(g.takeStreams)
-	return g
+	transport.readCtx, transport.stopReading = context.WithCancel(context.WithoutCancel(base.runCtx)) // what arrives is taken until the ports are closed
+	transport.group.Go(transport.readPackets)
+	transport.group.Go(transport.acceptStreams)
+	return transport
 }
 
-func (g *AuthTransport) PacketCh() <-chan *memberlist.Packet { return g.packets }
-func (g *AuthTransport) StreamCh() <-chan net.Conn           { return g.streams }
+func (t *AuthTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+func (t *AuthTransport) StreamCh() <-chan net.Conn           { return t.streams }
 
-var errRetired = errors.New("it has only a cluster_secret or gossip key that this node has dropped")
+var errRetiredKey = errors.New("it has only a cluster_secret or gossip key that this node has dropped")
 
-func (g *AuthTransport) takePackets() {
+func (t *AuthTransport) readPackets() {
 	for {
 		select {
-		case p := <-g.Transport.PacketCh():
-			opened, err := g.door.Open(p.Buf, p.From)
-			if hungUp(err) { // holon chaos has cut the link
+		case p := <-t.Transport.PacketCh():
+			opened, err := t.auth.Open(p.Buf, p.From)
+			if isDisconnect(err) { // holon chaos has cut the link
 				continue
 			}
-			if err == nil && g.door.Retired(p.Buf) && !g.peers.SharesKey(p.From.String(), g.door.Keys()) {
-				err = errRetired // it is being locked out, and would tell that all others are dead
+			if err == nil && t.auth.Retired(p.Buf) && !t.peers.SharesKey(p.From.String(), t.auth.Keys()) {
+				err = errRetiredKey // it is being locked out, and would tell that all others are dead
 			}
 			if err != nil {
-				g.refuse(ReasonUnproved, err, p.From)
+				t.reportRefusal(ReasonUnproved, err, p.From)
 				continue
 			}
 			p.Buf = opened
 			select {
-			case g.packets <- p:
-			case <-g.run.Done():
+			case t.packets <- p:
+			case <-t.readCtx.Done():
 				return
 			}
-		case <-g.run.Done():
+		case <-t.readCtx.Done():
 			return
 		}
 	}
 }
 
-func (g *AuthTransport) takeStreams() {
+func (t *AuthTransport) acceptStreams() {
 	for {
 		select {
-		case c := <-g.Transport.StreamCh():
-			if oldest := g.proves(c); oldest != nil {
+		case c := <-t.Transport.StreamCh():
+			if oldest := t.beginHandshake(c); oldest != nil {
 				_ = oldest.Close() // a node would have proved itself by now
-				g.refuse(ReasonCrowded, errCrowded, oldest.RemoteAddr())
+				t.reportRefusal(ReasonCrowded, errTooManyHandshakes, oldest.RemoteAddr())
 			}
-			g.group.Go(func() { g.takeStream(c) })
-		case <-g.run.Done():
+			t.group.Go(func() { t.admitStream(c) })
+		case <-t.readCtx.Done():
 			return
 		}
 	}
 }
 
-// proves notes who is to prove itself. Where there are too many, the oldest is returned, which has to go: nobody shall keep nodes out by
+// beginHandshake notes who is to prove itself. Where there are too many, the oldest is returned, which has to go: nobody shall keep nodes out by
 // saying nothing.
-func (g *AuthTransport) proves(c net.Conn) (oldest net.Conn) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.proving) >= MaxHandshakes {
-		oldest, g.proving = g.proving[0], g.proving[1:]
+func (t *AuthTransport) beginHandshake(c net.Conn) (oldest net.Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.handshaking) >= MaxHandshakes {
+		oldest, t.handshaking = t.handshaking[0], t.handshaking[1:]
 	}
-	g.proving = append(g.proving, c)
+	t.handshaking = append(t.handshaking, c)
 	return oldest
 }
 
-// proved forgets who has done so, or will not.
-func (g *AuthTransport) proved(c net.Conn) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.proving = slices.DeleteFunc(g.proving, func(one net.Conn) bool { return one == c })
+// endHandshake forgets who has done so, or will not.
+func (t *AuthTransport) endHandshake(c net.Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.handshaking = slices.DeleteFunc(t.handshaking, func(other net.Conn) bool { return other == c })
 }
 
-var errCrowded = fmt.Errorf("%d others that have connected are proving who they are", MaxHandshakes)
+var errTooManyHandshakes = fmt.Errorf("%d others that have connected are proving who they are", MaxHandshakes)
 
-// hungUp reports whether the other end went away before it showed anything: a probe of the port, or a node that ran out of time.
-func hungUp(err error) bool {
+// isDisconnect reports whether the other end went away before it showed anything: a probe of the port, or a node that ran out of time.
+func isDisconnect(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// takeStream hands a connection over whose other end is one of the cluster.
-func (g *AuthTransport) takeStream(c net.Conn) {
-	stop := context.AfterFunc(g.run, func() { _ = c.Close() }) // the handshake sees it
-	opened, err := g.accept(c)
-	g.proved(c)
+// admitStream hands a connection over whose other end is one of the cluster.
+func (t *AuthTransport) admitStream(c net.Conn) {
+	stop := context.AfterFunc(t.readCtx, func() { _ = c.Close() }) // the handshake sees it
+	opened, err := t.handshake(c)
+	t.endHandshake(c)
 	if !stop() || err != nil {
 		_ = c.Close() // whoever is there was told what can be told
-		if err != nil && !hungUp(err) {
-			g.refuse(ReasonUnproved, err, c.RemoteAddr())
+		if err != nil && !isDisconnect(err) {
+			t.reportRefusal(ReasonUnproved, err, c.RemoteAddr())
 		}
 		return
 	}
 	select {
-	case g.streams <- opened:
-	case <-g.run.Done():
+	case t.streams <- opened:
+	case <-t.readCtx.Done():
 		_ = c.Close() // nobody listens any more
 	}
 }
 
-func (g *AuthTransport) accept(c net.Conn) (net.Conn, error) {
-	if err := c.SetDeadline(time.Now().Add(handshake)); err != nil {
+func (t *AuthTransport) handshake(c net.Conn) (net.Conn, error) {
+	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	opened, err := g.door.Accept(c)
+	opened, err := t.auth.Accept(c)
 	if err != nil {
 		return nil, err
 	}
@@ -175,61 +175,61 @@ func (g *AuthTransport) accept(c net.Conn) (net.Conn, error) {
 	return opened, c.SetDeadline(time.Time{})
 }
 
-func (g *AuthTransport) WriteTo(b []byte, addr string) (time.Time, error) {
-	return g.WriteToAddress(b, memberlist.Address{Addr: addr})
+func (t *AuthTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// errUnreadable is for a packet that only those could read who should not.
-var errUnreadable = errors.New("the node there has no trusted key, and unencrypted packets must not go to another machine")
+// errNoTrustedKey is for a packet that only those could read who should not.
+var errNoTrustedKey = errors.New("the node there has no trusted key, and unencrypted packets must not go to another machine")
 
-func (g *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	keys, known := g.peers.KeysOf(a.Name)
-	plain := g.door.Plain(a.Addr)
-	if !known && !plain {
-		keys = g.door.Keys()
+func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	keys, known := t.peers.KeysOf(a.Name)
+	plaintextAllowed := t.auth.Plain(a.Addr)
+	if !known && !plaintextAllowed {
+		keys = t.auth.Keys()
 	}
 	var sent time.Time
 	for _, key := range keys {
-		sealed, ok := g.door.Seal(b, key)
+		sealed, ok := t.auth.Seal(b, key)
 		if !ok {
 			continue
 		}
 		var err error
-		if sent, err = g.Transport.WriteToAddress(sealed, a); known || err != nil {
+		if sent, err = t.Transport.WriteToAddress(sealed, a); known || err != nil {
 			return sent, err
 		} // a node that is not known yet may have any one of the keys
 	}
 	switch {
 	case !sent.IsZero():
 		return sent, nil
-	case !plain:
+	case !plaintextAllowed:
 		// As of the network: memberlist gives up on a node that cannot be sent to, and not on one for which this node is at fault.
-		return time.Time{}, &net.OpError{Op: "write", Net: "udp", Err: errUnreadable}
+		return time.Time{}, &net.OpError{Op: "write", Net: "udp", Err: errNoTrustedKey}
 	}
-	return g.Transport.WriteToAddress(b, a)
+	return t.Transport.WriteToAddress(b, a)
 }
 
-func (g *AuthTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return g.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
+func (t *AuthTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-func (g *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(g.run, timeout)
+func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(t.readCtx, timeout)
 	defer cancel()
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
-		return g.Transport.DialTimeout(addr, timeout)
+		return t.Transport.DialTimeout(addr, timeout)
 	}
-	if keys, known := g.peers.KeysOf(a.Name); known && g.door.Plain(a.Addr) && !slices.ContainsFunc(keys, g.door.Has) {
-		return g.door.DialPlain(dial)(ctx, "tcp", a.Addr)
+	if keys, known := t.peers.KeysOf(a.Name); known && t.auth.Plain(a.Addr) && !slices.ContainsFunc(keys, t.auth.Has) {
+		return t.auth.DialPlain(dial)(ctx, "tcp", a.Addr)
 	}
-	return g.door.Dial(dial)(ctx, "tcp", a.Addr)
+	return t.auth.Dial(dial)(ctx, "tcp", a.Addr)
 }
 
 // Shutdown closes the ports first: what comes until then is taken, or memberlist's own transport would wait for ever.
-func (g *AuthTransport) Shutdown() error {
-	err := g.Transport.Shutdown()
-	g.end()
-	g.group.Wait()
+func (t *AuthTransport) Shutdown() error {
+	err := t.Transport.Shutdown()
+	t.stopReading()
+	t.group.Wait()
 	return err
 }
 

@@ -13,12 +13,12 @@ import (
 // hold up an exit.
 type Transport struct {
 	*memberlist.NetTransport
-	run context.Context
+	runCtx context.Context
 }
 
 // NewTransport wraps t. When run ends, the transport stops dialing and closes the connections that it has dialed.
-func NewTransport(run context.Context, t *memberlist.NetTransport) *Transport {
-	return &Transport{NetTransport: t, run: run}
+func NewTransport(runCtx context.Context, t *memberlist.NetTransport) *Transport {
+	return &Transport{NetTransport: t, runCtx: runCtx}
 }
 
 func (t *Transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
@@ -27,21 +27,21 @@ func (t *Transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{Timeout: timeout}
-	conn, err := d.DialContext(t.run, "tcp", addr)
+	conn, err := d.DialContext(t.runCtx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return &killable{Conn: conn, stop: context.AfterFunc(t.run, func() { _ = conn.Close() })}, nil
+	return &cancelableConn{Conn: conn, stop: context.AfterFunc(t.runCtx, func() { _ = conn.Close() })}, nil
 }
 
-type killable struct {
+type cancelableConn struct {
 	net.Conn
 	stop func() bool
 }
 
-func (k *killable) Close() error {
-	k.stop()
-	return k.Conn.Close()
+func (c *cancelableConn) Close() error {
+	c.stop()
+	return c.Conn.Close()
 }
 
 var _ memberlist.NodeAwareTransport = (*Transport)(nil)

@@ -13,29 +13,29 @@ import (
 	"holon/cluster/clustertest"
 )
 
-type outcome struct {
+type seedOutcome struct {
 	home cluster.Home
 	err  error
 	took time.Duration
 }
 
-// settle claims in the background.
-func settle(ctx context.Context, n *clustertest.Node, claim cluster.Claim) <-chan outcome {
-	done := make(chan outcome, 1)
+// claimAsync claims in the background.
+func claimAsync(ctx context.Context, n *clustertest.Node, claim cluster.Claim) <-chan seedOutcome {
+	done := make(chan seedOutcome, 1)
 	go func() {
 		start := time.Now()
-		h, err := n.Settle(ctx, claim)
-		done <- outcome{h, err, time.Since(start)}
+		h, err := n.ClaimHome(ctx, claim)
+		done <- seedOutcome{h, err, time.Since(start)}
 	}()
 	return done
 }
 
-func order(store string) cluster.Claim { return cluster.Claim{Module: "order", StoreID: store} }
+func orderClaim(store string) cluster.Claim { return cluster.Claim{Module: "order", StoreID: store} }
 
-func TestSettleAlone(t *testing.T) {
+func TestClaimAlone(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Start(1)[0]
-		got := <-settle(t.Context(), n, order("s1"))
+		got := <-claimAsync(t.Context(), n, orderClaim("s1"))
 		require.NoError(t, got.err)
 		require.Zero(t, got.took, "nobody to wait for")
 		require.Equal(t, n.Boot, got.home.Boot)
@@ -43,38 +43,38 @@ func TestSettleAlone(t *testing.T) {
 	})
 }
 
-func TestSettleAgainAfterAModuleRestarts(t *testing.T) {
+func TestClaimAgainAfterAModuleRestarts(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })
-		claim := order("s1")
+		claim := orderClaim("s1")
 		claim.Settled = time.Now()
-		first := <-settle(t.Context(), n, claim)
+		first := <-claimAsync(t.Context(), n, claim)
 		require.NoError(t, first.err)
 		require.NotZero(t, first.took, "its seed does not answer")
 
 		claim.Marks = []string{first.home.Mark}
-		require.Equal(t, outcome{home: first.home}, <-settle(t.Context(), n, claim))
+		require.Equal(t, seedOutcome{home: first.home}, <-claimAsync(t.Context(), n, claim))
 		claim.StoreID = "s2"
-		require.ErrorAs(t, (<-settle(t.Context(), n, claim)).err, new(*cluster.OtherStoreError))
+		require.ErrorAs(t, (<-claimAsync(t.Context(), n, claim)).err, new(*cluster.OtherStoreError))
 	})
 }
 
-// TestSettleWaitsForAPeer holds that a store that was never a home is not settled before somebody was asked, and one that
+// TestClaimWaitsForAPeer holds that a store that was never a home is not settled before somebody was asked, and one that
 // was is settled after 15 s.
-func TestSettleWaitsForAPeer(t *testing.T) {
+func TestClaimWaitsForAPeer(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		got := <-settle(ctx, n, order("s1"))
+		got := <-claimAsync(ctx, n, orderClaim("s1"))
 		require.ErrorIs(t, got.err, context.DeadlineExceeded)
 		require.Empty(t, n.Homes())
 
-		was := order("s1")
+		was := orderClaim("s1")
 		was.Settled = time.Now().Add(-time.Hour).UTC().Truncate(time.Microsecond)
-		got = <-settle(t.Context(), n, was)
+		got = <-claimAsync(t.Context(), n, was)
 		require.NoError(t, got.err)
-		require.Equal(t, cluster.Patience, got.took)
+		require.Equal(t, cluster.ClaimTimeout, got.took)
 		require.Equal(t, was.Settled, got.home.Settled)
 	})
 }
@@ -84,29 +84,29 @@ func TestHomeIsTaken(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(4)
 		first, second := f.Nodes[1], f.Nodes[2]
-		won := <-settle(t.Context(), first, order("s1"))
+		won := <-claimAsync(t.Context(), first, orderClaim("s1"))
 		require.NoError(t, won.err)
 		f.Await(2*time.Second, "home known to all", func() bool { return len(f.Nodes[3].Homes()) == 1 && len(second.Homes()) == 1 })
 
-		got := <-settle(t.Context(), second, order("s2"))
+		got := <-claimAsync(t.Context(), second, orderClaim("s2"))
 		var taken *cluster.TakenError
 		require.ErrorAs(t, got.err, &taken)
 		require.Equal(t, won.home, taken.Winner)
 		require.ErrorContains(t, got.err, first.Name)
 
 		// The same store, say on a shared folder: it is waited for.
-		got = <-settle(t.Context(), second, order("s1"))
+		got = <-claimAsync(t.Context(), second, orderClaim("s1"))
 		require.ErrorAs(t, got.err, &taken)
-		require.Equal(t, cluster.Patience, got.took)
+		require.Equal(t, cluster.ClaimTimeout, got.took)
 
 		// A new store does not displace a home that lives.
-		fresh := order("s2")
+		fresh := orderClaim("s2")
 		fresh.NewStore = true
-		got = <-settle(t.Context(), second, fresh)
+		got = <-claimAsync(t.Context(), second, fresh)
 		require.ErrorAs(t, got.err, &taken)
 
 		// Once the first is gone its store is still the one that is known.
-		waits := settle(t.Context(), second, order("s1"))
+		waits := claimAsync(t.Context(), second, orderClaim("s1"))
 		first.Crash()
 		got = <-waits
 		require.NoError(t, got.err)
@@ -117,16 +117,16 @@ func TestHomeIsTaken(t *testing.T) {
 		third := f.Nodes[3]
 		f.Await(2*time.Second, "successor known", func() bool { return third.Homes()[0].Node == second.Name })
 		second.Crash()
-		f.AwaitAll(f.Nodes[3:], 10*time.Second, "crash seen", sees(2))
-		got = <-settle(t.Context(), third, order("s3"))
+		f.AwaitAll(f.Nodes[3:], 10*time.Second, "crash seen", hasNodes(2))
+		got = <-claimAsync(t.Context(), third, orderClaim("s3"))
 		var other *cluster.OtherStoreError
 		require.ErrorAs(t, got.err, &other)
 		require.Equal(t, "s1", other.Known.StoreID)
 		require.Equal(t, second.Name, other.Known.Node)
 
-		fresh = order("s3")
+		fresh = orderClaim("s3")
 		fresh.NewStore = true
-		got = <-settle(t.Context(), third, fresh)
+		got = <-claimAsync(t.Context(), third, fresh)
 		require.NoError(t, got.err)
 		require.Equal(t, uint32(time.Now().Unix()), got.home.Epoch)
 		f.Await(2*time.Second, "new store known", func() bool { return f.Nodes[0].Homes()[0].StoreID == "s3" })
@@ -137,8 +137,8 @@ func TestHomeIsTaken(t *testing.T) {
 func TestTwoClaimAtOnce(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(10)
-		f.AwaitAll(f.Nodes, 5*time.Second, "full view", sees(10))
-		ways := []<-chan outcome{settle(t.Context(), f.Nodes[7], order("s7")), settle(t.Context(), f.Nodes[3], order("s3")), settle(t.Context(), f.Nodes[5], order("s5"))}
+		f.AwaitAll(f.Nodes, 5*time.Second, "full view", hasNodes(10))
+		ways := []<-chan seedOutcome{claimAsync(t.Context(), f.Nodes[7], orderClaim("s7")), claimAsync(t.Context(), f.Nodes[3], orderClaim("s3")), claimAsync(t.Context(), f.Nodes[5], orderClaim("s5"))}
 		var won []cluster.Home
 		for _, w := range ways {
 			if got := <-w; got.err == nil {
@@ -161,21 +161,21 @@ func TestHealedPartitionKeepsTheOlderHome(t *testing.T) {
 	for _, stores := range [][2]string{{"s1", "s2"}, {"copied", "copied"}} {
 		clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 			f.Start(6)
-			f.AwaitAll(f.Nodes, 5*time.Second, "full view", sees(6))
+			f.AwaitAll(f.Nodes, 5*time.Second, "full view", hasNodes(6))
 			var side []string
 			for _, n := range f.Nodes[3:] {
 				side = append(side, n.Gossip)
 			}
 			f.Net.Cut(side...)
-			f.AwaitAll(f.Nodes, 20*time.Second, "cut", sees(3))
-			old := <-settle(t.Context(), f.Nodes[1], order(stores[0]))
+			f.AwaitAll(f.Nodes, 20*time.Second, "cut", hasNodes(3))
+			old := <-claimAsync(t.Context(), f.Nodes[1], orderClaim(stores[0]))
 			require.NoError(t, old.err)
-			young := <-settle(t.Context(), f.Nodes[4], order(stores[1]))
+			young := <-claimAsync(t.Context(), f.Nodes[4], orderClaim(stores[1]))
 			require.NoError(t, young.err)
 
 			f.Net.Heal()
 			var taken *cluster.TakenError
-			require.ErrorAs(t, fault(f, f.Nodes[4], 15*time.Second), &taken)
+			require.ErrorAs(t, awaitFault(f, f.Nodes[4], 15*time.Second), &taken)
 			require.Equal(t, f.Nodes[1].Name, taken.Winner.Node)
 			f.Nodes[4].Crash()
 			<-time.After(30 * time.Second)
@@ -193,19 +193,19 @@ func TestHomesAreRemembered(t *testing.T) {
 		folder, id := t.TempDir(), clustertest.NewID("")
 		keep := func(p *cluster.Params) { p.Folder, p.ID, p.Seeds, p.Node = folder, id, nil, "alone" }
 		n := f.Add(keep)
-		first := <-settle(t.Context(), n, order("s1"))
+		first := <-claimAsync(t.Context(), n, orderClaim("s1"))
 		require.NoError(t, first.err)
-		n.Bye()
+		n.MustLeave()
 
 		n = f.Add(keep)
 		require.Equal(t, []cluster.Home{first.home}, n.Homes())
-		got := <-settle(t.Context(), n, order("s2"))
+		got := <-claimAsync(t.Context(), n, orderClaim("s2"))
 		var other *cluster.OtherStoreError
 		require.ErrorAs(t, got.err, &other)
-		got = <-settle(t.Context(), n, order("s1"))
+		got = <-claimAsync(t.Context(), n, orderClaim("s1"))
 		require.NoError(t, got.err)
 		require.Equal(t, first.home.Settled, got.home.Settled)
-		n.Bye()
+		n.MustLeave()
 
 		require.NoError(t, os.WriteFile(filepath.Join(folder, "homes.json"), []byte("{"), 0o600))
 		damaged, err := f.New(keep)

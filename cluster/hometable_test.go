@@ -90,7 +90,7 @@ func TestHomesRoundTrip(t *testing.T) {
 		if homes[0].Proof != "" {
 			homes[0].Chain = trust.Proof(rapid.StringN(0, 400, 600).Draw(t, "chain"))
 		}
-		m := cluster.Told("c", "n~b", homes...)
+		m := cluster.NewHomeMessage("c", "n~b", homes...)
 		got, err := cluster.DecodeHomes(m.Encode())
 		require.NoError(t, err)
 		require.Equal(t, m, got)
@@ -103,7 +103,7 @@ func TestHomesRoundTrip(t *testing.T) {
 
 func TestHomesOfALaterFormat(t *testing.T) {
 	t.Parallel()
-	m := cluster.Told("c", "n1~boot", cluster.Home{Module: "order", StoreID: "s", Node: "n1", Boot: "boot", Addr: "h:1", Mark: "m"})
+	m := cluster.NewHomeMessage("c", "n1~boot", cluster.Home{Module: "order", StoreID: "s", Node: "n1", Boot: "boot", Addr: "h:1", Mark: "m"})
 	b := m.Encode()
 	b[0] = 2
 	_, err := cluster.DecodeHomes(b)

@@ -11,11 +11,11 @@ import (
 	"holon/cluster/clustertest"
 )
 
-func bears(name string) func(*cluster.Params) {
+func named(name string) func(*cluster.Params) {
 	return func(p *cluster.Params) { p.Node = name }
 }
 
-func fault(f *clustertest.Fleet, n *clustertest.Node, within time.Duration) (err error) {
+func awaitFault(f *clustertest.Fleet, n *clustertest.Node, within time.Duration) (err error) {
 	f.Await(within, "a fault", func() bool {
 		select {
 		case err = <-n.Fault():
@@ -38,23 +38,23 @@ func requireNoFault(t *testing.T, nodes ...*clustertest.Node) {
 	}
 }
 
-// TestDoubleExits holds that of two live nodes of one name the newcomer goes, and that others never see it.
-func TestDoubleExits(t *testing.T) {
+// TestDuplicateNodeExits holds that of two live nodes of one name the newcomer goes, and that others never see it.
+func TestDuplicateNodeExits(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
-		f.AwaitAll(f.Nodes, 5*time.Second, "three", sees(3))
+		f.AwaitAll(f.Nodes, 5*time.Second, "three", hasNodes(3))
 		old := f.Nodes[1]
-		double := f.Add(bears(old.Name))
-		err := fault(f, double, 5*time.Second)
+		double := f.Add(named(old.Name))
+		err := awaitFault(f, double, 5*time.Second)
 		require.Equal(t, &cluster.DoubleError{Node: old.Name, Boot: old.Boot, Addr: old.Addr}, err)
 		require.ErrorContains(t, err, old.Addr)
 		n, ok := f.Nodes[0].View().Node(old.Name)
 		require.True(t, ok)
 		require.Equal(t, old.Boot, n.Boot)
-		double.Bye()
+		double.MustLeave()
 		<-time.After(30 * time.Second)
 		requireNoFault(t, f.Nodes[:3]...)
-		f.AwaitAll(f.Nodes[:3], time.Second, "still three", sees(3))
+		f.AwaitAll(f.Nodes[:3], time.Second, "still three", hasNodes(3))
 	})
 }
 
@@ -63,10 +63,10 @@ func TestDoubleExits(t *testing.T) {
 func TestRestartSupersedes(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(5)
-		f.AwaitAll(f.Nodes, 5*time.Second, "five", sees(5))
+		f.AwaitAll(f.Nodes, 5*time.Second, "five", hasNodes(5))
 		old := f.Nodes[2]
 		old.Crash()
-		again := f.Add(bears(old.Name))
+		again := f.Add(named(old.Name))
 		rest := []*clustertest.Node{f.Nodes[0], f.Nodes[1], f.Nodes[3], f.Nodes[4], again}
 		took := f.AwaitAll(rest, 12*time.Second, "new run seen", func(v *cluster.View) bool {
 			n, ok := v.Node(old.Name)
@@ -75,7 +75,7 @@ func TestRestartSupersedes(t *testing.T) {
 		t.Logf("replaced after %s", took)
 		<-time.After(30 * time.Second)
 		requireNoFault(t, rest...)
-		f.AwaitAll(rest, time.Second, "five", sees(5))
+		f.AwaitAll(rest, time.Second, "five", hasNodes(5))
 	})
 }
 
@@ -85,7 +85,7 @@ func TestClockWentBack(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		early := clustertest.Boot()
 		f.Start(3)
-		f.AwaitAll(f.Nodes, 5*time.Second, "three", sees(3))
+		f.AwaitAll(f.Nodes, 5*time.Second, "three", hasNodes(3))
 		old := f.Nodes[1]
 		old.Crash()
 		again := f.Add(func(p *cluster.Params) { p.Node, p.Boot = old.Name, early })
@@ -99,11 +99,11 @@ func TestClockWentBack(t *testing.T) {
 	})
 }
 
-// TestTwinsAtOnce holds that of two nodes of one name that start together exactly one goes.
-func TestTwinsAtOnce(t *testing.T) {
+// TestDuplicatesStartTogether holds that of two nodes of one name that start together exactly one goes.
+func TestDuplicatesStartTogether(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
-		a, b := f.Add(bears("twin")), f.Add(bears("twin"))
+		a, b := f.Add(named("twin")), f.Add(named("twin"))
 		faults := 0
 		f.Await(20*time.Second, "a fault", func() bool {
 			for _, n := range []*clustertest.Node{a, b} {
@@ -120,7 +120,7 @@ func TestTwinsAtOnce(t *testing.T) {
 		<-time.After(30 * time.Second)
 		requireNoFault(t, a, b)
 		require.Equal(t, 1, faults)
-		f.AwaitAll(f.Nodes[:2], time.Second, "one twin", sees(3))
+		f.AwaitAll(f.Nodes[:2], time.Second, "one twin", hasNodes(3))
 	})
 }
 
@@ -129,7 +129,7 @@ func TestProbeThatPanics(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
 		old := f.Nodes[1]
-		f.AwaitAll(f.Nodes, 5*time.Second, "two", sees(2))
+		f.AwaitAll(f.Nodes, 5*time.Second, "two", hasNodes(2))
 		old.Crash()
 		again := f.Add(func(p *cluster.Params) {
 			p.Node, p.Probe = old.Name, func(context.Context, string, string, string) bool { panic("probe") }
@@ -145,20 +145,20 @@ func TestProbeThatPanics(t *testing.T) {
 func TestWokenNodeIsSuperseded(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(4)
-		f.AwaitAll(f.Nodes, 5*time.Second, "four", sees(4))
+		f.AwaitAll(f.Nodes, 5*time.Second, "four", hasNodes(4))
 		old := f.Nodes[3]
 		f.Net.Cut(old.Gossip)
-		f.Net.Answer(old.Addr, "") // asleep
-		again := f.Add(bears(old.Name))
+		f.Net.SetProbeResponder(old.Addr, "") // asleep
+		again := f.Add(named(old.Name))
 		rest := []*clustertest.Node{f.Nodes[0], f.Nodes[1], f.Nodes[2], again}
 		f.AwaitAll(rest, 20*time.Second, "successor", func(v *cluster.View) bool {
 			n, _ := v.Node(old.Name)
 			return n.Boot == again.Boot
 		})
 		<-time.After(3 * time.Second) // it asks the old one twice before it claims the name
-		f.Net.Answer(old.Addr, old.Name+"~"+old.Boot)
+		f.Net.SetProbeResponder(old.Addr, old.Name+"~"+old.Boot)
 		f.Net.Heal()
-		err := fault(f, old, 13*time.Second)
+		err := awaitFault(f, old, 13*time.Second)
 		require.Equal(t, &cluster.SupersededError{Node: old.Name, Boot: again.Boot, Addr: again.Addr}, err)
 		requireNoFault(t, rest...)
 	})

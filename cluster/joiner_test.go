@@ -25,7 +25,7 @@ func replica(t *testing.T, f *clustertest.Fleet, ip string, records func() []str
 		}
 	})
 	require.NoError(t, err)
-	n.Lookup(func(context.Context, string) ([]string, error) {
+	n.SetLookup(func(context.Context, string) ([]string, error) {
 		if found := records(); len(found) > 0 {
 			return found, nil
 		}
@@ -54,15 +54,15 @@ func TestIslandsMerge(t *testing.T) {
 				return records(ips[i/3*3:][:3]...)()
 			}))
 		}
-		f.AwaitAll(nodes, time.Second, "two islands", sees(3))
+		f.AwaitAll(nodes, time.Second, "two islands", hasNodes(3))
 		<-time.After(2 * time.Second)
 		complete.Store(true)
-		f.AwaitAll(nodes, 2*time.Second, "one cluster", sees(6))
+		f.AwaitAll(nodes, 2*time.Second, "one cluster", hasNodes(6))
 	})
 }
 
-// TestEveryAddressOfANameIsAsked holds that addresses of another cluster and silent ones do not hide the one that answers.
-func TestEveryAddressOfANameIsAsked(t *testing.T) {
+// TestEveryAddressOfANameIsTried holds that addresses of another cluster and silent ones do not hide the one that answers.
+func TestEveryAddressOfANameIsTried(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		alone := func(p *cluster.Params) { p.Seeds = nil }
 		replica(t, f, "10.5.1.1", records(), alone)
@@ -81,20 +81,20 @@ func TestEveryAddressOfANameIsAsked(t *testing.T) {
 	})
 }
 
-// TestOneReplicaMeetsNobody holds when a node whose data is on a server starts without an answer of a peer.
-func TestOneReplicaMeetsNobody(t *testing.T) {
+// TestAwaitMembersWithoutPeers holds when a node whose data is on a server starts without an answer of a peer.
+func TestAwaitMembersWithoutPeers(t *testing.T) {
 	for name, c := range map[string]struct {
 		records []string
 		wait    time.Duration
 	}{
 		"only itself":     {[]string{"10.5.0.1"}, 0},
 		"no records":      {nil, 0},
-		"another is down": {[]string{"10.5.0.1", "10.5.0.2"}, cluster.Patience},
+		"another is down": {[]string{"10.5.0.1", "10.5.0.2"}, cluster.ClaimTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 				began := time.Now()
-				require.NoError(t, replica(t, f, "10.5.0.1", records(c.records...)).Meet(t.Context()))
+				require.NoError(t, replica(t, f, "10.5.0.1", records(c.records...)).AwaitMembers(t.Context()))
 				require.InDelta(t, c.wait, time.Since(began), float64(time.Second))
 			})
 		})
@@ -106,14 +106,14 @@ func TestStartAlone(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.ErrorIs(t, (<-settle(ctx, replica(t, f, "10.5.0.9", records("10.5.0.9")), order("s0"))).err, context.DeadlineExceeded)
+		require.ErrorIs(t, (<-claimAsync(ctx, replica(t, f, "10.5.0.9", records("10.5.0.9")), orderClaim("s0"))).err, context.DeadlineExceeded)
 
 		alone, both := func(p *cluster.Params) { p.StartAlone = true }, records("10.5.0.1", "10.5.0.2")
-		got := <-settle(t.Context(), replica(t, f, "10.5.0.1", both, alone), order("s1"))
+		got := <-claimAsync(t.Context(), replica(t, f, "10.5.0.1", both, alone), orderClaim("s1"))
 		require.NoError(t, got.err)
 		require.Less(t, got.took, time.Second)
 
-		_, taken := errors.AsType[*cluster.TakenError]((<-settle(t.Context(), replica(t, f, "10.5.0.2", both, alone), order("s2"))).err)
+		_, taken := errors.AsType[*cluster.TakenError]((<-claimAsync(t.Context(), replica(t, f, "10.5.0.2", both, alone), orderClaim("s2"))).err)
 		require.True(t, taken)
 	})
 }

@@ -19,11 +19,11 @@ func TestWakesAtAnyMoment(t *testing.T) {
 	for _, heir := range []struct {
 		name  string
 		bears bool
-		claim func(*disk) cluster.Claim
+		claim func(*fakeStore) cluster.Claim
 	}{
-		{"a copy under its name", true, func(d *disk) cluster.Claim { copied := *d; return copied.claim("s1") }},
-		{"another node with a restored store", false, func(*disk) cluster.Claim {
-			restored := order("s2")
+		{"a copy under its name", true, func(d *fakeStore) cluster.Claim { copied := *d; return copied.claim("s1") }},
+		{"another node with a restored store", false, func(*fakeStore) cluster.Claim {
+			restored := orderClaim("s2")
 			restored.NewStore = true
 			return restored
 		}},
@@ -33,37 +33,37 @@ func TestWakesAtAnyMoment(t *testing.T) {
 			for after := time.Duration(0); after < 6*time.Second; after += 130 * time.Millisecond {
 				clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 					f.Start(3)
-					f.AwaitAll(f.Nodes, 5*time.Second, "three", sees(3))
-					var kept disk
+					f.AwaitAll(f.Nodes, 5*time.Second, "three", hasNodes(3))
+					var kept fakeStore
 					old := f.Nodes[2]
-					require.NoError(t, (<-settle(t.Context(), old, kept.claim("s1"))).err)
+					require.NoError(t, (<-claimAsync(t.Context(), old, kept.claim("s1"))).err)
 					f.Await(5*time.Second, "the home is known", func() bool { return len(f.Nodes[0].Homes())+len(f.Nodes[1].Homes()) == 2 })
 					f.Net.Cut(old.Gossip)
-					f.Net.Answer(old.Addr, "") // asleep
+					f.Net.SetProbeResponder(old.Addr, "") // asleep
 					<-time.After(10 * time.Second)
 					next := f.Add(func(p *cluster.Params) {
 						if heir.bears {
 							p.Node = old.Name
 						}
 					})
-					claimed := settle(t.Context(), next, heir.claim(&kept))
+					claimed := claimAsync(t.Context(), next, heir.claim(&kept))
 
 					<-time.After(after)
-					f.Net.Answer(old.Addr, old.Name+"~"+old.Boot)
+					f.Net.SetProbeResponder(old.Addr, old.Name+"~"+old.Boot)
 					f.Net.Heal()
-					old.StandStill()
-					holds := old.Holds("order")
+					old.SimulateStall()
+					holds := old.CheckHome("order")
 					var failed error
 					select {
 					case got := <-claimed:
 						failed = got.err
 					case failed = <-next.Fault():
-						next.Bye()
+						next.MustLeave()
 						<-claimed
 					}
 					if holds == nil {
 						require.Error(t, failed, "woken after %s, both are the home", after)
-						require.NoError(t, old.Holds("order"), after)
+						require.NoError(t, old.CheckHome("order"), after)
 						stayed++
 					} else {
 						require.NoError(t, failed, "woken after %s, nobody is the home: %v", after, holds)

@@ -19,7 +19,7 @@ func TestJoinersAdoptTheID(t *testing.T) {
 		require.Len(t, id, 16)
 		store := clustertest.NewID("")
 		f.Add(func(p *cluster.Params) { p.ID = store })
-		f.AwaitAll(f.Nodes, 5*time.Second, "both", sees(2))
+		f.AwaitAll(f.Nodes, 5*time.Second, "both", hasNodes(2))
 		require.Equal(t, id, f.Nodes[1].View().Cluster)
 		f.Await(5*time.Second, "id kept", func() bool { got, err := store.Get(); return err == nil && got == id })
 	})
@@ -31,14 +31,14 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 		a := f.Start(3)
 		b := f.Add(func(p *cluster.Params) { p.Seeds = nil })
 		b2 := f.Add(func(p *cluster.Params) { p.Seeds = []string{b.Gossip} })
-		f.AwaitAll(a, 5*time.Second, "first cluster", sees(3))
-		f.AwaitAll([]*clustertest.Node{b, b2}, 5*time.Second, "second cluster", sees(2))
+		f.AwaitAll(a, 5*time.Second, "first cluster", hasNodes(3))
+		f.AwaitAll([]*clustertest.Node{b, b2}, 5*time.Second, "second cluster", hasNodes(2))
 		stray := f.Add(func(p *cluster.Params) { p.ID = clustertest.NewID("of-another-project") })
 		f.Await(40*time.Second, "refused", func() bool { return a[0].Metrics().Refused("other_cluster") > 2 })
 		require.False(t, stray.Joined())
 		require.ErrorContains(t, stray.JoinError(), "belongs to cluster")
-		f.AwaitAll(a, time.Second, "first cluster stays", sees(3))
-		f.AwaitAll([]*clustertest.Node{stray}, time.Second, "stray stays alone", sees(1))
+		f.AwaitAll(a, time.Second, "first cluster stays", hasNodes(3))
+		f.AwaitAll([]*clustertest.Node{stray}, time.Second, "stray stays alone", hasNodes(1))
 	})
 }
 
@@ -49,7 +49,7 @@ func TestSymmetricSeeds(t *testing.T) {
 		for range 3 {
 			f.Add(func(p *cluster.Params) { p.Seeds = seeds })
 		}
-		took := f.AwaitAll(f.Nodes, 30*time.Second, "one cluster", sees(3))
+		took := f.AwaitAll(f.Nodes, 30*time.Second, "one cluster", hasNodes(3))
 		t.Logf("an id after %s", took)
 		require.Equal(t, f.Nodes[0].View().Cluster, f.Nodes[2].View().Cluster)
 	})
@@ -65,7 +65,7 @@ func TestFolderOfAnotherCluster(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(1)
 		n := f.Add(func(p *cluster.Params) { p.ID = otherID{} })
-		err := fault(f, n, 5*time.Second)
+		err := awaitFault(f, n, 5*time.Second)
 		require.Equal(t, &cluster.ForeignError{Joined: f.Nodes[0].View().Cluster, Kept: "taken-meanwhile"}, err)
 	})
 }
@@ -82,9 +82,9 @@ func TestWrongKey(t *testing.T) {
 		}
 		a, b := f.Add(locked(1)), f.Add(locked(1))
 		c, d := f.Add(locked(2)), f.Add(nil)
-		f.AwaitAll([]*clustertest.Node{a, b}, 5*time.Second, "those with the key", sees(2))
+		f.AwaitAll([]*clustertest.Node{a, b}, 5*time.Second, "those with the key", hasNodes(2))
 		<-time.After(30 * time.Second)
-		f.AwaitAll([]*clustertest.Node{a, b}, time.Second, "only those", sees(2))
+		f.AwaitAll([]*clustertest.Node{a, b}, time.Second, "only those", hasNodes(2))
 		require.Error(t, c.JoinError())
 		require.Error(t, d.JoinError())
 		require.Positive(t, a.Metrics().Refused("garbage"))
@@ -108,7 +108,7 @@ func TestSeedComesLater(t *testing.T) {
 		f.Await(time.Second, "an error", func() bool { return early.JoinError() != nil })
 		require.ErrorContains(t, early.JoinError(), "refused")
 		f.Add(func(p *cluster.Params) { clustertest.At("10.9.9.9:7946")(p); p.Seeds = nil })
-		took := f.AwaitAll(f.Nodes, 12*time.Second, "joined", sees(2))
+		took := f.AwaitAll(f.Nodes, 12*time.Second, "joined", hasNodes(2))
 		t.Logf("joined after %s", took)
 		require.NoError(t, early.JoinError())
 	})

@@ -17,8 +17,8 @@ import (
 	"holon/transport/trust"
 )
 
-// doorOf gives a node a certificate of an authority.
-func doorOf(t *testing.T, a *trust.Authority, node string) *trust.PeerAuth {
+// newPeerAuth gives a node a certificate of an authority.
+func newPeerAuth(t *testing.T, a *trust.Authority, node string) *trust.PeerAuth {
 	t.Helper()
 	d, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node}), false)
 	require.NoError(t, err)
@@ -31,7 +31,9 @@ func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics, err := cluster.NewMetrics(registry)
 	require.NoError(t, err)
-	node := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Metrics = "a", doorOf(t, newAuthority(t), "a"), metrics })
+	node := startReal(t, func(p *cluster.Params) {
+		p.Node, p.Trust, p.Metrics = "a", newPeerAuth(t, newAuthority(t), "a"), metrics
+	})
 	for _, says := range []string{"", "", "\x16 is no handshake"} {
 		c, err := net.Dial("tcp", node.Cluster.Addr())
 		require.NoError(t, err)
@@ -63,22 +65,22 @@ func TestMixedTrust(t *testing.T) {
 	t.Parallel()
 	here, there := newAuthority(t), newAuthority(t)
 	doors := map[string]*trust.PeerAuth{
-		"a": doorOf(t, here, "a"), "b": doorOf(t, here, "b"), "other": doorOf(t, there, "other"), "old": nil,
+		"a": newPeerAuth(t, here, "a"), "b": newPeerAuth(t, here, "b"), "other": newPeerAuth(t, there, "other"), "old": nil,
 	}
 	for _, first := range []string{"a", "old"} {
 		t.Run(first+" is first", func(t *testing.T) {
 			t.Parallel()
 			seed := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = first, doors[first] })
 			nodes := []*clustertest.Node{seed}
-			for name, door := range doors {
+			for name, auth := range doors {
 				if name != first {
-					nodes = append(nodes, startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Seeds = name, door, []string{seed.Cluster.Addr()} }))
+					nodes = append(nodes, startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Seeds = name, auth, []string{seed.Cluster.Addr()} }))
 				}
 			}
 			all := func(n int, of []*clustertest.Node) func() bool {
 				return func() bool {
 					for _, node := range of {
-						if !sees(n)(node.View()) {
+						if !hasNodes(n)(node.View()) {
 							return false
 						}
 					}
@@ -88,7 +90,7 @@ func TestMixedTrust(t *testing.T) {
 			clustertest.Await(t, 20*time.Second, "all four", all(4, nodes))
 			nodes[3].Crash()
 			clustertest.Await(t, 30*time.Second, "the three that are left", all(3, nodes[:3]))
-			nodes[2].Bye() // while the others speak to it
+			nodes[2].MustLeave() // while the others speak to it
 			clustertest.Await(t, 10*time.Second, "the two that are left", all(2, nodes[:2]))
 		})
 	}
@@ -106,40 +108,40 @@ func newAuthority(t *testing.T) *trust.Authority {
 func TestHomesOfOthers(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	door := func(node string, modules ...string) *trust.PeerAuth {
+	auth := func(node string, modules ...string) *trust.PeerAuth {
 		d, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node, Modules: modules}), false)
 		require.NoError(t, err)
 		return d
 	}
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Addr = "n", door("n", "order"), "10.0.0.5:7947" }) // others reach it
-	home, err := n.Settle(t.Context(), order("s1"))
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Addr = "n", auth("n", "order"), "10.0.0.5:7947" }) // others reach it
+	home, err := n.ClaimHome(t.Context(), orderClaim("s1"))
 	require.NoError(t, err)
 	require.NotEmpty(t, home.Module)
 
 	forged := home
 	forged.StoreID, forged.Epoch, forged.Node, forged.Boot, forged.Proof = "s0", home.Epoch+1, "evil", clustertest.Boot(), ""
-	n.Hear(cluster.Told(n.View().Cluster, "evil~"+forged.Boot, forged))
-	n.Hear(cluster.Told(n.View().Cluster, "evil~"+forged.Boot, cluster.Signed(door("evil", "user"), forged)))
-	n.Hear(cluster.Told(n.View().Cluster, "evil~"+forged.Boot, cluster.Signed(door("other", "order"), forged)))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "evil~"+forged.Boot, forged))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "evil~"+forged.Boot, cluster.SignHome(auth("evil", "user"), forged)))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "evil~"+forged.Boot, cluster.SignHome(auth("other", "order"), forged)))
 	require.Equal(t, "s1", n.Homes()[0].StoreID)
 
 	remembered := forged
 	remembered.Module = "user"
-	n.Hear(cluster.Told(n.View().Cluster, "old~"+forged.Boot, remembered))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "old~"+forged.Boot, remembered))
 	require.Len(t, n.Homes(), 2, "others may remember what nobody signed, where nothing else is known")
 	remembered.StoreID, remembered.Epoch = "s2", remembered.Epoch+1
-	n.Hear(cluster.Told(n.View().Cluster, "old~"+forged.Boot, remembered))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "old~"+forged.Boot, remembered))
 	require.Equal(t, "s0", n.Homes()[1].StoreID)
 
-	n.Hear(cluster.Told(n.View().Cluster, "m~"+forged.Boot, cluster.Signed(door("evil", "order"), forged)))
+	n.Receive(cluster.NewHomeMessage(n.View().Cluster, "m~"+forged.Boot, cluster.SignHome(auth("evil", "order"), forged)))
 	require.Equal(t, "s0", n.Homes()[0].StoreID, "who may have the module may replace its data")
 }
 
-// TestSilentStrangers: of those who connect and say nothing few are there at a time, and they keep no node out.
-func TestSilentStrangers(t *testing.T) {
+// TestIdleUnauthenticatedConnections: of those who connect and say nothing few are there at a time, and they keep no node out.
+func TestIdleUnauthenticatedConnections(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", doorOf(t, a, "n") })
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust = "n", newPeerAuth(t, a, "n") })
 	strangers := func(number int) {
 		for range number {
 			c, err := net.Dial("tcp", n.Cluster.Addr())
@@ -148,10 +150,12 @@ func TestSilentStrangers(t *testing.T) {
 		}
 	}
 	strangers(gossipnet.MaxHandshakes)
-	m := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Seeds = "m", doorOf(t, a, "m"), []string{n.Cluster.Addr()} })
+	m := startReal(t, func(p *cluster.Params) {
+		p.Node, p.Trust, p.Seeds = "m", newPeerAuth(t, a, "m"), []string{n.Cluster.Addr()}
+	})
 	clustertest.Await(t, 20*time.Second, "each other", func() bool {
 		strangers(8)
-		return sees(2)(n.View()) && sees(2)(m.View())
+		return hasNodes(2)(n.View()) && hasNodes(2)(m.View())
 	})
 	require.Positive(t, n.Metrics().Refused("crowded"))
 }

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// lostPeerRetention is how long the address of a lost node is tried again.
+	lostPeerRetention = time.Hour
+	maxLostPeers      = 256
+)
+
+// lostPeers holds the gossip addresses of nodes that went without a word. A partition never heals by itself: nodes that hold
+// each other dead do not talk, so somebody has to dial.
+type lostPeers struct {
+	mu     sync.Mutex
+	lostAt map[string]time.Time
+}
+
+func newLostPeers() *lostPeers { return &lostPeers{lostAt: make(map[string]time.Time)} }
+
+// update compares two views that follow each other.
+func (l *lostPeers) update(before, v *View, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, n := range before.Nodes {
+		if n.State != Draining && n.Gossip != "" && len(l.lostAt) < maxLostPeers {
+			l.lostAt[n.Gossip] = now
+		}
+	}
+	for _, n := range v.Nodes {
+		delete(l.lostAt, n.Gossip)
+	}
+	maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return now.Sub(at) > lostPeerRetention })
+}
+
+// add takes addresses from an earlier run as lost.
+func (l *lostPeers) add(now time.Time, addrs ...string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, addr := range addrs {
+		if len(l.lostAt) < maxLostPeers {
+			l.lostAt[addr] = now
+		}
+	}
+}
+
+// pickRandom returns up to n addresses at random.
+func (l *lostPeers) pickRandom(n int, now time.Time) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return now.Sub(at) > lostPeerRetention })
+	addrs := slices.Collect(maps.Keys(l.lostAt))
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs[:min(n, len(addrs))]
+}
