@@ -47,7 +47,7 @@ func (a *admission) admit(id string) error {
 	case ownID != "":
 		return a.foreignClusterError(id)
 	case !a.contact.joined():
-		return refusalError{reasonNotJoined, "came by gossip before this node joined a cluster"}
+		return refusalError{reasonNotJoined, "gossip reported the node before this node joined a cluster"}
 	default:
 		return a.adoptID(id)
 	}

@@ -61,7 +61,7 @@ func (a *announcer) run(ctx context.Context) {
 			continue // it crossed a refutation, which memberlist lets win
 		}
 		if err != nil {
-			a.log.Debug("announce", "other nodes learn of this node's state late", "err", err.Error())
+			a.log.Debug("announce", "the announcement of this node's state is delayed", "err", err.Error())
 		}
 		a.sentChanges.Store(changes)
 		a.progress.Send()

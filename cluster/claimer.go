@@ -84,7 +84,7 @@ func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 		case !c.params.hasSeeds() || c.params.StartAlone:
 			return true
 		}
-		c.log.Warn("new store", "a module's data here is new, so the node waits for another node to say whether the cluster has data for it already",
+		c.log.Warn("new store", "a module's store is new, waiting for a peer to report whether the cluster already has data for the module",
 			"module", claim.Module, "hint", "check --join; if this is the first node, start it with --start-alone")
 		return false
 	})

@@ -86,7 +86,7 @@ func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdat
 			err = fmt.Errorf("it is signed by node %s, whose certificate is for %v", signer.Node, signer.Modules)
 		}
 		if err != nil {
-			g.reportRefusal(refusalError{reasonUnproved, fmt.Sprintf("word that node %s has the data of %s: %v", h.Node, h.Module, err)}, from)
+			g.reportRefusal(refusalError{reasonUnproved, fmt.Sprintf("cannot verify that node %s is the home of module %s: %v", h.Node, h.Module, err)}, from)
 		}
 		return err != nil
 	})

@@ -63,7 +63,7 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 	format := in.uint8()
 	m := homeMessage{clusterID: in.string(), from: in.string()}
 	if in.err == nil && format != formatVersion {
-		return homeMessage{}, unknownFormatError("its word on homes", format, "node "+m.from)
+		return homeMessage{}, unknownFormatError("its message about homes", format, "node "+m.from)
 	}
 	n := int(in.uint16())
 	if n > 2*maxHomes {

@@ -93,7 +93,7 @@ func (j *joiner) delayAfter(n int) time.Duration {
 	return wake.Jitter(delay)
 }
 
-var errJoinInProgress = errors.New("a join is under way")
+var errJoinInProgress = errors.New("a join of this address is already in progress")
 
 // joinOnce joins an address, unless that is under way or has succeeded since the last full round.
 func (j *joiner) joinOnce(addr string) error {

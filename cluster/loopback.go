@@ -30,7 +30,7 @@ type loopbackPeers struct {
 	unconfirmed map[string]member
 }
 
-var errUnconfirmed = errors.New("it announces loopback, and has not answered there")
+var errUnconfirmed = errors.New("the node announces a loopback address and has not responded there yet")
 
 // needsConfirmation reports whether an address of a peer may be the loopback of another machine.
 func (l *loopbackPeers) needsConfirmation(addr string) bool {

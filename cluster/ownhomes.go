@@ -70,7 +70,7 @@ func (o *ownHomes) markReleased(ctx context.Context, module string, keep func(co
 	}
 	h.Mark = o.markGen.newReleaseMark(h.Boot)
 	if err := keep(ctx, h); err != nil {
-		return fmt.Errorf("mark the store of %s as given: %w", module, err)
+		return fmt.Errorf("mark the store of %s as released: %w", module, err)
 	}
 	o.markGen.recordReleaseMark(module, h.Mark)
 	return nil

@@ -103,7 +103,7 @@ func readPages(in *fieldReader) (all []modulePage, err error) {
 			m.setFlags(in.uint8())
 			m.version = in.string()
 			if !validVersion(m.version) {
-				return nil, errors.New("a module's version is too long or has odd characters")
+				return nil, errors.New("a module's version is too long or has characters other than visible ASCII")
 			}
 			p.modules = append(p.modules, m)
 		}

@@ -110,7 +110,7 @@ func (p *Params) validateAndSetDefaults() error {
 	}
 	p.MaxStale = cmp.Or(p.MaxStale, defaultMaxStale)
 	if !isVisibleASCII(p.Version) {
-		return fmt.Errorf("version %q has odd characters", p.Version)
+		return fmt.Errorf("version %q has characters other than visible ASCII", p.Version)
 	}
 	p.Version = p.Version[:min(len(p.Version), maxVersionLen)]
 	if p.Metrics == nil {
@@ -168,7 +168,7 @@ func (m Module) record() (moduleRecord, error) {
 		return moduleRecord{}, fmt.Errorf("module %q: major version %d is not within 0 to 255", m.Name, m.Major)
 	}
 	if !validVersion(m.Version) {
-		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has odd characters", m.Name, m.Version, maxVersionLen)
+		return moduleRecord{}, fmt.Errorf("module %q: version %q is over %d bytes or has characters other than visible ASCII", m.Name, m.Version, maxVersionLen)
 	}
 	return moduleRecord{hash: hashModuleName(m.Name), major: uint8(m.Major), version: m.Version, shared: m.Shared}, nil
 }

@@ -161,14 +161,14 @@ func unknownFormatError(what string, format uint8, writer string) error {
 // validate holds a record to what can be shown and put into an instance's string.
 func (r *nodeRecord) validate() error {
 	if len(r.clusterID) > maxIDLen || !isVisibleASCII(r.clusterID) {
-		return errors.New("cluster id is too long or has odd characters")
+		return errors.New("cluster id is too long or has characters other than visible ASCII")
 	}
 	if !validVersion(r.version) {
-		return errors.New("version is too long or has odd characters")
+		return errors.New("version is too long or has characters other than visible ASCII")
 	}
 	for _, m := range r.modules {
 		if !validVersion(m.version) {
-			return errors.New("a module's version is too long or has odd characters")
+			return errors.New("a module's version is too long or has characters other than visible ASCII")
 		}
 	}
 	return validateAddr(r.addr)

@@ -149,7 +149,7 @@ func Await(t testing.TB, d time.Duration, what string, ok func() bool) time.Dura
 	defer tick.Stop()
 	for !ok() {
 		if time.Since(start) > d {
-			require.FailNow(t, "waited in vain", "%s, for %s", what, d)
+			require.FailNow(t, "timed out waiting for a condition", "%s, for %s", what, d)
 		}
 		<-tick.C
 	}

@@ -135,7 +135,7 @@ func (t *AuthTransport) endHandshake(c net.Conn) {
 	t.handshaking = slices.DeleteFunc(t.handshaking, func(other net.Conn) bool { return other == c })
 }
 
-var errTooManyHandshakes = fmt.Errorf("%d others that have connected are proving who they are", MaxHandshakes)
+var errTooManyHandshakes = fmt.Errorf("too many unauthenticated connections: %d handshakes are already in progress", MaxHandshakes)
 
 // isDisconnect reports whether the other end went away before it showed anything: a probe of the port, or a node that ran out of time.
 func isDisconnect(err error) bool {
