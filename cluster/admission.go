@@ -11,17 +11,17 @@ import (
 	"holon/transport/trust"
 )
 
-// createIDAfter is how long nodes that have joined each other may be without an id before one of them makes it.
+// createIDAfter is how long nodes that have joined each other wait for a cluster id before one of them creates it.
 const createIDAfter = 5 * time.Second
 
-// admission decides by the cluster id which nodes may become members, and obtains that id for this node.
+// admission uses the cluster id to decide which nodes may become members. It also loads, adopts or creates that id for this node.
 type admission struct {
 	*nodeEnv
 	contact   *peerContact
 	announcer *announcer
 }
 
-// loadID reads the id from the data folder; a node without seeds makes one when there is none.
+// loadID reads the cluster id from the data folder. If there is none, a node without seeds creates one.
 func (a *admission) loadID() error {
 	id, err := a.params.ID.Get()
 	if err == nil && id == "" && !a.params.hasSeeds() {
@@ -37,8 +37,11 @@ func (a *admission) loadID() error {
 	return nil
 }
 
-// admit decides on one node that gossip tells of. A node without an id is on its way to get one. While this node has none
-// and has not joined anybody, strangers are not let in: the id of the first of them would be its own for ever.
+// admit returns an error unless a node with the given cluster id may become a member. A node without an id is admitted, because it is
+// about to adopt one.
+//
+// While this node has no id and has not joined a peer, it refuses all nodes that have an id. Otherwise it would permanently adopt the
+// id of the first stranger whose gossip reaches it.
 func (a *admission) admit(id string) error {
 	ownID := a.roster.copySelf().clusterID
 	switch {
@@ -53,7 +56,8 @@ func (a *admission) admit(id string) error {
 	}
 }
 
-// admitAll decides on all nodes that the other side of a join knows. Both sides ask, so both refuse.
+// admitAll returns an error unless all live nodes on the other side of a join belong to this node's cluster. If this node has no id
+// yet, it adopts theirs. Both sides of a join run this check, so a refusal is mutual.
 func (a *admission) admitAll(nodes []*memberlist.Node) error {
 	ownID := a.roster.copySelf().clusterID
 	peerID := ""
@@ -71,7 +75,7 @@ func (a *admission) admitAll(nodes []*memberlist.Node) error {
 			return a.foreignClusterError(e.clusterID)
 		case peerID != "" && !trust.SameCluster(e.clusterID, peerID):
 			return refusalError{reasonOtherCluster, fmt.Sprintf("it knows nodes of two clusters, %s and %s", peerID, e.clusterID)}
-		case peerID == "" || peerID == trust.SecretCluster: // nodes of earlier releases accept only their own id
+		case peerID == "" || peerID == trust.SecretCluster: // prefer a real id: earlier releases accept only their own
 			peerID = e.clusterID
 		}
 	}
@@ -81,7 +85,8 @@ func (a *admission) admitAll(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// adoptID makes id this node's own unless it has another. It is written to disk in the background.
+// adoptID makes id this node's cluster id, unless the node already has one. It returns an error if that one belongs to another
+// cluster. stateFiles saves the id in the background.
 func (a *admission) adoptID(id string) error {
 	var got string
 	a.roster.editSelf(func(r *nodeRecord) {
@@ -95,11 +100,12 @@ func (a *admission) adoptID(id string) error {
 	}
 	a.announcer.announce()
 	a.stateChanged.Send()
-	a.rejoinNow.Send() // whoever has the id may remember something
+	a.rejoinNow.Send() // peers with this id may remember homes, so fetch their state
 	return nil
 }
 
-// createIDIfNeeded makes an id for a cluster whose nodes all came with seeds and without one: the node with the lowest boot makes it.
+// createIDIfNeeded creates the id of a cluster whose nodes all started with seeds and without an id. Only the node with the lowest
+// boot id creates it, and the others adopt it.
 func (a *admission) createIDIfNeeded() {
 	own := a.roster.copySelf()
 	if !a.contact.joinedFor(createIDAfter) || own.clusterID != "" {
@@ -111,13 +117,13 @@ func (a *admission) createIDIfNeeded() {
 		}
 	}
 	if err := a.adoptID(a.newID()); err == nil {
-		a.contact.recordResponse(true) // nobody can remember anything of a cluster that begins
+		a.contact.recordResponse(true) // a new cluster has no homes to wait for
 		a.params.Log.Info("created a cluster id", "cluster", a.roster.copySelf().clusterID)
 	}
 }
 
-// newID returns the cluster that this node's certificate is for, so that a node of the data dir where that was made can join. Without
-// one it is 16 letters and digits, which are 80 random bits.
+// newID returns the cluster id in this node's certificate, so that nodes of the data dir that issued the certificate can join. Without
+// such an id it returns 16 random letters and digits (80 bits).
 func (a *admission) newID() string {
 	if a.params.Trust != nil {
 		if id := a.params.Trust.Cluster(); id != "" && len(id) <= maxIDLen {

@@ -25,7 +25,7 @@ func TestJoinersAdoptTheID(t *testing.T) {
 	})
 }
 
-// TestTwoClustersNeverMerge holds that clusters with ids of their own refuse each other, whoever dials.
+// TestTwoClustersNeverMerge checks that clusters with different ids refuse each other, whichever side dials.
 func TestTwoClustersNeverMerge(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		a := f.Start(3)
@@ -42,7 +42,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	})
 }
 
-// TestSymmetricSeeds holds that nodes with one list of seeds, themselves among them, make one cluster with one id.
+// TestSymmetricSeeds checks that nodes which all have the same seeds, including themselves, form one cluster with one id.
 func TestSymmetricSeeds(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		seeds := []string{"10.0.0.2:7946", "10.0.0.3:7946", "10.0.0.4:7946"}
@@ -55,7 +55,7 @@ func TestSymmetricSeeds(t *testing.T) {
 	})
 }
 
-// otherID is a store whose folder was taken over by another cluster meanwhile.
+// otherID is an id store in whose folder another node has meanwhile saved a different cluster id.
 type otherID struct{}
 
 func (otherID) Get() (string, error)         { return "", nil }
@@ -70,7 +70,7 @@ func TestFolderOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// TestWrongKey holds that gossip under another key, or none, comes to nothing.
+// TestWrongKey checks that a node with a different gossip key, or without one, cannot join.
 func TestWrongKey(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		locked := func(key byte) func(*cluster.Params) {
@@ -101,7 +101,7 @@ func TestJoinOfOneselfFails(t *testing.T) {
 	})
 }
 
-// TestSeedComesLater holds that a node whose seed does not run yet goes on trying, soon at first.
+// TestSeedComesLater checks that a node keeps trying a seed that is not running yet, at short intervals at first.
 func TestSeedComesLater(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		early := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })

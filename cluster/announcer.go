@@ -10,12 +10,12 @@ import (
 	"holon/transport/wake"
 )
 
-// updateTimeout is how long to wait for memberlist to say that a change was sent, which takes 0.2 to 0.8 s among up to 100
-// nodes. Sometimes it says so while nobody listens, and when 100 nodes start at once it takes seconds; the change is queued
-// all the same and counts as sent then, because each new attempt would be one more message for everybody.
+// updateTimeout is how long the announcer waits for memberlist to confirm that a change was sent. That takes 0.2 to 0.8 s with up to
+// 100 nodes, but seconds when 100 nodes start at once, and sometimes the confirmation gets lost. After a timeout the change is still
+// queued and counts as sent, because each retry would be one more message to every node.
 const updateTimeout = 2 * time.Second
 
-// pushTimeout is how long Spread and Release wait for answers. A node that needs longer is still told, in the background.
+// pushTimeout is how long PushState and Release wait for responses. The exchange with a slower node continues in the background.
 const pushTimeout = 100 * time.Millisecond
 
 // announcer gossips this node's own record whenever it changes.
@@ -26,19 +26,19 @@ type announcer struct {
 	// this node has left.
 	group sync.WaitGroup
 
-	// changes counts the changes of the record, and sent is how many of them were sent. wake fires when either grows.
+	// changes counts the changes of the record, and sentChanges is how many of them were sent. progress fires when either grows.
 	changes, sentChanges atomic.Uint64
 	progress             wake.Signal
 }
 
-// announce has the record sent in the background; changes that come meanwhile go together.
+// announce schedules the sending of this node's record, and a new view. Changes that follow within a short time are sent together.
 func (a *announcer) announce() {
 	a.changes.Add(1)
 	a.progress.Send()
 	a.viewOutdated.Send()
 }
 
-// run may hang in memberlist until this node has left.
+// run sends the record after each change, until ctx ends. It can block in memberlist until this node has left.
 func (a *announcer) run(ctx context.Context) {
 	for {
 		if changed := a.progress.Next(); a.changes.Load() == a.sentChanges.Load() {
@@ -47,7 +47,8 @@ func (a *announcer) run(ctx context.Context) {
 			}
 			continue
 		}
-		// A node that joins adopts an id and claims its name at once; each message less counts when many join together.
+		// Wait for further changes. A joining node adopts an id and claims its name almost at once, and each saved message matters
+		// when many nodes join together.
 		if a.life.wait(ctx, nil, coalesceDelay) != nil {
 			return
 		}
@@ -58,7 +59,7 @@ func (a *announcer) run(ctx context.Context) {
 			return
 		}
 		if !a.roster.isMetadataApplied() {
-			continue // it crossed a refutation, which memberlist lets win
+			continue // the update raced with memberlist's refutation of a suspicion, and lost
 		}
 		if err != nil {
 			a.log.Debug("announce", "the announcement of this node's state is delayed", "err", err.Error())
@@ -84,7 +85,8 @@ func (a *announcer) flush(ctx context.Context) error {
 	}
 }
 
-// awaitAllSent waits until the last change was sent; that it was not is no reason to stay.
+// awaitAllSent waits until no change is left to send, or until ctx ends. Unlike flush it works during the shutdown. It returns no
+// error, because the node leaves in either case.
 func (a *announcer) awaitAllSent(ctx context.Context) {
 	for {
 		sent := a.progress.Next()
@@ -94,25 +96,27 @@ func (a *announcer) awaitAllSent(ctx context.Context) {
 	}
 }
 
-// pushState is Spread for the nodes at some gossip addresses.
+// pushState exchanges the full state, including this node's current record, with the nodes at the given gossip addresses.
 func (a *announcer) pushState(ctx context.Context, addrs []string) {
 	a.applyRecord()
 	a.gossip.exchangeWithin(ctx, pushTimeout, addrs)
 }
 
-// applyRecord gives memberlist this node's present metadata, and does not wait until that was sent.
+// applyRecord passes this node's current metadata to memberlist, without waiting until memberlist has sent it.
 func (a *announcer) applyRecord() {
-	if a.roster.copySelf().gossipAddr == "" || !a.life.beginTasks(1) { // memberlist must not leave meanwhile
+	if a.roster.copySelf().gossipAddr == "" || !a.life.beginTasks(1) { // the task keeps memberlist from leaving during the update
 		return
 	}
 	defer a.life.group.Done()
-	// An update may cross a refutation, which wins. The announcer mends what three attempts do not.
+	// An update can race with memberlist's refutation of a suspicion, and lose. If three attempts fail, the run loop applies the
+	// record later.
 	for try := 0; try < 3 && !a.roster.isMetadataApplied(); try++ {
-		_ = a.gossip.list.UpdateNode(time.Nanosecond) // it always times out
+		_ = a.gossip.list.UpdateNode(time.Nanosecond) // always times out, but applies the metadata first
 	}
 }
 
-// updateKeys tells the others when packets to this node are to be sealed with another key.
+// updateKeys announces this node's gossip keys if they have changed, so that peers seal their packets with a key that the node
+// accepts.
 func (a *announcer) updateKeys() {
 	if a.params.Trust == nil {
 		return

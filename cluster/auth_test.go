@@ -17,7 +17,7 @@ import (
 	"holon/transport/trust"
 )
 
-// newPeerAuth gives a node a certificate of an authority.
+// newPeerAuth returns the authentication of a node whose certificate is signed by the authority a.
 func newPeerAuth(t *testing.T, a *trust.Authority, node string) *trust.PeerAuth {
 	t.Helper()
 	d, err := trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: node}), false)
@@ -25,7 +25,8 @@ func newPeerAuth(t *testing.T, a *trust.Authority, node string) *trust.PeerAuth 
 	return d
 }
 
-// TestProbeOfThePortIsNoRefusal has a connection that says nothing, as a platform's check makes it, and then one that is refused.
+// TestProbeOfThePortIsNoRefusal checks that a connection which sends nothing, like a platform's port check, is not counted as a
+// refusal.
 func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
@@ -39,7 +40,7 @@ func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 		require.NoError(t, err)
 		_, err = io.WriteString(c, says)
 		require.NoError(t, errors.Join(err, c.(*net.TCPConn).CloseWrite()))
-		_, _ = io.Copy(io.Discard, c) // until the node closes it, in whatever way
+		_, _ = io.Copy(io.Discard, c) // read until the node closes the connection
 		require.NoError(t, c.Close())
 	}
 	refused := func() (n float64) {
@@ -58,8 +59,8 @@ func TestProbeOfThePortIsNoRefusal(t *testing.T) {
 	require.Equal(t, 1, int(refused()))
 }
 
-// TestMixedTrust has nodes of one data dir, of another and of a release before there were certificates in one cluster on one machine,
-// whoever of them comes first. A crash is still seen, which takes packets that arrive in every direction.
+// TestMixedTrust forms one cluster on one machine, in any start order, from nodes of two data dirs and of a release without
+// certificates. The nodes must still detect a crash, which requires packets to arrive in every direction.
 func TestMixedTrust(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -90,7 +91,7 @@ func TestMixedTrust(t *testing.T) {
 			clustertest.Await(t, 20*time.Second, "all four", all(4, nodes))
 			nodes[3].Crash()
 			clustertest.Await(t, 30*time.Second, "the three that are left", all(3, nodes[:3]))
-			nodes[2].MustLeave() // while the others speak to it
+			nodes[2].MustLeave() // while the other nodes are still sending to it
 			clustertest.Await(t, 10*time.Second, "the two that are left", all(2, nodes[:2]))
 		})
 	}
@@ -103,8 +104,8 @@ func newAuthority(t *testing.T) *trust.Authority {
 	return a
 }
 
-// TestHomesOfOthers: beyond one machine a node believes of a module's data what a node says that may have it, whoever tells it. One false
-// word would have the true home stop.
+// TestHomesOfOthers checks that a node which other machines can reach accepts a home only if a node that may run the module has signed
+// it, whichever node forwards it. One forged home would stop the real one.
 func TestHomesOfOthers(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
@@ -113,7 +114,7 @@ func TestHomesOfOthers(t *testing.T) {
 		require.NoError(t, err)
 		return d
 	}
-	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Addr = "n", auth("n", "order"), "10.0.0.5:7947" }) // others reach it
+	n := startReal(t, func(p *cluster.Params) { p.Node, p.Trust, p.Addr = "n", auth("n", "order"), "10.0.0.5:7947" }) // not a loopback address
 	home, err := n.ClaimHome(t.Context(), orderClaim("s1"))
 	require.NoError(t, err)
 	require.NotEmpty(t, home.Module)
@@ -137,7 +138,7 @@ func TestHomesOfOthers(t *testing.T) {
 	require.Equal(t, "s0", n.Homes()[0].StoreID, "who may have the module may replace its data")
 }
 
-// TestIdleUnauthenticatedConnections: of those who connect and say nothing few are there at a time, and they keep no node out.
+// TestIdleUnauthenticatedConnections checks that idle connections are limited in number, and do not keep a node from joining.
 func TestIdleUnauthenticatedConnections(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)

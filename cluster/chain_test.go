@@ -22,7 +22,7 @@ import (
 	"holon/transport/trust"
 )
 
-// signer is a certificate of a company, with its key and all certificates from it up to the root.
+// signer is a certificate of a company's PKI, with its key and its chain up to the root.
 type signer struct {
 	cert  *x509.Certificate
 	key   crypto.Signer
@@ -49,7 +49,7 @@ func (by *signer) authority(t *testing.T, name string) *signer {
 	return by.sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, KeyUsage: x509.KeyUsageCertSign})
 }
 
-// peerAuth is that of a node or a group which may run order.
+// peerAuth returns the authentication of a node or group that may run the module order.
 func (by *signer) peerAuth(t *testing.T, path, gossipKey string) *trust.PeerAuth {
 	t.Helper()
 	own := by.sign(t, &x509.Certificate{URIs: []*url.URL{{Scheme: "spiffe", Host: "shop", Path: path}}, DNSNames: []string{"order.module.holon"}})
@@ -65,8 +65,8 @@ func (by *signer) peerAuth(t *testing.T, path, gossipKey string) *trust.PeerAuth
 	return d
 }
 
-// TestHomeUnderAnotherIntermediate: a home counts that was signed under the same root. It arrives at once, also where its certificates
-// are too large for a packet.
+// TestHomeUnderAnotherIntermediate checks that a home is accepted if it was signed under the same root. It must arrive at once, even
+// if its certificates are too large for a packet.
 func TestHomeUnderAnotherIntermediate(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -91,7 +91,7 @@ func TestHomeUnderAnotherIntermediate(t *testing.T) {
 	}
 }
 
-// TestHomeOfAGroup counts under a name of that group only.
+// TestHomeOfAGroup checks that a group's certificate can sign homes only for node names of that group.
 func TestHomeOfAGroup(t *testing.T) {
 	t.Parallel()
 	root, key := (*signer)(nil).authority(t, "root"), strings.Repeat("k", 32)

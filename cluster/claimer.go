@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// claimTimeout is how long a home waits for a peer's answer, or for the one before it to go.
+	// claimTimeout is how long a claim waits for the response of a peer, and how long it waits for the previous home to stop.
 	claimTimeout = 15 * time.Second
-	// claimDelay is how long a claim must have been known to others without a better one before it counts.
+	// claimDelay is how long a claim must be gossiped without meeting a better claim before it succeeds.
 	claimDelay = time.Second
 )
 
@@ -25,6 +25,7 @@ type claimer struct {
 	files      *stateFiles
 }
 
+// claim implements Cluster.ClaimHome.
 func (c *claimer) claim(ctx context.Context, claim Claim) (Home, error) {
 	held, isHeld := c.ownHomes.get(claim.Module)
 	if isHeld && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
@@ -61,14 +62,15 @@ func (c *claimer) claim(ctx context.Context, claim Claim) (Home, error) {
 	}
 	c.ownHomes.add(home)
 	c.stateChanged.Send()
-	if claim.NewStore { // the next start must know it as the one that counts
+	if claim.NewStore { // save now: after a crash, the next start must know that this store replaced the old one
 		err = c.files.saveHomes()
 	}
 	return home, err
 }
 
-// awaitPeers waits for what must be known before a claim: what others remember, and that this node's name is its own. With
-// seeds it waits for one of them, without for the answers of those that were there before.
+// awaitPeers waits until this node has received the homes that its peers remember, and has claimed its own name. A node with seeds
+// waits for a peer to respond. A node without seeds waits only until it has tried the peers of its last run. Cluster.ClaimHome lists
+// the cases in which a node proceeds without any response.
 func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	known, hasKnown, _, _ := c.homes.lookup(claim.Module)
 	mayClaimAlone := !claim.Settled.IsZero() || claim.NewStore || hasKnown && known.StoreID == claim.StoreID
@@ -90,17 +92,19 @@ func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	})
 }
 
-// pendingClaim is one claim on its way.
+// pendingClaim is the state of one claim while it competes with the homes and claims of other nodes.
 type pendingClaim struct {
 	claimer *claimer
 	claim   Claim
 	home    Home
-	// leadingSince is when this claim came to stand first, zero while it does not.
+	// leadingSince is when this claim became the best one for its module. It is zero while a rival is ahead.
 	leadingSince time.Time
-	// peersChecked says that the others were asked since then whether the home before is back.
+	// peersChecked is true if this node has exchanged state with its peers since leadingSince, to find out whether the previous home
+	// is back.
 	peersChecked bool
 }
 
+// run gossips the claim until it succeeds or fails, and returns the new home. It checks the table of homes again after each change.
 func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	deadline := time.Now().Add(claimTimeout)
 	for {
@@ -129,7 +133,8 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 			if p.leadingSince.IsZero() {
 				p.leadingSince = time.Now()
 			}
-			// A claim that is not known as the first one was lost on the way or took the place of a dead one: say it.
+			// Declare the claim on every pass. The table may lack it, for example because the claim of a node that has since died was
+			// ahead.
 			p.claimer.homeGossip.declare(homeUpdate{Home: p.home, isClaim: true})
 			if wait = time.Until(p.leadingSince.Add(p.requiredDelay(known, hasKnown))); wait <= 0 {
 				if p.peersChecked || !p.previousMayResume(known, hasKnown) {
@@ -146,24 +151,25 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	}
 }
 
-// previousMayResume reports whether the home before may be suspended on another node. When that wakes it asks the others, who know of this claim
-// by then, and waits for what comes of it; so this node has to ask them too before the claim counts.
+// previousMayResume reports whether the previous home is on another node that may only be suspended. When that node resumes, it learns
+// of this claim from its peers and waits for the result. This node must therefore exchange state with the peers too before the claim
+// succeeds.
 func (p *pendingClaim) previousMayResume(known Home, hasKnown bool) bool {
 	return hasKnown && known.Node != p.home.Node && !known.isClosed()
 }
 
-// inheritsReleasedStore reports whether the claim brings the very store that the home before has released. That node has made sure that only one gets
-// it, so the claim need not stand.
+// inheritsReleasedStore reports whether the claim is for exactly the store that the previous home has released. The previous home has
+// ensured that only one node gets that store, so the claim need not wait for claimDelay.
 func (p *pendingClaim) inheritsReleasedStore(known Home) bool {
 	return known.isReleased() && !p.claim.NewStore && known.StoreID == p.claim.StoreID && known.isCoveredBy(p.claim.Marks)
 }
 
-// isRival reports whether a home belongs to another node that is in the cluster and has not released it.
+// isRival reports whether a home or claim belongs to another live node that has not released it.
 func (p *pendingClaim) isRival(h Home) bool {
 	return h.Node != p.home.Node && !h.isReleased() && p.claimer.roster.isAlive(h.Node, h.Boot)
 }
 
-// checkStore compares the store with the one that is remembered.
+// checkStore returns an error if the claimed store is not the one that the cluster remembers, or is an old copy of it.
 func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	switch {
 	case !hasKnown || p.claim.NewStore && (p.claim.Replaces == nil || p.claim.Replaces(known)):
@@ -180,13 +186,15 @@ func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	}
 }
 
-// isOldCopy reports whether the store got a mark that the one that was brought has not: it is a copy from before.
+// isOldCopy reports whether the claimed store lacks the last mark that the cluster remembers, which means that it was copied before
+// that mark was written.
 func (p *pendingClaim) isOldCopy(known Home) bool {
 	return len(p.claim.Marks) > 0 && (known.Boot != p.home.Boot || known.isReleased()) && !known.isCoveredBy(p.claim.Marks)
 }
 
-// updateHome fills in what follows from what is remembered, which may grow while the claim waits. A store that is put in the place
-// of another gets the time for an epoch, so that it wins against what others remember of whom this node knows nothing.
+// updateHome derives the epoch, turn and settle time of the claim from the known home, which can change while the claim waits. A store
+// that replaces another gets the current time as its epoch. It thus also wins against homes that are remembered only by nodes which
+// this node has not met.
 func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	switch {
 	case hasKnown && known.StoreID == p.claim.StoreID:
@@ -199,7 +207,8 @@ func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	}
 }
 
-// requiredDelay is how long the claim must stand. Nobody else can claim where nobody is, nor the store that this node had before.
+// requiredDelay returns how long the claim must lead before it succeeds. No delay is needed if this node has no peers, or was itself
+// the last home of this store, because no other node can compete then.
 func (p *pendingClaim) requiredDelay(known Home, hasKnown bool) time.Duration {
 	if p.claimer.roster.peerCount() == 0 || hasKnown && known.StoreID == p.claim.StoreID && known.Node == p.home.Node {
 		return 0

@@ -19,7 +19,7 @@ type seedOutcome struct {
 	took time.Duration
 }
 
-// claimAsync claims in the background.
+// claimAsync runs ClaimHome in the background.
 func claimAsync(ctx context.Context, n *clustertest.Node, claim cluster.Claim) <-chan seedOutcome {
 	done := make(chan seedOutcome, 1)
 	go func() {
@@ -59,8 +59,8 @@ func TestClaimAgainAfterAModuleRestarts(t *testing.T) {
 	})
 }
 
-// TestClaimWaitsForAPeer holds that a store that was never a home is not settled before somebody was asked, and one that
-// was is settled after 15 s.
+// TestClaimWaitsForAPeer checks that a store which was never a home waits for a peer's response, while a former home proceeds after 15
+// s.
 func TestClaimWaitsForAPeer(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Add(func(p *cluster.Params) { p.Seeds = []string{"10.9.9.9"} })
@@ -79,7 +79,8 @@ func TestClaimWaitsForAPeer(t *testing.T) {
 	})
 }
 
-// TestHomeIsTaken holds that a second home is refused by name while the first is alive, and its store even afterwards.
+// TestHomeIsTaken checks that a second home is refused while the first is alive, and that a different store is refused even
+// afterwards.
 func TestHomeIsTaken(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(4)
@@ -94,18 +95,18 @@ func TestHomeIsTaken(t *testing.T) {
 		require.Equal(t, won.home, taken.Winner)
 		require.ErrorContains(t, got.err, first.Name)
 
-		// The same store, say on a shared folder: it is waited for.
+		// A claim for the same store, for example in a shared folder, waits for the first home to stop.
 		got = <-claimAsync(t.Context(), second, orderClaim("s1"))
 		require.ErrorAs(t, got.err, &taken)
 		require.Equal(t, cluster.ClaimTimeout, got.took)
 
-		// A new store does not displace a home that lives.
+		// A new store does not replace a live home.
 		fresh := orderClaim("s2")
 		fresh.NewStore = true
 		got = <-claimAsync(t.Context(), second, fresh)
 		require.ErrorAs(t, got.err, &taken)
 
-		// Once the first is gone its store is still the one that is known.
+		// The cluster still remembers the first store after its node is gone.
 		waits := claimAsync(t.Context(), second, orderClaim("s1"))
 		first.Crash()
 		got = <-waits
@@ -133,7 +134,7 @@ func TestHomeIsTaken(t *testing.T) {
 	})
 }
 
-// TestTwoClaimAtOnce holds that of stores that are claimed for the first time at the same moment one wins.
+// TestTwoClaimAtOnce checks that exactly one of several simultaneous first claims wins.
 func TestTwoClaimAtOnce(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(10)
@@ -155,8 +156,7 @@ func TestTwoClaimAtOnce(t *testing.T) {
 	})
 }
 
-// TestHealedPartitionKeepsTheOlderHome holds that a home that was settled on the other side of a cut is lost when an older
-// one comes to light, and only the younger is.
+// TestHealedPartitionKeepsTheOlderHome checks that only the younger of two homes is lost when the partition between them heals.
 func TestHealedPartitionKeepsTheOlderHome(t *testing.T) {
 	for _, stores := range [][2]string{{"s1", "s2"}, {"copied", "copied"}} {
 		clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
@@ -187,7 +187,7 @@ func TestHealedPartitionKeepsTheOlderHome(t *testing.T) {
 	}
 }
 
-// TestHomesAreRemembered holds that a node knows from its own disk which store a module had.
+// TestHomesAreRemembered checks that a node loads the last store of a module from its own disk.
 func TestHomesAreRemembered(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		folder, id := t.TempDir(), clustertest.NewID("")

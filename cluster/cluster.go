@@ -14,11 +14,12 @@ import (
 	"holon/transport/wake"
 )
 
-// Cluster is this node's part in the cluster. Alone it is a cluster of one.
+// Cluster is this node's membership in the cluster. A node without peers forms a cluster of one. The methods that concern homes are in
+// cluster_homes.go, and the package comment explains the parts.
 type Cluster struct {
 	*nodeEnv
 
-	// Membership.
+	// These parts keep track of the members.
 	gossip    *gossip
 	delegate  *delegate
 	contact   *peerContact
@@ -28,7 +29,7 @@ type Cluster struct {
 	nameGuard *nameGuard
 	views     *viewPublisher
 
-	// Homes.
+	// These parts keep track of the homes.
 	homes     *homeTable
 	ownHomes  *ownHomes
 	claimer   *claimer
@@ -37,7 +38,7 @@ type Cluster struct {
 	files *stateFiles
 }
 
-// New checks the parameters. It opens nothing and starts nothing.
+// New validates the parameters and returns a Cluster. It opens no port and starts no goroutine.
 func New(p Params) (*Cluster, error) {
 	if err := p.validateAndSetDefaults(); err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func assemble(env *nodeEnv, seeds []seed) *Cluster {
 	return c
 }
 
-// SetAddr says where others call this node, host:port of the node port, which is open by now. It comes before Start.
+// SetAddr sets the host:port at which other nodes call this node. Call it after the node port is open, and before Start.
 func (c *Cluster) SetAddr(addr string) error {
 	if err := validateAddr(addr); err != nil {
 		return fmt.Errorf("node address: %w", err)
@@ -97,7 +98,7 @@ func (c *Cluster) SetAddr(addr string) error {
 	return nil
 }
 
-// SetBind has Start listen at another address, ip:port, before it is called or after a *BindError.
+// SetBind sets the ip:port at which Start listens for gossip. Call it before Start, or after Start has returned a *BindError.
 func (c *Cluster) SetBind(addr string) error {
 	if err := c.params.validateBind(addr); err != nil {
 		return err
@@ -106,8 +107,8 @@ func (c *Cluster) SetBind(addr string) error {
 	return nil
 }
 
-// Start opens the gossip port and begins to join; it returns before that is done. It takes no context for longer than it
-// runs. A port that is taken is a *BindError.
+// Start opens the gossip port and starts joining in the background. ctx limits only the call itself. If the port cannot be opened,
+// Start returns a *BindError and may be called again.
 func (c *Cluster) Start(ctx context.Context) (err error) {
 	if c.params.Addr == "" {
 		return errors.New("start: no node address is set")
@@ -118,7 +119,7 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.life.cancel = cancel
 	defer func() {
-		if _, isBindError := errors.AsType[*BindError](err); isBindError { // nothing runs yet: SetBind and another try may help
+		if _, isBindError := errors.AsType[*BindError](err); isBindError { // nothing runs yet, so the caller may retry after SetBind
 			cancel()
 			c.life.setStage(stageNew)
 			return
@@ -147,26 +148,27 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// Addr returns the address that others send gossip to, once Start has returned.
+// Addr returns the address to which other nodes send gossip. It is set once Start has returned.
 func (c *Cluster) Addr() string { return c.gossip.addr }
 
-// Fault returns what makes it wrong for this node to go on: *DoubleError, *SupersededError, *ForeignError, and for a home
-// that was lost *TakenError. The process should end.
+// Fault returns a channel of errors after which the process should exit: *DoubleError, *SupersededError, *ForeignError, and
+// *TakenError for a home that this node has lost.
 func (c *Cluster) Fault() <-chan error { return c.life.faults }
 
-// View returns the present view.
+// View returns the current view.
 func (c *Cluster) View() *View { return c.views.feed.view() }
 
-// Watch returns a channel with the present view and each newer one, and a function that ends it. Who reads slowly gets the
-// newest view and misses those before. The channel is closed when it is ended and when the cluster is left.
+// Watch returns a channel that delivers the current view and each later one, and a function that ends the watch. A slow reader skips
+// views and gets the newest. The channel is closed when the watch ends or the cluster stops.
 func (c *Cluster) Watch() (<-chan *View, func()) { return c.views.feed.watch() }
 
-// Instancer returns the instances of a module for go-kit, as strings of the form node~boot@addr;state. A module that restarts in a
-// running node stays among them, as draining: callers then find out by themselves that it is back, however late gossip says so.
+// Instancer returns a go-kit instancer for a module. Its instances are strings of the form node~boot@addr;state. A module that
+// restarts inside a running node stays listed as draining, so that callers notice its return without waiting for gossip.
 func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instancer(module) }
 
-// AwaitMembers waits until this node knows who has the modules that are shared: with seeds for a peer's answer, and for the view that
-// has the nodes of that answer. It does not wait where the seeds name no other node, and 15 s at most where none answers.
+// AwaitMembers waits until the view shows which nodes run the shared modules (see [Module.Shared]). With seeds, it waits for the
+// response of a peer, and then for a view that includes the nodes in that response. It does not wait if the seeds lead to no other
+// node, and gives up after 15 s if no seed responds.
 func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
@@ -181,27 +183,27 @@ func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	return c.waitUntil(ctx, func() bool { return len(c.View().Nodes) >= len(c.roster.view().Nodes) })
 }
 
-// Joined reports whether a peer has answered since the start. A node without seeds may never be asked by one.
+// Joined reports whether this node has exchanged state with a peer since Start. For a node without seeds it may stay false forever.
 func (c *Cluster) Joined() bool { return c.contact.joined() }
 
-// JoinError returns why the last attempt to join came to nothing; nil once this node has joined.
+// JoinError returns why the last attempt to join failed. It returns nil once this node has joined.
 func (c *Cluster) JoinError() error { return c.contact.joinError() }
 
-// JoinAttempted reports whether all that this node knew of at its start were asked once.
+// JoinAttempted reports whether this node has tried all seeds and remembered peers at least once.
 func (c *Cluster) JoinAttempted() bool { return c.joiner.attempted() }
 
-// Seeded reports whether the node was told where to join; else it looks for peers of its last run only.
+// Seeded reports whether the node has seeds. A node without seeds searches only for the peers of its last run.
 func (c *Cluster) Seeded() bool { return c.params.hasSeeds() }
 
-// Alone reports whether no peer has answered and the seeds name none: there are no seeds, or they lead only to this node, or their names
-// do not resolve. It is false until Tried.
+// Alone reports whether no peer has responded and none is expected: there are no seeds, they lead only to this node, or their names do
+// not resolve. It is false until JoinAttempted is true.
 func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= seedsUnresolved }
 
-// Missing returns the gossip addresses of nodes that were lost in the last hour, or that an earlier run knew and this one has not met, in
-// random order.
+// Missing returns, in random order, the gossip addresses of the nodes that were lost in the last hour. This includes peers of an
+// earlier run that this run has not met.
 func (c *Cluster) Missing() []string { return c.gossip.lost.pickRandom(maxLostPeers, time.Now()) }
 
-// UncertifiedNodes returns the nodes that have no certificate of this one's cluster, by name.
+// UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster.
 func (c *Cluster) UncertifiedNodes() []string {
 	if c.params.Trust == nil {
 		return nil
@@ -209,13 +211,13 @@ func (c *Cluster) UncertifiedNodes() []string {
 	return c.roster.peersWithoutKey(c.params.Trust.Has)
 }
 
-// SetState changes the state of this node and tells the others soon; Announce waits until they were told.
+// SetState changes the state of this node and gossips it in the background. Call Announce to wait until the change was sent.
 func (c *Cluster) SetState(s State) {
 	c.roster.editSelf(func(r *nodeRecord) { r.state = knownState(s) })
 	c.announcer.announce()
 }
 
-// SetModule changes the state of one module of this node. It returns an error when the module is not placed here.
+// SetModule changes the state of one module of this node. It returns an error if the module is not placed here.
 func (c *Cluster) SetModule(name string, s State) error {
 	found := false
 	c.roster.editSelf(func(r *nodeRecord) {
@@ -230,7 +232,7 @@ func (c *Cluster) SetModule(name string, s State) error {
 	return nil
 }
 
-// Place adds a module to this running node, in the state Starting. A module that is placed already keeps its state.
+// Place adds a module to this running node, in the state Starting. A module that is already placed keeps its state.
 func (c *Cluster) Place(m Module) error {
 	r, err := m.record()
 	if err == nil {
@@ -240,7 +242,7 @@ func (c *Cluster) Place(m Module) error {
 		return err
 	}
 	c.announcer.announce()
-	c.announcer.applyRecord() // whoever hears that this node is the module's home must know that it has the module
+	c.announcer.applyRecord() // a peer that receives the module's new home must also see the module on this node
 	return nil
 }
 
@@ -254,22 +256,24 @@ func (c *Cluster) Unplace(name string) {
 	c.announcer.announce()
 }
 
-// Announce waits until the last change of this node's or its modules' state was sent to the others.
+// Announce waits until all earlier changes of the state of this node and its modules were sent to the other nodes.
 func (c *Cluster) Announce(ctx context.Context) error { return c.announcer.flush(ctx) }
 
-// PushState tells all nodes now what this node knows: its modules, their states and the homes. Gossip needs some tenths of a second for
-// that. Spread returns when all have answered, and after 100 ms at the latest.
+// PushState sends this node's modules, their states and the homes directly to all members, which is faster than gossip by some tenths
+// of a second. It returns when all members have responded, or after 100 ms.
 func (c *Cluster) PushState(ctx context.Context) { c.announcer.pushState(ctx, c.roster.peerAddrs()) }
 
 const (
-	// finalAnnounceTimeout is how long a last change of state may take, leaveTimeout how long the message that this node goes.
+	// finalAnnounceTimeout limits how long Leave waits to send the last change of state. leaveTimeout limits how long it waits to send
+	// the leave message.
 	finalAnnounceTimeout, leaveTimeout = time.Second, 2 * time.Second
-	// lingerAfterLeave is how long a node that has left still answers probes, so that nobody suspects it meanwhile.
+	// lingerAfterLeave is how long a node still responds to probes after it has left, so that no peer suspects a crash in the
+	// meantime.
 	lingerAfterLeave = 500 * time.Millisecond
 )
 
-// Leave tells the others that this node goes, answers them a little longer and closes the gossip port. It returns when all
-// goroutines have ended; ctx cuts the polite part short. A cluster that was left cannot be started again.
+// Leave notifies the other nodes that this node leaves, responds to them a little longer, and closes the gossip port. It returns when
+// all goroutines have ended. If ctx ends, Leave skips the remaining waits for peers. The Cluster cannot be started again.
 func (c *Cluster) Leave(ctx context.Context) error {
 	if !c.life.stopOnce(c.views.feed.close) {
 		<-c.life.stopped
@@ -281,8 +285,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	return err
 }
 
-// Stop closes the gossip port without a word. To the others it looks like a crash. It returns when all goroutines have
-// ended.
+// Stop closes the gossip port without notifying the other nodes, which see a crash. It returns when all goroutines have ended.
 func (c *Cluster) Stop() {
 	if !c.life.stopOnce(c.views.feed.close) {
 		<-c.life.stopped
@@ -292,7 +295,8 @@ func (c *Cluster) Stop() {
 	c.shutdown()
 }
 
-// leaveGossip announces that this node is draining, so that the others know it goes on purpose, and then that it is gone.
+// leaveGossip first announces the state Draining, so that peers know that this node leaves on purpose. It then sends memberlist's
+// leave message.
 func (c *Cluster) leaveGossip(ctx context.Context) error {
 	if c.roster.copySelf().state != Draining {
 		c.SetState(Draining)
@@ -316,7 +320,8 @@ func (c *Cluster) leaveGossip(ctx context.Context) error {
 	return nil
 }
 
-// stopLoops ends this package's goroutines; memberlist still answers.
+// stopLoops ends the goroutines of lifecycle.group and of the instancers. memberlist keeps responding to peers. A second call does
+// nothing.
 func (c *Cluster) stopLoops() {
 	select {
 	case <-c.life.stopping:
@@ -330,15 +335,15 @@ func (c *Cluster) stopLoops() {
 	c.views.waitForInstancers()
 }
 
-// shutdown closes the port. The announcer may still wait for a message to be sent; one that says that this node has left takes
-// its place, and reaches nobody when the port is closed.
+// shutdown closes the gossip port and stops memberlist. The announcer may still be blocked in memberlist, waiting for an update to be
+// sent. A leave message replaces that update and so unblocks the announcer.
 func (c *Cluster) shutdown() {
 	c.stopLoops()
 	if c.gossip.transport != nil {
 		_ = c.gossip.transport.Shutdown()
 	}
 	if c.gossip.list != nil {
-		_ = c.gossip.list.Leave(time.Millisecond) // nobody hears it
+		_ = c.gossip.list.Leave(time.Millisecond) // reaches no peer, because the port is closed
 		c.announcer.group.Wait()
 		_ = c.gossip.list.Shutdown()
 	}

@@ -4,12 +4,14 @@ import "errors"
 
 var errTruncated = errors.New("ends in the middle of a field")
 
-// fieldReader takes fields off a message. After the first failure it returns zeros, so that callers check once, at the end.
+// fieldReader reads the fields of a binary message in order. After the first failure it returns zero values, so that the caller needs
+// to check err only once, at the end.
 type fieldReader struct {
 	unread []byte
 	err    error
 }
 
+// take consumes and returns the next n bytes.
 func (r *fieldReader) take(n int) []byte {
 	if r.err != nil || len(r.unread) < n {
 		r.err = errTruncated
@@ -35,7 +37,7 @@ func (r *fieldReader) uint64() uint64 { return r.number(8) }
 
 func (r *fieldReader) string() string { return string(r.take(int(r.uint8()))) }
 
-// appendString writes at most 255 bytes; what may be longer is refused before it comes here.
+// appendString appends a length byte and at most 255 bytes of s. Callers reject longer strings beforehand.
 func appendString(b []byte, s string) []byte {
 	s = s[:min(len(s), 255)]
 	return append(append(b, byte(len(s))), s...)

@@ -7,17 +7,17 @@ import (
 	"holon/transport/wake"
 )
 
-// peerContact records whether a peer has responded since the start, and until then why joining fails.
+// peerContact records whether a peer has responded since the start, and why joining has failed until then.
 type peerContact struct {
 	stateChanged *wake.Signal
 
 	mu       sync.Mutex
-	joinedAt time.Time // first answer of a peer
-	hasHomes bool      // a peer of this cluster has told what it remembers
+	joinedAt time.Time // when the first peer responded
+	hasHomes bool      // a peer with this cluster's id has sent the homes that it remembers
 	joinErr  error
 }
 
-// recordResponse notes that a peer has answered, and whether it is one that could remember something.
+// recordResponse records that a peer has responded. withHomes is true if the peer has a cluster id, and so could remember homes.
 func (p *peerContact) recordResponse(withHomes bool) {
 	p.mu.Lock()
 	changed := p.joinedAt.IsZero() || withHomes && !p.hasHomes
@@ -44,7 +44,7 @@ func (p *peerContact) joinedFor(d time.Duration) bool {
 	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= d
 }
 
-// receivedHomes reports whether a peer of this cluster has told what it remembers.
+// receivedHomes reports whether a peer of this cluster has sent the homes that it remembers.
 func (p *peerContact) receivedHomes() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"holon/cluster/clustertest"
 )
 
-// fakeStore is what a store keeps; claim makes a claim with it that keeps what comes of it.
+// fakeStore holds the values that a real store saves about its home.
 type fakeStore struct {
 	kept  cluster.Home
 	marks []string
@@ -35,7 +35,8 @@ func (d *fakeStore) keep(_ context.Context, h cluster.Home) error {
 	return nil
 }
 
-// TestOldCopyIsRefused holds that of two copies of one store the one that was not used last is refused, whichever was first.
+// TestOldCopyIsRefused checks that, of two copies of a store, only the one that was used last is accepted, whether or not it is the
+// original.
 func TestOldCopyIsRefused(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -63,8 +64,8 @@ func TestOldCopyIsRefused(t *testing.T) {
 	})
 }
 
-// TestCopyOfARunningStore holds that a copy that was made while the node ran is refused once the node has closed the store:
-// what was written after the copy was made is not in there.
+// TestCopyOfARunningStore checks that a copy made while the node ran is refused once the node has closed the store, because the copy
+// lacks the later writes.
 func TestCopyOfARunningStore(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -87,8 +88,8 @@ func TestCopyOfARunningStore(t *testing.T) {
 	})
 }
 
-// TestCrashBetweenSavingAndDeclaring holds that a store that knows of a turn nobody else has heard of is no old copy, and
-// that a home its store could not keep is none.
+// TestCrashBetweenSavingAndDeclaring checks that a store with a mark that no peer has received is not an old copy. It also checks that
+// a claim fails if the store cannot save its mark.
 func TestCrashBetweenSavingAndDeclaring(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
@@ -105,7 +106,7 @@ func TestCrashBetweenSavingAndDeclaring(t *testing.T) {
 	})
 }
 
-// TestForgedHomes holds that what comes without this cluster's id changes no home.
+// TestForgedHomes checks that a message without this cluster's id changes no home.
 func TestForgedHomes(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -127,7 +128,7 @@ func TestForgedHomes(t *testing.T) {
 	})
 }
 
-// TestHomeIsReasserted holds that a copy under this node's name that was a home for a moment does not stay one.
+// TestHomeIsReasserted checks that a node declares its home again after a copy with the same node name was briefly the home.
 func TestHomeIsReasserted(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -149,8 +150,8 @@ func TestHomeIsReasserted(t *testing.T) {
 	})
 }
 
-// TestTurnDoesNotIdentifyTheNewestCopy: how often a copy ran says nothing of what is in it. One that ran alone while another was in the
-// cluster is old all the same, and one that the cluster has seen more often than it knows of is not.
+// TestTurnDoesNotIdentifyTheNewestCopy checks that marks decide which copy is old, and not the number of runs. A copy that ran alone
+// while another was in the cluster is old. A store is not old just because the cluster has counted more turns.
 func TestTurnDoesNotIdentifyTheNewestCopy(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
@@ -178,8 +179,7 @@ func TestTurnDoesNotIdentifyTheNewestCopy(t *testing.T) {
 	})
 }
 
-// TestReplacedStoreWinsAgainstMemory: a store that was put in the place of another where nobody knew of that is not lost when
-// somebody comes who remembers it.
+// TestReplacedStoreWinsAgainstMemory checks that a replacement store stays the home when a node joins that remembers the old store.
 func TestReplacedStoreWinsAgainstMemory(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		folder, id := t.TempDir(), clustertest.NewID("")
@@ -205,14 +205,15 @@ func TestReplacedStoreWinsAgainstMemory(t *testing.T) {
 	})
 }
 
-// restoredFrom is the claim of a store that comes from the backup of a node.
+// restoredFrom returns the claim for a store that was restored from the backup of a node.
 func restoredFrom(node string) cluster.Claim {
 	c := orderClaim("restored")
 	c.NewStore, c.Replaces = true, func(h cluster.Home) bool { return h.Node == node }
 	return c
 }
 
-// TestRestoredStoreReplacesOnlyItsOwnHome holds that the backup of one node does not replace the data of another, running or not.
+// TestRestoredStoreReplacesOnlyItsOwnHome checks that the backup of one node does not replace the data of another node, running or
+// not.
 func TestRestoredStoreReplacesOnlyItsOwnHome(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -287,7 +288,7 @@ func TestRestoredStoreYieldsToAHomeThatHasServed(t *testing.T) {
 	}
 }
 
-// TestRestoredStoreWithDeadSeeds starts as soon as one that was a home before.
+// TestRestoredStoreWithDeadSeeds checks that a restored store waits no longer for dead seeds than a former home does.
 func TestRestoredStoreWithDeadSeeds(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		n := f.Add(func(p *cluster.Params) { p.Seeds, p.ID = []string{"10.9.9.9"}, clustertest.NewID("c") })
@@ -299,7 +300,7 @@ func TestRestoredStoreWithDeadSeeds(t *testing.T) {
 	})
 }
 
-// TestNewStoreIgnoresAPeerWithoutID: a store that was never a home waits for a peer that could know another one.
+// TestNewStoreIgnoresAPeerWithoutID checks that a store which was never a home waits for a peer that could remember another store.
 func TestNewStoreIgnoresAPeerWithoutID(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		id := clustertest.NewID("known")
@@ -313,8 +314,8 @@ func TestNewStoreIgnoresAPeerWithoutID(t *testing.T) {
 	})
 }
 
-// TestCopyOfAFolderDoesNotServe holds that a node without seeds asks those who were there before it takes a home: the
-// folder that it was given may be a copy, and its original alive, whatever the copy's name.
+// TestCopyOfAFolderDoesNotServe checks that a node without seeds contacts its remembered peers before it claims a home. Its folder may
+// be a copy whose original is still running, under any node name.
 func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		folder := t.TempDir()
@@ -329,7 +330,7 @@ func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 		copied, copy := d, t.TempDir()
 		require.NoError(t, os.CopyFS(copy, os.DirFS(folder)))
 		for _, n := range gone {
-			n.Crash() // of all it remembers only one answers
+			n.Crash() // only one of the remembered peers stays alive
 		}
 		<-time.After(30 * time.Second)
 

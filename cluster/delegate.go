@@ -8,8 +8,8 @@ import (
 	"holon/transport/trust"
 )
 
-// delegate is what memberlist calls. NotifyJoin, NotifyUpdate, NotifyLeave and NotifyAlive run under its node lock: they
-// copy and signal, and call nothing of memberlist.
+// delegate implements memberlist's callbacks. NotifyJoin, NotifyUpdate, NotifyLeave and NotifyAlive run while memberlist holds its
+// node lock. They must not block or call memberlist, so they only copy data and send signals.
 type delegate struct {
 	*nodeEnv
 	gossip     *gossip
@@ -19,10 +19,10 @@ type delegate struct {
 	homeGossip *homeGossip
 }
 
-// NodeMeta returns this node's metadata, which New has made sure is short enough.
+// NodeMeta returns this node's metadata. It always fits memberlist's limit, because further modules go onto pages.
 func (d *delegate) NodeMeta(int) []byte { return d.roster.metadata() }
 
-// NotifyAlive refuses nodes of other clusters and those that say nothing readable.
+// NotifyAlive refuses nodes of other clusters, nodes with unreadable metadata, and nodes whose loopback address is not confirmed yet.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.gossipName {
 		return nil
@@ -35,14 +35,15 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 		return errUnconfirmed
 	}
 	if err != nil {
-		// A node that was let in before it had an id, and took another one since, is no member any more.
+		// The node may have been admitted while it had no cluster id, and have adopted a different id since.
 		d.NotifyLeave(n)
 		d.reportRefusal(err, n.Address())
 	}
 	return err
 }
 
-// NotifyMerge looks at a whole cluster before it is merged with this one.
+// NotifyMerge checks all nodes on the other side of a join before memberlist merges them. It runs without memberlist's node lock, so
+// it may wait for the probes of loopback addresses.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	if err := d.admission.admitAll(nodes); err != nil {
 		d.reportRefusal(err, "")
@@ -78,7 +79,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.viewOutdated.Send()
 }
 
-// NotifyMsg takes a broadcast of a home. It runs on the goroutine that reads packets.
+// NotifyMsg handles a broadcast of homes or pages. It must not block, because it runs on memberlist's goroutine for packets.
 func (d *delegate) NotifyMsg(b []byte) {
 	if m, ok := d.acceptMessage(b); ok {
 		d.homeGossip.mergeAndForward(m.homes...)
@@ -90,14 +91,14 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.gossip.broadcasts.GetBroadcasts(overhead, limit)
 }
 
-// LocalState returns all homes, for a push/pull.
+// LocalState returns all homes, claims and pages for a push/pull, which is memberlist's exchange of the full state.
 func (d *delegate) LocalState(bool) []byte {
 	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homeGossip.homes.homesAndClaims(), pages: d.roster.allPages()}
 	return m.encode()
 }
 
-// MergeRemoteState takes a peer's homes; it is also how this node knows that a peer has answered. What was news is not
-// broadcast: push/pulls come to all in time.
+// MergeRemoteState merges the state that a peer sent in a push/pull, and records that a peer has responded. New homes are not
+// broadcast, because push/pulls reach all nodes eventually.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	m, ok := d.acceptMessage(b)
 	if !ok || m.from == d.gossipName {
@@ -108,7 +109,8 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	d.contact.recordResponse(m.clusterID != "")
 }
 
-// acceptMessage decodes what another node tells of homes and leaves out what comes from other clusters.
+// acceptMessage decodes a peer's message and removes the homes that this node must not accept. It returns false if the whole message
+// is to be ignored, for example because it comes from another cluster.
 func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	m, err := decodeHomeMessage(b)
 	if err != nil {
@@ -117,9 +119,9 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	}
 	switch own := d.roster.copySelf().clusterID; {
 	case m.clusterID == "":
-		m.homes = nil // it remembers nothing of this cluster
+		m.homes = nil // a sender without a cluster id cannot know this cluster's homes
 	case own == "":
-		// This node gets its id from the sender's metadata, which may lag behind. It asks again then.
+		// This node adopts its id from the sender's metadata, which may arrive later. It then joins again and so gets the homes.
 		return m, false
 	case !trust.SameCluster(m.clusterID, own):
 		d.reportRefusal(d.foreignClusterError(m.clusterID), m.from)
@@ -129,7 +131,7 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	return m, true
 }
 
-// decodeNode decodes a node; nothing of n is kept but strings and numbers.
+// decodeNode converts a memberlist node to a member. The result shares no memory with n, which memberlist may change later.
 func decodeNode(n *memberlist.Node) (member, error) {
 	node, boot, err := splitGossipName(n.Name)
 	if err != nil {

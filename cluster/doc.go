@@ -1,44 +1,79 @@
-// Package cluster knows who is in the cluster: which nodes run, where they can be reached, which modules each of them
-// offers and in what state, and which node is the home of a module that keeps its data on that node's disk. It learns
-// this by gossip (hashicorp/memberlist) and gives it out as immutable views, as a feed of changes and as go-kit
-// instancers. What it says is a hint and never a proof; it carries no calls and knows modules by their names only.
+// Package cluster tracks the members of a holon cluster: which nodes run, where they can be reached, which modules they offer and in
+// what state. It also tracks the home of each module, which is the node that has the module's data on its disk. The package learns all
+// this by gossip (hashicorp/memberlist), and provides it as immutable views and as go-kit instancers. A view is only a hint, because
+// gossip may be out of date. The package carries no calls, and knows modules only by name.
 //
-// # What travels
+// The package is holon's machinery. Module authors do not need it.
 //
-// Strings are one length byte and that many bytes; numbers are big endian. Bytes after the last known field are ignored, so
-// that fields can be added at the end. What has another format number than 1 is refused, with the release or the node that
-// wrote it: the fields up to there (the version, the sender) are the same in every format.
+// # Parts
 //
-// A node's gossip name is node~boot, boot being the UUIDv7 of one run of the process. Its metadata, below 400 bytes:
+// [Cluster] creates the parts below, starts their goroutines and forwards to them. Each part is in the file of its name. They share a
+// nodeEnv (env.go), which holds the parameters, the log, the signals that wake the goroutines, and the roster.
+//
+// Membership:
+//
+//   - gossip owns memberlist and the gossip port, and delegate handles memberlist's callbacks.
+//   - roster holds the records of this node and its peers.
+//   - joiner joins the seeds and lost peers, and peerContact (contact.go) records whether a peer has responded.
+//   - admission refuses nodes of other clusters, and loopbackPeers (loopback.go) refuses nodes that cannot be reached.
+//   - announcer gossips this node's record when it changes.
+//   - nameGuard ensures that only one live process uses this node's name.
+//   - viewPublisher turns the roster into a [View] for watchers and instancers.
+//
+// Homes:
+//
+//   - homeTable holds the known homes and pending claims, and homeGossip signs, verifies and broadcasts them.
+//   - claimer makes this node the home of a module.
+//   - ownHomes tracks the homes that this node holds, until it releases, closes or loses them.
+//   - homeGuard detects that another node has replaced one of those homes, especially after this process has stalled.
+//
+// stateFiles saves the cluster id, the peers and the homes for the next start.
+//
+// # Locks
+//
+// Each part guards its own fields with its own mutex. memberlist holds its locks while it calls the delegate, which therefore only
+// copies data and sends signals. No code calls memberlist while it holds a mutex that the delegate takes.
+//
+// Locks are taken in this order: homeGuard.catchUpMu, ownHomes.declareMu or stateFiles.mu, homeTable.mu, roster.mu. Apart from that,
+// lifecycle.mu and instancer.mu are taken before viewFeed.mu. Code that holds any other mutex takes no lock of another part, except
+// to send a signal.
+//
+// # Wire format
+//
+// In the tables below, a number is the size of a big-endian field in bytes, and s is a string: one length byte, followed by that many
+// bytes. A reader ignores bytes after the last field that it knows, so new fields can be appended. A message with a format other than
+// 1 is refused. The error names the release or the node that wrote the message, so the fields up to the version or the sender must
+// be the same in every format.
+//
+// A node's gossip name is node~boot, where boot is the UUIDv7 of one run of the process. Its metadata has less than 400 bytes:
 //
 //	1  format (1)
-//	1  flags: bits 0-1 state (0 starting, 1 ready, 2 draining, of modules also 3 failing), bit 7 the node has made sure that its name is its own
+//	1  flags: bits 0-1 state (0 starting, 1 ready, 2 draining; for modules also 3 failing), bit 7 the node has claimed its name
 //	s  cluster id, empty until the node has one
 //	s  node address, host:port
 //	s  version
-//	1  number of modules, and for each: 4 hash of its name (FNV-1a), 1 major version, 1 state
-//	1  number of modules that have a version of their own, and for each: 1 place in the list above, s version
-//	4  number of the key with which packets to the node are sealed, 0 for one that reads none
-//	1  number of further keys that it reads, and 4 for each; missing where there are none, and not counted in the 400
+//	1  number of modules, and for each: 4 hash of its name (FNV-1a), 1 major version, 1 state (plus 0x10 for a shared module)
+//	1  number of modules that have their own version, and for each: 1 index in the list above, s version
+//	4  number of the key with which to seal packets for the node, 0 if the node cannot open sealed packets
+//	1  number of further keys that the node accepts, and 4 for each; omitted if there are none, and not counted in the 400 bytes
 //
-// Modules that do not fit there are on pages, see below. Who knows of no pages sees those that fit.
+// Modules that do not fit into the metadata are sent on pages, in the message below. Releases without support for pages see only
+// the modules in the metadata.
 //
-// Homes travel in push/pull exchanges and, when they change, in broadcasts:
+// Homes are sent in push/pulls (memberlist's exchanges of the full state), and in broadcasts when they change:
 //
 //	1  format (1)
 //	s  cluster id
 //	s  gossip name of the sender
-//	2  number of homes, and for each: 1 flags (bit 0 not settled yet), s module, s store id, 8 settled (Unix microseconds),
-//	   4 epoch, 4 turn, s node, s boot, s address, 2 length of what follows, s mark, and where the node
-//	   has signed it: 2 length of the proof, that (trust.Proof), and where its authority is an intermediate one: 2 length of the chain, that
-//	2  number of pages of modules, which may be missing, and for each: s gossip name of the node, 1 number of the page, 4 revision,
-//	   1 number of modules, and for each: 4 hash, 1 major version, 1 state, s version
+//	2  number of homes, and for each:
+//	     1 flags (bit 0: a pending claim), s module, s store id, 8 settled (Unix microseconds), 4 epoch, 4 turn,
+//	     s node, s boot, s address, 2 length of the remaining fields of this home, s mark
+//	     if the home is signed: 2 length of the proof, the proof (trust.Proof)
+//	     if the signer has intermediate authorities: 2 length of the chain, the chain
+//	2  number of pages, omitted if there are none, and for each:
+//	     s gossip name of the node, 1 page number, 4 revision,
+//	     1 number of modules, and for each: 4 hash, 1 major version, 1 state, s version
 //
-// Connections and packets are those of a trust.Door. Packets go out as they are to nodes that read no sealed ones, if those are on the
-// same machine.
-//
-// # Locks
-//
-// memberlist calls its delegates with its own locks held. Here they copy into the roster or the table of homes, each under a
-// mutex that is held for nothing else, and send a signal. Nothing here calls memberlist while holding a mutex of its own.
+// trust.PeerAuth authenticates connections and seals packets (see internal/gossipnet). A node that cannot open sealed packets
+// receives unsealed ones, but only if it is on the same machine.
 package cluster

@@ -14,22 +14,23 @@ import (
 // nodeEnv holds what all parts of a Cluster share: the parameters, the roster, the log and the signals. It refers to none of those parts.
 type nodeEnv struct {
 	params     Params
-	gossipName string // node~boot, the gossip name
+	gossipName string // node~boot
 	roster     *roster
 	life       *lifecycle
 	log        *gossiplog.Logger
 
-	// viewOutdated wakes what makes views out of the roster.
+	// viewOutdated wakes the viewPublisher after a change of the roster or the homes.
 	viewOutdated wake.Signal
-	// stateChanged wakes what acts upon views, homes and joins.
+	// stateChanged wakes the goroutines that wait for a change of the view, the homes or the progress of joining.
 	stateChanged wake.Signal
-	// homeMoved has the next view made at once: calls may be waiting for it.
+	// homeMoved makes the viewPublisher skip its delay, because calls may be waiting for the new home.
 	homeMoved wake.Signal
-	// rejoinNow has the cluster joined anew at once.
+	// rejoinNow makes the joiner start a full round at once.
 	rejoinNow wake.Signal
 }
 
-// waitUntil returns when done does, which it asks after each change and once a second.
+// waitUntil blocks until done returns true, ctx ends or the cluster stops. It calls done after each stateChanged signal, and once a
+// second.
 func (env *nodeEnv) waitUntil(ctx context.Context, done func() bool) error {
 	for {
 		changed := env.stateChanged.Next()
@@ -42,11 +43,12 @@ func (env *nodeEnv) waitUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// refusalError is why a node was not let in; reason is a label of the metric.
+// refusalError explains why a node or its message was refused. reason is the label value for the metric of refusals.
 type refusalError struct{ reason, text string }
 
 func (r refusalError) Error() string { return r.text }
 
+// The reasons for a refusal, as they appear in the metric.
 const (
 	reasonOtherCluster = "other_cluster"
 	reasonUnreadable   = "unreadable"
@@ -56,13 +58,13 @@ const (
 	reasonLoopback     = "loopback"
 )
 
-// foreignClusterError is for a node of another cluster than this one's.
+// foreignClusterError returns the refusal for a node that has the id of another cluster.
 func (env *nodeEnv) foreignClusterError(id string) refusalError {
 	return refusalError{reasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, and this node's data dir to cluster %s: use another data dir, or another seed",
 		id, env.roster.copySelf().clusterID)}
 }
 
-// reportRefusal counts a refusal and says so, seldom.
+// reportRefusal counts a refusal in the metrics and writes a throttled warning.
 func (env *nodeEnv) reportRefusal(err error, from string) {
 	reason := reasonUnreadable
 	if r, ok := err.(refusalError); ok { //nolint:errorlint // never wrapped
@@ -70,7 +72,7 @@ func (env *nodeEnv) reportRefusal(err error, from string) {
 	}
 	env.params.Metrics.refused.WithLabelValues(reason).Inc()
 	if reason == reasonNotJoined {
-		return // usual when nodes start together, and the next join mends it
+		return // normal when nodes start together, and resolved by the next join
 	}
 	attrs := []any{"reason", err.Error(), "from", from, "release", env.params.Version}
 	if reason == reasonUnproved {
@@ -79,16 +81,17 @@ func (env *nodeEnv) reportRefusal(err error, from string) {
 	env.log.Warn("refused "+reason, "refused a node", attrs...)
 }
 
-// probeResult is what comes of asking whether a run is alive.
+// probeResult is the result of checking whether a particular run of a node is alive.
 type probeResult int
 
 const (
-	probeGone     probeResult = iota // nobody is there, or somebody else
-	probeTimedOut                    // nothing came in time: it may be suspended, or cut off
+	probeGone     probeResult = iota // no process, or a different one, listens at the address
+	probeTimedOut                    // no response in time: the process may be suspended or cut off
 	probeAlive
 )
 
-// probe asks whether a run is alive. At this node's own address it is not: the port is this one's now.
+// probe checks whether a run of a node responds at its node address. A run with this node's own address is gone, because this process
+// now has the port.
 func (env *nodeEnv) probe(ctx context.Context, e member) (result probeResult) {
 	if env.params.Probe == nil || e.addr == env.params.Addr {
 		return probeGone
@@ -105,14 +108,14 @@ func (env *nodeEnv) probe(ctx context.Context, e member) (result probeResult) {
 	switch {
 	case env.params.Probe(ctx, e.addr, e.node, e.boot):
 		return probeAlive
-	case time.Until(deadline) <= 0: // a connection may know of its deadline before the context does
+	case time.Until(deadline) <= 0: // a connection can reach its deadline before the context reports it
 		return probeTimedOut
 	default:
 		return probeGone
 	}
 }
 
-// probeAll asks all of them at once. It returns the best answer, and the error for one that is alive.
+// probeAll probes the runs in parallel and returns the highest result. If a run is alive, it also returns a *DoubleError for that run.
 func (env *nodeEnv) probeAll(ctx context.Context, runs []member) (best probeResult, duplicateErr error) {
 	results := make([]probeResult, len(runs))
 	var group sync.WaitGroup

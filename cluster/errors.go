@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// ErrOnlySelf is the outcome of a join whose addresses are all this node's own.
+// ErrOnlySelf means that a join reached no node other than this one.
 var ErrOnlySelf = errors.New("the seeds lead to this node only")
 
-// ErrStopped is returned by what was asked of a cluster that is not running.
+// ErrStopped is returned by operations on a Cluster that is not running.
 var ErrStopped = errors.New("not in the cluster: not started, or stopped")
 
-// BindError says that the gossip port could not be opened.
+// BindError means that the gossip port could not be opened.
 type BindError struct {
-	// Addr is the address that was asked for.
+	// Addr is the requested address.
 	Addr string
-	// Taken is true when another process has it.
+	// Taken is true if the address is already in use.
 	Taken bool
 	Err   error
 }
@@ -24,10 +24,10 @@ func (e *BindError) Error() string { return fmt.Sprintf("open gossip port %s: %v
 
 func (e *BindError) Unwrap() error { return e.Err }
 
-// DoubleError says that another process, alive and older, bears this node's name. This node must exit.
+// DoubleError means that an older process with this node's name is still alive. This node must exit.
 type DoubleError struct {
 	Node, Boot string
-	// Addr is the node address of the other.
+	// Addr is the node address of the older process.
 	Addr string
 }
 
@@ -35,11 +35,11 @@ func (e *DoubleError) Error() string {
 	return fmt.Sprintf("a node named %q already runs at %s: give this one another name", e.Node, e.Addr)
 }
 
-// SupersededError says that a newer process has taken over this node's name, most likely while this one was suspended or
-// cut off. This node must exit.
+// SupersededError means that a newer process has taken over this node's name, most likely while this process was suspended or cut off.
+// This node must exit.
 type SupersededError struct {
 	Node, Boot string
-	// Addr is the node address of the newer one.
+	// Addr is the node address of the newer process.
 	Addr string
 }
 
@@ -47,12 +47,12 @@ func (e *SupersededError) Error() string {
 	return fmt.Sprintf("node %q was taken over by a newer process at %s", e.Node, e.Addr)
 }
 
-// TakenError says that a module's home is on another node that is alive.
+// TakenError means that another live node is the home of a module.
 type TakenError struct {
 	Module string
-	// Winner is the home that stays.
+	// Winner is the home on the other node.
 	Winner Home
-	// Lost is the home that this node was until now, the zero Home where it never was one.
+	// Lost is the home that this node had until now. It is the zero Home if this node never was the home.
 	Lost Home
 }
 
@@ -60,12 +60,12 @@ func (e *TakenError) Error() string {
 	return fmt.Sprintf("module %s already runs on node %s at %s, and its data can be on one node only", e.Module, e.Winner.Node, e.Winner.Addr)
 }
 
-// OtherStoreError says that the cluster remembers other data of the module than the store that was brought.
+// OtherStoreError means that the cluster remembers a different store for the module than the claimed one.
 type OtherStoreError struct {
 	Module string
-	// Known is the home that is remembered, with the node that had it last.
+	// Known is the home that the cluster remembers, including the node that last had it.
 	Known Home
-	// StoreID is the store that was brought.
+	// StoreID is the id of the claimed store.
 	StoreID string
 }
 
@@ -74,13 +74,13 @@ func (e *OtherStoreError) Error() string {
 		e.Module, e.Known.StoreID, e.Known.Node, e.Known.Addr, e.StoreID)
 }
 
-// OldStoreError says that the cluster remembers a run of the store that the one that was brought knows nothing of, so it has
-// not got what was written then: it is a copy from before, or the original of one that was taken into use elsewhere.
+// OldStoreError means that the claimed store lacks the writes of a run that the cluster remembers. The store is either an earlier
+// copy, or the original of a copy that has since been used elsewhere.
 type OldStoreError struct {
 	Module string
-	// Known is the home that is remembered, with the node that had the store last.
+	// Known is the home that the cluster remembers, including the node that last had the store.
 	Known Home
-	// StoreID is the store, of which there are two.
+	// StoreID is the id that both copies of the store have.
 	StoreID string
 }
 
@@ -89,7 +89,8 @@ func (e *OldStoreError) Error() string {
 		e.Module, e.StoreID, e.Known.Node, e.Known.Addr)
 }
 
-// ForeignError says that this node joined one cluster while its data folder came to belong to another.
+// ForeignError means that this node joined one cluster, while another node saved the id of a different cluster in the shared data
+// folder.
 type ForeignError struct {
 	Joined, Kept string
 }

@@ -10,7 +10,7 @@ import (
 	"holon/transport/wake"
 )
 
-// What tests see of the inside.
+// This file exposes internals to the tests in package cluster_test.
 const (
 	MaxMetadataSize = maxMetadataSize
 	ClaimDelay      = claimDelay
@@ -35,23 +35,23 @@ var (
 func (r *Record) Encode() []byte      { return r.encode() }
 func (m *HomeMessage) Encode() []byte { return m.encode() }
 
-// NewRecord makes a record out of what a test says.
+// NewRecord returns a node record with the given fields.
 func NewRecord(state State, claimed bool, cluster, addr, version string, modules ...ModuleRecord) Record {
 	return nodeRecord{state: state, nameClaimed: claimed, clusterID: cluster, addr: addr, version: version, modules: modules}
 }
 
-// NewModuleRecord makes a module of a record.
+// NewModuleRecord returns a module record with the given fields.
 func NewModuleRecord(name string, major uint8, state State) ModuleRecord {
 	return moduleRecord{hash: hashModuleName(name), major: major, state: state}
 }
 
-// VersionedModule gives a module a version of its own.
+// VersionedModule returns m with its own version set.
 func VersionedModule(m ModuleRecord, version string) ModuleRecord {
 	m.version = version
 	return m
 }
 
-// NewHomeMessage makes a message about homes.
+// NewHomeMessage returns a message with the given homes. Every second one is a pending claim.
 func NewHomeMessage(cluster, from string, homes ...Home) HomeMessage {
 	m := homeMessage{clusterID: cluster, from: from}
 	for i, h := range homes {
@@ -60,21 +60,21 @@ func NewHomeMessage(cluster, from string, homes ...Home) HomeMessage {
 	return m
 }
 
-// SignHome is a home with the word of a node.
+// SignHome returns h with the signature of a node.
 func SignHome(by *trust.PeerAuth, h Home) Home {
 	h.Proof, _ = by.Sign(homeUpdate{Home: h}.signedBytes())
 	h.Chain = by.Chain()
 	return h
 }
 
-// Run is another run of some node, for Roster.
+// Run describes one run of a node, for ViewOfRoster.
 type Run struct {
 	Node, Boot string
 	Claimed    bool
 	State      State
 }
 
-// ViewOfRoster plays puts and drops and returns the view that comes of them.
+// ViewOfRoster lets play add runs to a roster and remove them, and returns the resulting view.
 func ViewOfRoster(self Run, names []string, play func(put func(Run), drop func(Run))) *View {
 	hashes := make(map[uint32]string)
 	for _, n := range names {
@@ -89,7 +89,7 @@ func ViewOfRoster(self Run, names []string, play func(put func(Run), drop func(R
 	return r.view()
 }
 
-// Feed is a feed alone.
+// Feed exposes a viewFeed without a Cluster.
 type Feed struct{ f *viewFeed }
 
 func NewFeed() Feed                               { return Feed{newViewFeed(&View{})} }
@@ -107,7 +107,7 @@ func (c *Cluster) SetLookup(f func(context.Context, string) ([]string, error)) {
 // Metrics returns the metrics, registered or not.
 func (c *Cluster) Metrics() *Metrics { return c.params.Metrics }
 
-// Refused is how often something was refused for a reason.
+// Refused returns the number of refusals with the given reason.
 func (m *Metrics) Refused(reason string) float64 {
 	r := prometheus.NewRegistry()
 	r.MustRegister(m.refused)
@@ -125,19 +125,19 @@ func (m *Metrics) Refused(reason string) float64 {
 	return 0
 }
 
-// StaleTracker runs the bookkeeping of stale nodes over views that follow each other.
+// StaleTracker returns the addTo method of a new staleNodes.
 func StaleTracker(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
 	s := staleNodes{gone: make(map[string]goneNode)}
 	return func(before, v *View, now time.Time) time.Duration { return s.addTo(before, v, now, maxStale) }
 }
 
-// Receive takes a packet about homes as if gossip had brought it.
+// Receive handles a message as if it had arrived by gossip.
 func (c *Cluster) Receive(m HomeMessage) { c.delegate.NotifyMsg(m.encode()) }
 
-// SimulateStall has the node find that it stood still until now.
+// SimulateStall makes the node behave as if its process had stalled until now.
 func (c *Cluster) SimulateStall() { c.homeGuard.stalls.stalled.Store(true) }
 
-// SplitRecord returns the metadata of a record, and a message for each page of modules that it has no room for.
+// SplitRecord returns the metadata of a record, and one message for each page of the modules that do not fit into it.
 func SplitRecord(r *Record, name string) (meta []byte, messages [][]byte) {
 	for _, p := range r.pages(name, 1) {
 		m := homeMessage{from: name, pages: []modulePage{p}}
@@ -146,7 +146,7 @@ func SplitRecord(r *Record, name string) (meta []byte, messages [][]byte) {
 	return r.metadata(), messages
 }
 
-// ModulesOf are those of a record, Paged those on the pages of a message.
+// ModulesOf returns the modules of a record.
 func ModulesOf(r *Record) []ModuleRecord { return r.modules }
 func ModulesOnPages(m HomeMessage) (all []ModuleRecord) {
 	for _, p := range m.pages {
@@ -155,14 +155,14 @@ func ModulesOnPages(m HomeMessage) (all []ModuleRecord) {
 	return all
 }
 
-// OversizedBroadcasts returns how many broadcasts are waiting that no packet has room for.
+// OversizedBroadcasts returns how many queued broadcasts are too large for any packet.
 func (c *Cluster) OversizedBroadcasts() int {
 	for len(c.gossip.broadcasts.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
 	}
 	return c.gossip.broadcasts.NumQueued()
 }
 
-// WithKeys gives a record its gossip keys.
+// WithKeys returns r with the given gossip keys.
 func WithKeys(r Record, keys ...uint32) Record {
 	r.setKeys(keys)
 	return r

@@ -12,16 +12,16 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// hasNodes returns a condition on views: n nodes, all of the same cluster.
+// hasNodes returns a condition that is true for a view with n nodes and a cluster id.
 func hasNodes(n int) func(*cluster.View) bool {
 	return func(v *cluster.View) bool { return len(v.Nodes) == n && v.Cluster != "" }
 }
 
-// fullViewTimeout is how long a fleet may take to know all of itself: what gossip has missed, a node hears in an exchange of all,
-// of which each has one in ten seconds.
+// fullViewTimeout is how long all nodes of a fleet may take to see each other. A node that has missed a broadcast catches up in its
+// next push/pull, which happens every ten seconds.
 const fullViewTimeout = 20 * time.Second
 
-// TestFleet holds the times in which a fleet agrees on what happens to one of its nodes.
+// TestFleet checks how quickly all nodes of a fleet notice a change of one node.
 func TestFleet(t *testing.T) {
 	for _, size := range []int{5, 30, 100} {
 		t.Run(strconv.Itoa(size)+" nodes", func(t *testing.T) {
@@ -46,7 +46,7 @@ func testFleet(t *testing.T, f *clustertest.Fleet, size int) {
 		require.NoError(t, n.Announce(t.Context()))
 	}
 	t.Logf("all announced  %s later", time.Since(start))
-	<-time.After(10 * time.Second) // what was queued goes out
+	<-time.After(10 * time.Second) // let the queued broadcasts drain
 
 	changed := nodes[size/2]
 	changed.SetState(cluster.Ready)

@@ -35,7 +35,7 @@ type gossip struct {
 	startedAt time.Time
 }
 
-// open opens the gossip port and starts memberlist. ctx limits only this call; the connections that memberlist dials end with run.
+// open opens the gossip port and starts memberlist. ctx limits only this call. The connections that memberlist dials end with runCtx.
 func (g *gossip) open(ctx, runCtx context.Context, d *delegate) (err error) {
 	conf := g.memberlistConfig()
 	conf.Delegate, conf.Events, conf.Merge, conf.Alive = d, d, d, d
@@ -51,8 +51,8 @@ func (g *gossip) open(ctx, runCtx context.Context, d *delegate) (err error) {
 	return nil
 }
 
-// memberlistConfig chooses memberlist's timings. The tuned ones see a crash among 100 nodes in 4 s; beyond that they cost more than
-// they bring, and the usual ones for a local network take over.
+// memberlistConfig returns memberlist's configuration. The tuned timings detect a crash among 100 nodes within 4 s. In larger clusters
+// they cost too much, so Params.Large selects memberlist's defaults for a LAN.
 func (g *gossip) memberlistConfig() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	if !g.params.Large {
@@ -62,11 +62,11 @@ func (g *gossip) memberlistConfig() *memberlist.Config {
 		m.SuspicionMaxTimeoutMult = 3
 		m.GossipInterval = 100 * time.Millisecond
 		m.PushPullInterval = 10 * time.Second
-		m.RetransmitMult = 6 // with 4, one change in ten misses one of five nodes while another is dead and not yet known to be
+		m.RetransmitMult = 6 // with 4, one change in ten misses one of five nodes while a crash is still undetected
 	}
-	m.GossipToTheDeadTime = time.Minute      // so that a short partition ends by itself
-	m.TCPTimeout = 3 * time.Second           // a join tries several addresses
-	m.DeadNodeReclaimTime = 10 * time.Second // names carry the boot, so this hardly ever matters
+	m.GossipToTheDeadTime = time.Minute      // lets a short partition heal without a join
+	m.TCPTimeout = 3 * time.Second           // short, because a join tries several addresses
+	m.DeadNodeReclaimTime = 10 * time.Second // rarely matters, because names include the boot id
 	m.UDPBufferSize = 1400
 	m.EnableCompression = false // records are short and do not compress
 	m.Name = g.gossipName
@@ -75,7 +75,7 @@ func (g *gossip) memberlistConfig() *memberlist.Config {
 	return m
 }
 
-// listen opens the gossip port, unless a transport was given, and fills in the addresses.
+// listen opens the gossip port and sets the transport and addresses in conf. With Params.Transport it uses that transport instead.
 func (g *gossip) listen(ctx, runCtx context.Context, conf *memberlist.Config) error {
 	if g.params.Transport != nil {
 		conf.Transport = g.params.Transport
@@ -109,7 +109,8 @@ func (g *gossip) listen(ctx, runCtx context.Context, conf *memberlist.Config) er
 	return nil
 }
 
-// resolveAdvertiseAddr resolves the address for others, because gossip carries numbers only.
+// resolveAdvertiseAddr resolves Params.Advertise to an IP address, because gossip cannot carry host names. The port is 0 if the
+// setting has none.
 func (g *gossip) resolveAdvertiseAddr(ctx context.Context) (host string, port int, err error) {
 	host = g.params.Advertise
 	if h, p, err := splitPort(host); err == nil {
@@ -126,7 +127,7 @@ func (g *gossip) resolveAdvertiseAddr(ctx context.Context) (host string, port in
 	if bound, _, err := splitPort(g.params.Bind); err == nil && net.ParseIP(bound).IsLoopback() {
 		return ips[0], port, nil
 	}
-	// Many machines have their own name in /etc/hosts as 127.0.1.1.
+	// Skip loopback addresses: many machines list their own name in /etc/hosts as 127.0.1.1.
 	outside := slices.IndexFunc(ips, func(ip string) bool { return !net.ParseIP(ip).IsLoopback() })
 	if outside < 0 {
 		return "", 0, fmt.Errorf("%q, the address for others, is %s on this machine, where no other machine finds it: use an IP address (--advertise IP)",
@@ -135,7 +136,8 @@ func (g *gossip) resolveAdvertiseAddr(ctx context.Context) (host string, port in
 	return ips[outside], port, nil
 }
 
-// awaitDNS resolves this node's name for others. Platforms often publish it only after the process has started.
+// awaitDNS resolves the name that this node advertises, and retries until it succeeds. Platforms often publish the name only after the
+// process has started.
 func (g *gossip) awaitDNS(ctx context.Context, host string) ([]string, error) {
 	logSometimes := rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for {
@@ -152,8 +154,8 @@ func (g *gossip) awaitDNS(ctx context.Context, host string) ([]string, error) {
 	}
 }
 
-// join exchanges all state with the node at an address. Only what memberlist then tells the delegate says whether that
-// was a peer.
+// join exchanges the full state with the node at addr. memberlist also reports success when a node joins itself, so join returns
+// ErrOnlySelf unless the delegate has recorded the response of a peer.
 func (g *gossip) join(addr string) error {
 	err := g.checkJoinable(addr)
 	if err == nil {
@@ -172,7 +174,7 @@ func (g *gossip) join(addr string) error {
 
 var errPeerOnOtherMachine = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
 
-// checkJoinable keeps a node that announces loopback from telling another machine so.
+// checkJoinable returns an error if this node announces a loopback address and addr is on another machine, which could not reach it.
 func (g *gossip) checkJoinable(addr string) error {
 	if g.params.Transport != nil || !isLoopback(g.addr) && !isLoopback(g.params.Addr) || isOnThisMachine(addr) {
 		return nil
@@ -180,13 +182,13 @@ func (g *gossip) checkJoinable(addr string) error {
 	return fmt.Errorf("%s is %w", addr, errPeerOnOtherMachine)
 }
 
-// exchange tells the nodes at some gossip addresses what this node knows, and learns what they know. It returns those that have answered
-// within a second.
+// exchange exchanges the full state with the nodes at the given gossip addresses, in parallel. It returns the addresses that responded
+// within exchangeTimeout.
 func (g *gossip) exchange(addrs []string) (responded []string) {
 	return g.exchangeWithin(context.Background(), exchangeTimeout, addrs)
 }
 
-// exchangeWithin is like exchange, but waits until the timeout or the end of ctx. The exchanges that have not ended by then go on.
+// exchangeWithin is like exchange, but waits until the timeout or the end of ctx. Unfinished exchanges continue in the background.
 func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (responded []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -197,7 +199,7 @@ func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addr
 	for _, addr := range addrs {
 		go func() {
 			defer g.life.group.Done()
-			if g.join(addr) != nil { // counted there
+			if g.join(addr) != nil { // join counts the failure in the metrics
 				addr = ""
 			}
 			results <- addr
@@ -216,12 +218,13 @@ func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addr
 	return responded
 }
 
-// presentAndLostAddrs returns the gossip addresses of all other nodes, some that were lost among them.
+// presentAndLostAddrs returns the gossip addresses of all peers, and of a few randomly chosen lost nodes.
 func (g *gossip) presentAndLostAddrs() []string {
 	return append(g.lost.pickRandom(lostBeforeJoin, time.Now()), g.roster.peerAddrs()...)
 }
 
-// sendToAll gives each member a message on a connection of its own, in the background. Whoever misses it has it from the next push/pull.
+// sendToAll sends a message to each member over a separate connection, in the background. A member that misses the message gets its
+// content with the next push/pull.
 func (g *gossip) sendToAll(msg []byte) {
 	if !g.life.beginTasks(1) {
 		return
@@ -241,7 +244,7 @@ func (g *gossip) sendToAll(msg []byte) {
 	}()
 }
 
-// broadcastPages passes pages on.
+// broadcastPages queues one broadcast for each page of modules.
 func (g *gossip) broadcastPages(pages []modulePage) {
 	for _, p := range pages {
 		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []modulePage{p}}
@@ -249,7 +252,7 @@ func (g *gossip) broadcastPages(pages []modulePage) {
 	}
 }
 
-// receivePages learns pages and passes on what was news.
+// receivePages merges pages into the roster, and forwards those that were new.
 func (g *gossip) receivePages(pages []modulePage) {
 	if newPages := g.roster.mergePages(pages); len(newPages) > 0 {
 		g.viewOutdated.Send()
@@ -257,12 +260,12 @@ func (g *gossip) receivePages(pages []modulePage) {
 	}
 }
 
-// isOwnInOtherIPVersion reports whether a gossip address is this machine's in the IP version that this node does not listen on.
+// isOwnInOtherIPVersion reports whether addr belongs to this machine, but has the IP version on which this node does not listen.
 func (g *gossip) isOwnInOtherIPVersion(addr string) bool {
 	return strings.HasPrefix(addr, "[") != strings.HasPrefix(g.addr, "[") && isOnThisMachine(addr)
 }
 
-// broadcast is one home on its way to all; a newer word on the same module takes its place in the queue.
+// broadcast is a queued message about one home, claim or page. A newer broadcast with the same name replaces it in the queue.
 type broadcast struct {
 	name string
 	msg  []byte
@@ -279,7 +282,7 @@ func (b *broadcast) Message() []byte { return b.msg }
 
 func (b *broadcast) Finished() {}
 
-// firstError takes the one error out of memberlist's list of one, which spans lines.
+// firstError unwraps memberlist's list of errors, whose text has several lines. The list of a join with one address has one error.
 func firstError(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
 		if errs := list.WrappedErrors(); len(errs) > 0 {

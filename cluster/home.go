@@ -10,33 +10,35 @@ import (
 	"holon/transport/trust"
 )
 
-// Home says which node has a module's data on its own disk.
+// Home records which node has a module's data on its own disk.
 type Home struct {
 	Module string `json:"module"`
-	// StoreID is the id that the store carries.
+	// StoreID is the id that is saved in the store.
 	StoreID string `json:"store"`
-	// Settled is when the store became a home for the first time, in whole microseconds. The older of two homes stays.
+	// Settled is when the store first became a home, in whole microseconds. Of two stores with the same epoch, the earlier one wins.
 	Settled time.Time `json:"settled"`
-	// Node, Boot and Addr are the node that has it, or had it last.
+	// Node, Boot and Addr identify the run of the node that has the store, or that had it last.
 	Node string `json:"node"`
 	Boot string `json:"boot"`
 	Addr string `json:"addr"`
-	// Epoch is 0 for a module's first store and grows with each that was put in the place of another on purpose: it is the
-	// Unix time of that, in seconds. The higher one is the store that is known.
+	// Epoch is 0 for a module's first store. A store that deliberately replaces another gets a higher epoch, normally the Unix time of
+	// the replacement in seconds. The store with the higher epoch wins.
 	Epoch uint32 `json:"epoch"`
-	// Mark is the last that was written into the store to tell it from copies of it: it begins with the boot of the run, and is
-	// another for each tenure, and once the run has closed the store or given it away.
+	// Mark is the last token that was saved in the store to distinguish it from its copies. It begins with the boot id of the run. It
+	// changes with each tenure, and when the run closes or releases the store.
 	Mark string `json:"mark"`
-	// Turn counts the runs that had this store, so that the newest word on who has it is known as such.
+	// Turn grows each time the store is claimed, closed or released. Of two records about the same store, the one with the higher turn
+	// is newer.
 	Turn uint32 `json:"turn"`
-	// Proof is the word of the node itself, for those who hear of it from others. It is empty where nobody signs.
+	// Proof is the signature of the home's node, with which a node can verify a home that others have forwarded. It is empty in
+	// clusters that do not sign homes.
 	Proof trust.Proof `json:"proof,omitempty"`
-	// Chain has the intermediate authorities above the certificate in Proof, and is empty where there are none.
+	// Chain holds the intermediate authorities above the certificate in Proof, if there are any.
 	Chain trust.Proof `json:"chain,omitempty"`
 }
 
-// compare orders homes of one module: the first one is what the cluster remembers. It is total, so that keeping the first
-// of two is commutative, associative and idempotent, and all nodes come to the same home.
+// compare orders the homes of one module. It is negative if h wins against o. The order is total, so keeping the winner is
+// commutative, associative and idempotent, and all nodes converge on the same home.
 func (h Home) compare(o Home) int {
 	return cmp.Or(
 		h.compareStores(o),
@@ -48,7 +50,7 @@ func (h Home) compare(o Home) int {
 	)
 }
 
-// compareStores orders the stores of homes, whoever has them.
+// compareStores is the part of compare that concerns only the stores, regardless of which nodes have them.
 func (h Home) compareStores(o Home) int {
 	return cmp.Or(
 		cmp.Compare(o.Epoch, h.Epoch),
@@ -57,10 +59,11 @@ func (h Home) compareStores(o Home) int {
 	)
 }
 
-// sameRun reports whether both are the same run of a node.
+// sameRun reports whether both homes belong to the same run of the same node.
 func (h Home) sameRun(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
-// resolvesClaim reports whether this home is what has come of a claim. A run that has released a home may claim it again.
+// resolvesClaim reports whether h is the result of the claim, which is then obsolete. A released home does not resolve a later claim
+// of the same run, because a run may claim a home again.
 func (h Home) resolvesClaim(claim Home) bool {
 	return h.sameRun(claim) && (!h.isReleased() || h.compare(claim) < 0)
 }
@@ -73,17 +76,19 @@ func (h *Home) succeed(previous Home) {
 	}
 }
 
-// nodeEntry is the run that has the home, as far as the home tells of it.
+// nodeEntry returns the run that has the home, with only the fields that a probe needs.
 func (h Home) nodeEntry() member {
 	return member{nodeRecord: nodeRecord{addr: h.Addr}, node: h.Node, boot: h.Boot}
 }
 
 const (
-	// closedSuffix ends the mark of a store that was closed in order.
+	// closedSuffix ends the mark of a store that was closed cleanly.
 	closedSuffix = ".closed"
-	// releasedSuffix ends the mark of a store that its node has closed and given away. Releases that know no moves take it for closed.
+	// releasedSuffix ends the mark of a store that its node has closed and released for a move. It ends in closedSuffix, so that holon
+	// releases without moves treat the store as closed.
 	releasedSuffix = ".given" + closedSuffix
-	// provisionalTag is part of the marks of a restored store that became a home while no other node could object. Release 0.3 ignores it.
+	// provisionalTag is part of the marks of a restored store that became a home before any peer could object. holon 0.3 ignores the
+	// tag.
 	provisionalTag = ".provisional"
 )
 
@@ -92,8 +97,8 @@ func (h Home) isProvisional() bool { return strings.Contains(h.Mark, provisional
 // isReleased reports whether the run that had the home has released it. That run may still be alive.
 func (h Home) isReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
-// isCoveredBy reports whether a store with these marks has all that was written up to this home's mark. A home that was released without a
-// last mark is known by the mark of its tenure.
+// isCoveredBy reports whether a store with the given marks contains all writes up to this home's mark. If the home was released
+// without saving a final mark, the mark of its tenure suffices.
 func (h Home) isCoveredBy(marks []string) bool {
 	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, releasedSuffix))
 }
@@ -101,7 +106,7 @@ func (h Home) isCoveredBy(marks []string) bool {
 // isClosed reports whether the run that had the home has closed its store.
 func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
 
-// validate holds a home to what a claim may say.
+// validate returns an error if a name or the address of the home is malformed.
 func (h Home) validate() error {
 	for _, s := range [...]string{h.Module, h.StoreID, h.Mark, h.Node, h.Boot} {
 		if err := validateName(s); err != nil {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// maxBroadcastSize is what surely fits into a sealed packet. A home that is signed with an RSA key, or has a long chain, does not.
+// maxBroadcastSize is the size of the largest message that certainly fits into a sealed packet. A home that is signed with an RSA key,
+// or that has a long certificate chain, is larger.
 const maxBroadcastSize = 1300
 
 // homeGossip connects the table of homes to gossip. It signs and broadcasts this node's homes, and verifies and forwards those of peers.
@@ -16,8 +17,8 @@ type homeGossip struct {
 	homes  *homeTable
 }
 
-// declare tells what this node decides on a home of its own, with a proof that it may have the module. Under a cluster secret nobody
-// checks one.
+// declare records and broadcasts a home or claim of this node. It adds a signature which proves that the node may run the module. With
+// a cluster secret it adds none, because no peer would verify it.
 func (g *homeGossip) declare(h homeUpdate) {
 	h.Proof, h.Chain = "", ""
 	if g.params.Trust != nil && !g.params.Trust.HasSecret() && !g.homes.contains(h) {
@@ -30,14 +31,15 @@ func (g *homeGossip) declare(h homeUpdate) {
 	g.mergeAndForward(h)
 }
 
-// mergeAndForward learns homes and passes on what was news: to gossip everybody hands on what he did not know.
+// mergeAndForward merges homes into the table, and broadcasts those that were new. Gossip spreads because every node forwards what it
+// did not know before.
 func (g *homeGossip) mergeAndForward(homes ...homeUpdate) {
 	for _, h := range g.merge(homes...) {
 		g.broadcast(h)
 	}
 }
 
-// merge adds to what is known of homes, and to the view.
+// merge merges homes into the table, schedules a new view if needed, and returns the updates that changed the table.
 func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	changed := g.homes.merge(time.Now(), homes...)
 	if len(changed) > 0 {
@@ -49,6 +51,7 @@ func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	return changed
 }
 
+// broadcast gossips one home or claim. If the message is too large for a packet, the home's node sends it to each member directly.
 func (g *homeGossip) broadcast(h homeUpdate) {
 	kind := "home "
 	if h.isClaim {
@@ -59,14 +62,16 @@ func (g *homeGossip) broadcast(h homeUpdate) {
 	switch msg := m.encode(); {
 	case len(msg) <= maxBroadcastSize:
 		g.gossip.broadcasts.QueueBroadcast(&broadcast{name: kind + h.Module, msg: msg})
-	case h.Boot == own.boot: // its own node tells all, so nobody passes it on
+	case h.Boot == own.boot: // only the home's own node sends a large message; peers do not forward it
 		g.gossip.sendToAll(msg)
 	}
 }
 
-// dropUnverified returns the homes that the nodes which have them may have. Those that are known already are among them. On loopback there is
-// nobody who needs to prove anything, and nodes of earlier releases cannot. With a cluster secret every member could sign for any node,
-// and a home outlasts the secret under which it was signed.
+// dropUnverified removes the homes that lack a valid signature from a node that may run the module. Homes that are already in the
+// table pass unchecked.
+//
+// A node that announces loopback verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. Nor does a
+// node with a cluster secret, because every member could sign for any node, and a home outlives the secret under which it was signed.
 func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdate {
 	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.Plain(g.roster.copySelf().addr) {
 		return homes
@@ -76,8 +81,8 @@ func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdat
 			return false
 		}
 		if h.Proof == "" {
-			// Others may remember it from before there were certificates. It keeps an empty store from taking the place of the module's
-			// data, and changes nothing that is known.
+			// Peers may remember an unsigned home from before the cluster had certificates. Accept it only if the module has no known
+			// home. It then overrides nothing, but keeps an empty store from replacing the module's data.
 			_, has, _, _ := g.homes.lookup(h.Module)
 			return h.isClaim || has
 		}

@@ -10,25 +10,29 @@ import (
 	"holon/transport/wake"
 )
 
-// reassertInterval bounds how often this node says again that a home is its own.
+// reassertInterval is the shortest time between two repeated declarations of the same home.
 const reassertInterval = time.Second
 
-// guardInterval bounds how long a change of this node's keys goes untold.
+// guardInterval is the longest time between two passes of the homeGuard. It also limits how late a change of this node's keys is
+// announced.
 const guardInterval = time.Second
 
 const (
-	// stallThreshold is for how long a node may have stood still (suspended, its machine paused or starved) before it cannot know whether
-	// others have replaced it: they need longer than that to find out that a node is gone, and ask twice whether it is.
+	// stallThreshold is the longest stall (the process suspended or starved, or its machine paused) after which a node can still be
+	// sure that it was not replaced. Other nodes need longer than this to replace a node, because they first detect its absence and
+	// probe it twice.
 	stallThreshold    = 3 * time.Second / 2
 	heartbeatInterval = stallThreshold / 3
-	// exchangeTimeout is how long its peers have to tell it. A node that hears of none goes on: it may be the last.
+	// exchangeTimeout is how long gossip.exchange waits for peers. A stalled node that gets no response keeps serving, because it may
+	// be the last node.
 	exchangeTimeout = time.Second
-	// rivalTimeout is how long a node that is about to replace this one may take to do so, or to find that this one is back: as long
-	// as a claim must stand, or two questions may go unanswered, and then until the outcome is known.
+	// rivalTimeout is how long a node waits after a stall for a rival to either replace it or notice its return. It covers claimDelay
+	// or two probes that time out, plus the time for the result to arrive.
 	rivalTimeout = 3 * time.Second
 )
 
-// homeGuard finds out when another node has replaced a home of this node, and declares the home again if the other node has to yield.
+// homeGuard detects when another node has replaced a home of this node. If the other node has to yield instead, homeGuard declares the
+// home again.
 type homeGuard struct {
 	*nodeEnv
 	gossip    *gossip
@@ -36,11 +40,11 @@ type homeGuard struct {
 	homes     *homeTable
 	ownHomes  *ownHomes
 	stalls    stallDetector
-	// catchUpMu lets one ask for all.
+	// catchUpMu lets one caller of catchUp do the work while concurrent callers wait for it.
 	catchUpMu sync.Mutex
 }
 
-// run watches over the homes of this node and reports one that is lost, each once.
+// run checks this node's homes after each change, until ctx ends. It also expires claims and announces changed gossip keys.
 func (g *homeGuard) run(ctx context.Context) {
 	reassertedAt := make(map[string]time.Time)
 	for {
@@ -56,6 +60,8 @@ func (g *homeGuard) run(ctx context.Context) {
 	}
 }
 
+// checkHome compares one home of this node with the table. If the table has another home, checkHome gives up this node's home or
+// declares it again. reassertedAt holds the time of the last such declaration for each module.
 func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	if hasKnown && known.sameRun(mine) {
@@ -66,7 +72,7 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	case lost:
 		g.ownHomes.markLost(mine, winner)
 	case time.Since(reassertedAt[mine.Module]) >= reassertInterval:
-		// The other is gone, or has to yield and must be told.
+		// The other home is gone, or has to yield and does not know that yet.
 		reassertedAt[mine.Module] = time.Now()
 		if hasKnown && known.StoreID == mine.StoreID {
 			mine.succeed(known)
@@ -77,47 +83,50 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	}
 }
 
-// replacedBy returns the home that is known in the place of one of this node's, when that has to yield.
+// replacedBy reports whether a home of this node has to yield to the home in the table, and returns that home as winner.
 func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	switch {
 	case !hasKnown || known.sameRun(mine):
 		return Home{}, false
 	case known.Node == mine.Node && known.Boot > mine.Boot:
-		// A newer run of this node with a copy of its data: it has claimed the name, or it would have no home.
-		// News of homes may come before news of nodes, so it is asked itself.
+		// The other home is a newer run of this node with a copy of its data. That run has claimed the name, or it could not be a
+		// home. Its home may arrive before its membership does, so probe it if the roster lacks it.
 		return known, g.roster.hasPeer(known.Node, known.Boot) || g.probe(context.Background(), known.nodeEntry()) == probeAlive
 	case known.StoreID != mine.StoreID:
-		// Whether its node is alive is not known yet when a partition has just healed. If it is not, the next claim will tell.
+		// Do not require that the other node is alive, which is unknown right after a partition has healed. If it is dead, the next
+		// claim finds that out.
 		return known, known.compareStores(mine) < 0 && !g.overrules(mine, known)
 	default:
-		// Two copies of one store, so both are of one age: the older run stays, unless it has given the store away.
+		// Both homes have copies of the same store. The older run wins, unless it has released the store.
 		return known, !known.isReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }
 
-// overrules reports whether a home of this node stays although another store has replaced it. That is so when another node has restored a
-// backup without knowing of this one, and this one has served since before: it has the newer data. Both homes may be provisional, so
-// the times at which the stores were settled decide: an epoch grows when its home overrules, and the two would outbid each other forever.
+// overrules reports whether a home of this node wins although another store has replaced it. This happens when another node has
+// restored a backup without knowing of this node, which was already serving and so has the newer data.
+//
+// Both homes may be provisional, so the settle times decide and not the epochs. A home that overrules raises its epoch, and the two
+// would otherwise outbid each other forever.
 func (g *homeGuard) overrules(mine, other Home) bool {
 	servedBefore := g.gossip.startedAt.Before(other.Settled) && mine.Settled.Before(other.Settled)
 	return other.isProvisional() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
 }
 
-// catchUp finds out what others have decided while this node stood still, and yields where it has been replaced. It asks for all who
-// want to know, so it heeds nobody's context.
+// catchUp fetches from the peers what happened while this node was stalled, and gives up the homes that were replaced. It works for
+// all concurrent callers, so it takes no caller's context.
 func (g *homeGuard) catchUp() {
 	g.catchUpMu.Lock()
 	defer g.catchUpMu.Unlock()
 	if !g.stalls.hasStalled(time.Now()) {
-		return // somebody else has asked
+		return // a concurrent caller has already caught up
 	}
 	peers := g.gossip.exchange(g.gossip.presentAndLostAddrs())
-	peers = g.gossip.exchange(peers) // those who took this node for dead have just told it, and believe only now that it is not
+	peers = g.gossip.exchange(peers) // peers that declared this node dead accept its refutation only in a second exchange
 	if g.awaitRivals() {
 		g.gossip.exchange(peers)
 	}
-	if newer := g.findSuccessor(); newer != nil { // others may know of it before they know what it is the home of
+	if newer := g.findSuccessor(); newer != nil { // peers may know the newer run before they know its homes
 		g.ownHomes.yieldAll(newer)
 	}
 	for _, mine := range g.ownHomes.list() {
@@ -130,8 +139,8 @@ func (g *homeGuard) catchUp() {
 	g.stalls.stalled.Store(false)
 }
 
-// awaitRivals waits while others are about to take the place of this node, and reports whether there were any. By the time it has
-// returned each of them has either replaced it or found out that it is back.
+// awaitRivals waits while other nodes are about to replace this one, for rivalTimeout at most. By then each rival has either replaced
+// this node or noticed its return. awaitRivals reports whether there were any rivals.
 func (g *homeGuard) awaitRivals() (foundRivals bool) {
 	deadline := time.Now().Add(rivalTimeout)
 	for {
@@ -141,14 +150,14 @@ func (g *homeGuard) awaitRivals() (foundRivals bool) {
 			return foundRivals
 		}
 		foundRivals = true
-		// News of nodes does not signal a change.
+		// Poll as well, because a change of the roster does not signal stateChanged directly.
 		if g.life.wait(context.Background(), changed, min(wait, rivalTimeout/20)) != nil {
 			return foundRivals
 		}
 	}
 }
 
-// hasRivals reports whether a newer run is about to claim this node's name, or another node one of its homes.
+// hasRivals reports whether a newer run is about to claim this node's name, or another node is claiming one of its homes.
 func (g *homeGuard) hasRivals() bool {
 	for _, e := range g.roster.newerRuns() {
 		if !e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
@@ -161,7 +170,7 @@ func (g *homeGuard) hasRivals() bool {
 	})
 }
 
-// findSuccessor returns the newer run that has taken over this node's name, nil for none.
+// findSuccessor returns an error that names the newer run which has taken over this node's name, or nil if there is none.
 func (g *homeGuard) findSuccessor() *SupersededError {
 	for _, e := range g.roster.newerRuns() {
 		if e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
@@ -173,12 +182,13 @@ func (g *homeGuard) findSuccessor() *SupersededError {
 
 // stallDetector notices when this process has not run for a while, for example because it was suspended.
 type stallDetector struct {
-	// lastHeartbeat is when this node was at work, doubt that it had stood still before that and has not asked since.
+	// lastHeartbeat is when the process was last seen running. stalled is set when a heartbeat comes late, and cleared by
+	// homeGuard.catchUp.
 	lastHeartbeat atomic.Pointer[time.Time]
 	stalled       atomic.Bool
 }
 
-// run notes that this node is at work.
+// run records a heartbeat now and after every heartbeatInterval, until ctx ends.
 func (s *stallDetector) run(ctx context.Context) {
 	s.heartbeat(ctx)
 	wake.Every(ctx, heartbeatInterval, s.heartbeat)
@@ -192,13 +202,14 @@ func (s *stallDetector) heartbeat(context.Context) {
 	s.lastHeartbeat.Store(&now)
 }
 
-// hasStalled reports whether this node has stood still and has not asked since.
+// hasStalled reports whether the process has stalled and has not caught up since.
 func (s *stallDetector) hasStalled(now time.Time) bool {
 	last := s.lastHeartbeat.Load()
 	return last != nil && (s.stalled.Load() || elapsed(*last, now) > stallThreshold)
 }
 
-// elapsed is the time between two moments by the clock that went further: that of a paused machine may have stood still itself.
+// elapsed returns the time between two moments by the monotonic clock or the wall clock, whichever is longer. The monotonic clock may
+// stop while a machine is paused.
 func elapsed(last, now time.Time) time.Duration {
 	return max(now.Sub(last), now.Round(0).Sub(last.Round(0)))
 }

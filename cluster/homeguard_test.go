@@ -10,7 +10,8 @@ import (
 	"holon/cluster/clustertest"
 )
 
-// TestStalledHome asks the others before it answers again, and yields to the one that has taken its place. Nobody is sent to it.
+// TestStalledHome checks that a stalled home contacts its peers before it serves again, and yields to its replacement. Callers must be
+// sent only to the current home.
 func TestStalledHome(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Add(func(p *cluster.Params) { p.Known = append(p.Known, "order") })

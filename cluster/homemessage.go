@@ -9,18 +9,19 @@ import (
 	"holon/transport/trust"
 )
 
-// maxHomes bounds how many homes one message may have and one node remembers.
+// maxHomes limits how many homes a node remembers, and separately how many claims. A message may carry that many of each.
 const maxHomes = 256
 
+// flagPending marks a claim in the wire format.
 const flagPending = 1
 
-// homeUpdate is a home as it travels: pending while its node has not settled it yet.
+// homeUpdate is a home as it is gossiped. isClaim is true while the home's node is still claiming it.
 type homeUpdate struct {
 	Home
 	isClaim bool
 }
 
-// homeMessage is what nodes tell each other of homes. doc.go has the format.
+// homeMessage is the message in which nodes send each other homes, claims and pages of modules. doc.go describes the format.
 type homeMessage struct {
 	clusterID, from string
 	homes           []homeUpdate
@@ -100,7 +101,7 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 	return m, err
 }
 
-// signedBytes is what a node signs of a home. None of the fields can have a line break.
+// signedBytes returns the bytes that a node signs for a home. The encoding is unambiguous, because no field can contain a line break.
 func (h homeUpdate) signedBytes() []byte {
 	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
 		h.isClaim, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)

@@ -10,12 +10,12 @@ import (
 	"holon/transport/wake"
 )
 
-// claimRetention is how long a claim that is not settled yet is kept once its node is not in the cluster. A claim may come
-// before the news of its node.
+// claimRetention is how long a claim is kept at least, even if its node is not a member. A claim may arrive before the membership of
+// its node does.
 const claimRetention = 10 * time.Second
 
-// homeTable is what this node knows of homes: those that are settled, which it remembers for ever, and claims on their way.
-// Its mutex is taken inside memberlist's callbacks.
+// homeTable holds, for each module, the winning home and the best pending claim. It never forgets a home. memberlist's callbacks take
+// its mutex, so code that holds the mutex must not call memberlist.
 type homeTable struct {
 	stateChanged *wake.Signal
 
@@ -24,7 +24,7 @@ type homeTable struct {
 	claims map[string]receivedClaim
 }
 
-// receivedClaim is a claim that is being settled somewhere, and when this node heard of it.
+// receivedClaim is a pending claim of any node, with the time at which it entered the table.
 type receivedClaim struct {
 	Home
 	receivedAt time.Time
@@ -34,7 +34,7 @@ func newHomeTable(changed *wake.Signal) *homeTable {
 	return &homeTable{stateChanged: changed, homes: make(map[string]Home), claims: make(map[string]receivedClaim)}
 }
 
-// merge merges what came from elsewhere or was decided here, and returns what was news.
+// merge adds homes and claims, of this node or of peers, and returns those that changed the table.
 func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,9 +64,10 @@ func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 	return changed
 }
 
+// mergeClaim stores a claim if it is the best one for its module, and reports whether it did. The caller holds mu.
 func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
 	if s, ok := t.homes[h.Module]; ok && s.resolvesClaim(h) {
-		return false // it is settled by now
+		return false // the claim has already succeeded
 	}
 	old, ok := t.claims[h.Module]
 	if ok && h.compare(old.Home) >= 0 || !ok && len(t.claims) >= maxHomes {
@@ -76,7 +77,7 @@ func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
 	return true
 }
 
-// lookup returns what is known of one module.
+// lookup returns the home of a module and its best pending claim, as of the same moment.
 func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,7 +86,7 @@ func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, 
 	return home, hasHome, p.Home, hasClaim
 }
 
-// contains reports whether a home is no news.
+// contains reports whether the table already has this home or claim, or the home that resulted from this claim.
 func (t *homeTable) contains(h homeUpdate) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +97,7 @@ func (t *homeTable) contains(h homeUpdate) bool {
 	return ok && h.isClaim && p.compare(h.Home) == 0
 }
 
-// withdrawClaim forgets a claim of this node that came to nothing.
+// withdrawClaim removes a failed claim of this node.
 func (t *homeTable) withdrawClaim(h Home) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,7 +106,8 @@ func (t *homeTable) withdrawClaim(h Home) {
 	}
 }
 
-// expireClaims forgets claims whose node is gone, or whose store has moved on since, so that others need not wait for them.
+// expireClaims removes the claims whose node is gone, or whose store has reached a later turn, so that other claims need not wait for
+// them.
 func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,14 +119,14 @@ func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bo
 	}
 }
 
-// list returns the settled homes by module.
+// list returns the homes, sorted by module.
 func (t *homeTable) list() []Home {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.homes), func(a, b Home) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// nodesByModule returns the node that is each module's home, as far as that run of it is in the view.
+// nodesByModule maps each module to the name of its home node. It omits homes whose run is not in the view.
 func (t *homeTable) nodesByModule(v *View) map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -139,7 +141,7 @@ func (t *homeTable) nodesByModule(v *View) map[string]string {
 	return byModule
 }
 
-// homesAndClaims returns all that is told in a push/pull.
+// homesAndClaims returns the whole table, for a push/pull.
 func (t *homeTable) homesAndClaims() []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()

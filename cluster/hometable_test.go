@@ -17,7 +17,7 @@ func home(module, store string) cluster.Home {
 	return cluster.Home{Module: module, StoreID: store, Settled: time.UnixMicro(1).UTC(), Mark: "m1", Node: "n1", Boot: "b1", Addr: "h:1"}
 }
 
-// anyHome draws from few values, so that homes meet.
+// anyHome generates homes from a few values, so that they often collide.
 func anyHome() *rapid.Generator[cluster.Home] {
 	return rapid.Custom(func(t *rapid.T) cluster.Home {
 		return cluster.Home{
@@ -50,7 +50,7 @@ func table(m map[string]cluster.Home) []cluster.Home {
 	return out
 }
 
-// TestMergeOfHomes holds that all nodes come to the same homes, in whatever order and however often they hear of them.
+// TestMergeOfHomes checks that all nodes converge on the same homes, in whatever order and however often they receive them.
 func TestMergeOfHomes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -7,8 +7,8 @@ import (
 	"github.com/go-kit/kit/sd"
 )
 
-// instancer gives go-kit the instances of one module. Each channel has a goroutine of its own that offers the newest
-// event only, so a subscriber that does not read holds up nobody, and none is sent to after Deregister has returned.
+// instancer provides the instances of one module to go-kit. Each registered channel has its own goroutine, which offers only the
+// newest event. A subscriber that does not read therefore blocks no other.
 type instancer struct {
 	module string
 	feed   *viewFeed
@@ -17,13 +17,14 @@ type instancer struct {
 	subscribers map[chan<- sd.Event]*subscriber
 }
 
+// subscriber controls the goroutine of one registered channel. Closing stop ends the goroutine, which then closes done.
 type subscriber struct{ stop, done chan struct{} }
 
 func newInstancer(module string, f *viewFeed) *instancer {
 	return &instancer{module: module, feed: f, subscribers: make(map[chan<- sd.Event]*subscriber)}
 }
 
-// Register sends the present instances to ch, and then each change, until Deregister or the end of the cluster.
+// Register sends the current instances to ch, and then each change, until Deregister is called or the cluster stops.
 func (i *instancer) Register(ch chan<- sd.Event) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -40,7 +41,7 @@ func (i *instancer) Register(ch chan<- sd.Event) {
 	}()
 }
 
-// Deregister returns when nothing more will be sent to ch, which may then be closed.
+// Deregister stops the events to ch. Once it has returned, the caller may close ch.
 func (i *instancer) Deregister(ch chan<- sd.Event) {
 	i.mu.Lock()
 	s := i.subscribers[ch]
@@ -52,7 +53,7 @@ func (i *instancer) Deregister(ch chan<- sd.Event) {
 	}
 }
 
-// wait returns when no goroutine is left, once the feed is closed.
+// wait returns when the goroutines of all subscribers have ended. The feed must be closed.
 func (i *instancer) wait() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -61,13 +62,14 @@ func (i *instancer) wait() {
 	}
 }
 
-// Stop does nothing: instancers end with their cluster.
+// Stop does nothing, because an instancer ends with its cluster.
 func (i *instancer) Stop() {}
 
+// serve offers the instances of the newest view on ch whenever they differ from the last ones sent.
 func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan struct{}) {
 	var sent, offer []string
 	first := true
-	var out chan<- sd.Event // nil while there is nothing to say
+	var out chan<- sd.Event // nil while there is nothing to send
 	for {
 		select {
 		case v, ok := <-views:

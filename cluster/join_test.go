@@ -49,7 +49,7 @@ func TestParamsRefused(t *testing.T) {
 	}
 }
 
-// TestSeedIsResolvedAnew holds that a name is looked up for each join, because what is behind it moves.
+// TestSeedIsResolvedAnew checks that a seed's name is resolved for each join, because its DNS records may change.
 func TestSeedIsResolvedAnew(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		first := f.Start(1)[0]
@@ -70,7 +70,7 @@ func TestSeedIsResolvedAnew(t *testing.T) {
 	})
 }
 
-// TestLastPeersAreJoined holds that a node finds its cluster again without a seed that runs.
+// TestLastPeersAreJoined checks that a node finds its cluster again although no seed is running.
 func TestLastPeersAreJoined(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
@@ -93,7 +93,7 @@ func TestLastPeersAreJoined(t *testing.T) {
 	})
 }
 
-// TestLossyNetwork holds that packets that are lost throw nobody out.
+// TestLossyNetwork checks that packet loss removes no member.
 func TestLossyNetwork(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(10)
@@ -122,7 +122,7 @@ func TestModuleElsewhere(t *testing.T) {
 	require.Error(t, n.Start(t.Context()))
 }
 
-// TestStaleInstances holds that a node that lost everybody still offers them, and takes their next run for them.
+// TestStaleInstances checks that a node which has lost all peers still offers their instances, until new runs replace them.
 func TestStaleInstances(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -145,7 +145,7 @@ func TestStaleInstances(t *testing.T) {
 		require.Equal(t, again.Boot, n.Boot)
 		require.Empty(t, one.View().Stale)
 
-		// Those that leave in order are not offered.
+		// Nodes that leave gracefully are not offered.
 		f.Nodes[1].MustLeave()
 		again.MustLeave()
 		f.AwaitAll([]*clustertest.Node{one}, 5*time.Second, "alone again", hasNodes(1))

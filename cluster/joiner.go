@@ -14,25 +14,27 @@ import (
 )
 
 const (
-	// rejoinInterval is how often the cluster is joined anew, ±20 %, for ever: that heals partitions.
+	// rejoinInterval is the time between rounds of joins, with 20 % jitter. The rounds never stop, because they are what heals
+	// partitions.
 	rejoinInterval = 10 * time.Second
-	// searchInterval is how often a node with seeds looks for addresses that it has not joined, during its first searchDuration. Replicas that
+	// searchInterval is how often a node with seeds checks for new addresses during the first searchDuration of its run. Replicas that
 	// start together appear in DNS one by one.
 	searchInterval, searchDuration = time.Second, time.Minute
 )
 
-// firstRetryDelays are the pauses before the first attempts that follow one that came to nothing.
+// firstRetryDelays are the delays after the first rounds, as long as the node has not joined.
 var firstRetryDelays = [...]time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
 
 const (
-	// lostInFirstRound is how many of those that were there before are asked at the start: as many as are remembered. lostBeforeJoin is how many are
-	// asked at once before a peer has answered, lostAfterJoin how many afterwards.
+	// These limit how many lost peers a round tries: all of them in the first round, a few until a peer has responded, and one after
+	// that.
 	lostInFirstRound, lostBeforeJoin, lostAfterJoin = maxLostPeers, 3, 1
-	// maxNewAddrsPerSeed is how many addresses of one seed that are not members are tried at once, maxMembersPerRound how many members in a round.
+	// maxNewAddrsPerSeed limits how many non-member addresses of one seed a round tries. maxMembersPerRound limits how many members it
+	// joins again.
 	maxNewAddrsPerSeed, maxMembersPerRound = 32, 2
 )
 
-// seedOutcome is what a round of joins has found out about the seeds. Of several seeds the lowest counts.
+// seedOutcome is what a round of joins has found out about the seeds. If the seeds differ, the lowest value applies.
 type seedOutcome int
 
 const (
@@ -42,7 +44,7 @@ const (
 	seedsOnlySelf               // all addresses are this node's own, or there are no seeds
 )
 
-// joiner searches for peers for as long as the node runs: it joins the seeds, and nodes that were lost.
+// joiner searches for peers for as long as the node runs. It joins the seeds and the nodes that were lost.
 type joiner struct {
 	*nodeEnv
 	gossip    *gossip
@@ -53,11 +55,12 @@ type joiner struct {
 
 	mu          sync.Mutex
 	lastOutcome seedOutcome
-	// inProgress are the addresses with a join under way. joined are those that have answered since the last full round.
+	// inProgress holds the addresses that are being joined. joined holds those that have responded since the last full round began.
 	inProgress, joined map[string]bool
 }
 
-// run starts rounds of joins. A round that waits for DNS or for a dead address does not put off the next one.
+// run starts rounds of joins until ctx ends. Rounds may overlap, so a round that waits for DNS or for a dead address does not delay
+// the next.
 func (j *joiner) run(ctx context.Context) {
 	var nextFull time.Time
 	for n := 0; ; n++ {
@@ -78,12 +81,12 @@ func (j *joiner) run(ctx context.Context) {
 	}
 }
 
-// delayAfter returns the pause after attempt n.
+// delayAfter returns the delay between round n and the next round.
 func (j *joiner) delayAfter(n int) time.Duration {
 	delay := rejoinInterval
 	switch {
 	case j.contact.joined() && j.roster.copySelf().clusterID == "":
-		delay = createIDAfter / 4 // nobody has an id yet
+		delay = createIDAfter / 4 // no node has a cluster id yet
 	case n < len(firstRetryDelays) && !j.contact.joined():
 		delay = firstRetryDelays[n]
 	}
@@ -95,7 +98,7 @@ func (j *joiner) delayAfter(n int) time.Duration {
 
 var errJoinInProgress = errors.New("a join of this address is already in progress")
 
-// joinOnce joins an address, unless that is under way or has succeeded since the last full round.
+// joinOnce joins an address, unless a join of it is in progress or has succeeded since the last full round began.
 func (j *joiner) joinOnce(addr string) error {
 	j.mu.Lock()
 	busy, done := j.inProgress[addr], j.joined[addr]
@@ -119,6 +122,7 @@ func (j *joiner) joinOnce(addr string) error {
 	return err
 }
 
+// resolveSeed returns the ip:port addresses of a seed.
 func (j *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
 	if ip := net.ParseIP(s.host); ip != nil {
 		return []string{net.JoinHostPort(ip.String(), s.port)}, nil
@@ -142,25 +146,26 @@ func (j *joiner) outcome() seedOutcome {
 	return j.lastOutcome
 }
 
-// attempted reports whether all that this node knew of at its start were asked.
+// attempted reports whether the first round of joins has finished.
 func (j *joiner) attempted() bool { return j.outcome() != seedsUntried }
 
-// waitedLongEnough reports whether a node that has not joined has waited long enough for a peer.
+// waitedLongEnough reports whether a node that has been waiting for a peer since start may proceed without one.
 func (j *joiner) waitedLongEnough(start time.Time) bool {
 	return j.attempted() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
 }
 
-// joinRound is one attempt to join. It resolves all seeds and dials their addresses at once, so that one that does not answer costs no time.
+// joinRound is one round of joins. It resolves all seeds and dials their addresses in parallel, so that a silent address delays no
+// other.
 type joinRound struct {
 	joiner *joiner
-	// A full round also asks some members and some lost nodes. Any other asks only addresses that are new.
+	// A full round also joins some members and some lost peers. Other rounds join only new addresses.
 	isFirst, isFull bool
 	group           sync.WaitGroup
 
 	mu          sync.Mutex
 	membersSeen int
 	outcome     seedOutcome
-	// seedErr and lostErr say why a seed and a lost node were not joined.
+	// seedErr is why joining a seed failed, and lostErr is why joining a lost peer failed.
 	seedErr, lostErr error
 }
 
@@ -243,6 +248,7 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 	}
 }
 
+// mayJoinMember counts a seed address that is already a member, and reports whether this round joins it again.
 func (r *joinRound) mayJoinMember() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -250,19 +256,19 @@ func (r *joinRound) mayJoinMember() bool {
 	return r.isFull && r.membersSeen <= maxMembersPerRound
 }
 
-// recordOutcome keeps the lowest outcome and its error, which says most.
+// recordOutcome keeps the lowest outcome of the round and its error, which is the most informative one.
 func (r *joinRound) recordOutcome(o seedOutcome, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(err, errJoinInProgress) {
-		err = nil // the round that dials reports it
+		err = nil // the round that started the join reports its result
 	}
 	if o < r.outcome || o == r.outcome && err != nil {
 		r.outcome, r.seedErr = o, err
 	}
 }
 
-// reportFailure keeps and logs why the round came to nothing.
+// reportFailure saves the round's error for Cluster.JoinError, and logs it if the node has not joined.
 func (r *joinRound) reportFailure() {
 	j, err := r.joiner, r.seedErr
 	if !j.params.hasSeeds() {
@@ -278,7 +284,7 @@ func (r *joinRound) reportFailure() {
 		j.log.Info("alone", "the seeds lead to this node only, still looking for others")
 	case j.params.hasSeeds() || errors.Is(err, errPeerOnOtherMachine):
 		j.log.Warn("join", "no peer answers yet, still trying", "err", err.Error())
-	default: // it was split once, and may be meant to be by itself again
+	default: // the node had peers in its last run, but may now be meant to run alone
 		j.log.Debug("join", "no peer of the last run answers, still trying for an hour", "err", err.Error())
 	}
 }

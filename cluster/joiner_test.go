@@ -14,7 +14,7 @@ import (
 	"holon/cluster/clustertest"
 )
 
-// replica starts a node at an IP address. It knows its cluster's id, and its one seed is a name with the given records.
+// replica starts a node at an IP address. The node has a cluster id, and its only seed is a name with the given DNS records.
 func replica(t *testing.T, f *clustertest.Fleet, ip string, records func() []string, edits ...func(*cluster.Params)) *clustertest.Node {
 	t.Helper()
 	n, err := f.New(func(p *cluster.Params) {
@@ -40,7 +40,7 @@ func records(ips ...string) func() []string {
 	return func() []string { return append([]string(nil), ips...) }
 }
 
-// TestIslandsMerge holds that replicas which DNS has shown only some of the others become one cluster soon after it shows all.
+// TestIslandsMerge checks that groups of replicas, for which DNS at first listed only each other, merge soon after DNS lists all.
 func TestIslandsMerge(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		ips := []string{"10.5.0.1", "10.5.0.2", "10.5.0.3", "10.5.0.4", "10.5.0.5", "10.5.0.6"}
@@ -61,7 +61,8 @@ func TestIslandsMerge(t *testing.T) {
 	})
 }
 
-// TestEveryAddressOfANameIsTried holds that addresses of another cluster and silent ones do not hide the one that answers.
+// TestEveryAddressOfANameIsTried checks that a node finds the one good address of a seed among silent addresses and those of another
+// cluster.
 func TestEveryAddressOfANameIsTried(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		alone := func(p *cluster.Params) { p.Seeds = nil }
@@ -81,7 +82,7 @@ func TestEveryAddressOfANameIsTried(t *testing.T) {
 	})
 }
 
-// TestAwaitMembersWithoutPeers holds when a node whose data is on a server starts without an answer of a peer.
+// TestAwaitMembersWithoutPeers checks in which cases a node with shared modules starts without the response of a peer.
 func TestAwaitMembersWithoutPeers(t *testing.T) {
 	for name, c := range map[string]struct {
 		records []string
@@ -101,7 +102,8 @@ func TestAwaitMembersWithoutPeers(t *testing.T) {
 	}
 }
 
-// TestStartAlone holds that a new store needs the setting to become a home without peers, and that the setting overrules no peer.
+// TestStartAlone checks that a new store needs Params.StartAlone to become a home without peers, and that the setting never overrides
+// a peer.
 func TestStartAlone(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -10,14 +10,15 @@ import (
 type lifecycle struct {
 	group    sync.WaitGroup
 	cancel   context.CancelFunc
-	stopping chan struct{} // closed when the goroutines are to end
-	stopped  chan struct{} // closed when all is over
+	stopping chan struct{} // closed to make the goroutines end
+	stopped  chan struct{} // closed when the shutdown is complete
 	faults   chan error
 
 	mu    sync.Mutex
 	stage stage
 }
 
+// stage is the phase of a Cluster's life.
 type stage int
 
 const (
@@ -47,7 +48,8 @@ func (l *lifecycle) setStage(next stage) {
 	l.stage = next
 }
 
-// stopOnce reports whether the caller is the one to stop a running cluster.
+// stopOnce reports whether the caller is the one to shut down a running cluster. A cluster that was never started has nothing to shut
+// down, so stopOnce marks it as stopped itself and calls closeFeed.
 func (l *lifecycle) stopOnce(closeFeed func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +85,8 @@ func (l *lifecycle) beginTasks(n int) bool {
 	return l.stage == stageRunning
 }
 
-// wait waits for a change, at most d.
+// wait blocks until wakeup fires or the timeout passes, and then returns nil. wakeup may be nil. wait returns an error if ctx ends or
+// the cluster stops first.
 func (l *lifecycle) wait(ctx context.Context, wakeup <-chan struct{}, timeout time.Duration) error {
 	select {
 	case <-wakeup:
@@ -96,12 +99,13 @@ func (l *lifecycle) wait(ctx context.Context, wakeup <-chan struct{}, timeout ti
 	return nil
 }
 
+// reportFault sends err to the channel of Cluster.Fault, without blocking.
 func (l *lifecycle) reportFault(err error) {
 	select {
 	case l.faults <- err:
-	default: // eight faults nobody looked at say enough
+	default: // the buffer is full of unread faults, and one suffices to end the node
 	}
 }
 
-// noTimeout is long enough for a timer that nobody waits for.
+// noTimeout is the timeout for a wait that should end only by a signal. The callers loop, so it does no harm if it passes.
 const noTimeout = 24 * time.Hour

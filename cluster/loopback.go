@@ -14,31 +14,31 @@ import (
 	"holon/transport/wake"
 )
 
-// maxLoopbackPeers bounds the peers on loopback that are remembered, and those that wait to be called.
+// maxLoopbackPeers limits the number of confirmed peers, and separately the number of peers that wait for a probe.
 const maxLoopbackPeers = 256
 
-// loopbackPeers are nodes that announce a loopback address for calls, as a node that other machines reach knows them. Gossip does not say
-// which machine they are on. So each becomes a member only when it has answered at that address.
+// loopbackPeers checks peers that announce a loopback address, on a node that is itself reachable from other machines. Gossip does not
+// reveal which machine such a peer is on. The peer therefore becomes a member only after it has responded to a probe at that address.
 type loopbackPeers struct {
 	*nodeEnv
 	gossip *gossip
 	wake   wake.Signal
 
 	mu sync.Mutex
-	// confirmed have answered, waiting are to be called. Both are by gossip name.
+	// confirmed holds the peers that have responded to a probe, and unconfirmed those that wait for one. The keys are gossip names.
 	confirmed   map[string]bool
 	unconfirmed map[string]member
 }
 
 var errUnconfirmed = errors.New("the node announces a loopback address and has not responded there yet")
 
-// needsConfirmation reports whether an address of a peer may be the loopback of another machine.
+// needsConfirmation reports whether a peer's address could be the loopback address of another machine.
 func (l *loopbackPeers) needsConfirmation(addr string) bool {
 	return l.params.Probe != nil && isLoopback(addr) && !isLoopback(l.params.Addr)
 }
 
-// checkOrEnqueue reports whether a node can be called at the address that it announces. Where that is not known yet, it has it found out in the
-// background: it runs under memberlist's lock.
+// checkOrEnqueue reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer for a
+// probe in the background. It cannot probe itself, because it runs under memberlist's node lock.
 func (l *loopbackPeers) checkOrEnqueue(e member) bool {
 	if !l.needsConfirmation(e.addr) {
 		return true
@@ -59,7 +59,8 @@ func (l *loopbackPeers) checkOrEnqueue(e member) bool {
 	return false
 }
 
-// confirm calls those of the nodes that announce loopback and are not members. It returns the gossip addresses of those that have answered.
+// confirm probes those nodes that announce a loopback address and are not members yet. It returns the gossip addresses of the nodes
+// that responded.
 func (l *loopbackPeers) confirm(ctx context.Context, nodes []member) (responded []string) {
 	var group sync.WaitGroup
 	for _, e := range nodes {
@@ -85,7 +86,7 @@ func (l *loopbackPeers) confirm(ctx context.Context, nodes []member) (responded 
 	return responded
 }
 
-// run calls the nodes that gossip has told of, and joins those that answer.
+// run probes the queued peers and joins those that respond, until ctx ends.
 func (l *loopbackPeers) run(ctx context.Context) {
 	for {
 		more := l.wake.Next()
@@ -100,7 +101,7 @@ func (l *loopbackPeers) run(ctx context.Context) {
 	}
 }
 
-// dropUnreachable leaves out the homes that the sender claims for itself on a loopback address where it has not answered.
+// dropUnreachable removes the sender's own homes if they have a loopback address and the sender is not a member yet.
 func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
 		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.Addr) && !l.roster.hasPeer(h.Node, h.Boot)
@@ -108,11 +109,11 @@ func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeU
 }
 
 func isLoopback(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr) // what is not an address is not loopback
+	host, _, _ := net.SplitHostPort(addr) // a malformed address does not count as loopback
 	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// isOnThisMachine reports whether ip:port leads to this machine, and true where the system does not say.
+// isOnThisMachine reports whether an ip:port belongs to this machine. It returns true if that cannot be determined.
 func isOnThisMachine(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil || at.Addr().IsLoopback() || at.Addr().IsUnspecified() {

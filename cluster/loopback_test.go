@@ -12,13 +12,14 @@ import (
 	"holon/cluster/clustertest"
 )
 
-// TestLoopbackOfAnotherMachine holds that a peer that announces loopback is a member, and has a home, only where it answers there.
+// TestLoopbackOfAnotherMachine checks that a peer which announces loopback becomes a member and a home only if it responds at that
+// address.
 func TestLoopbackOfAnotherMachine(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		public := f.Start(2)
 		far, err := f.New(func(p *cluster.Params) { p.Addr = "127.0.0.1:7947" })
 		require.NoError(t, err)
-		require.NoError(t, far.Start(t.Context())) // without Add, which would have it answer at its address
+		require.NoError(t, far.Start(t.Context())) // not Add, which would make the node respond to probes
 		defer far.Crash()
 		require.NoError(t, (<-claimAsync(t.Context(), far, orderClaim("s1"))).err)
 		<-time.After(30 * time.Second)
@@ -36,7 +37,7 @@ func TestLoopbackOfAnotherMachine(t *testing.T) {
 	})
 }
 
-// TestNoRefusalBeforeANodeHasAnID holds that what a node hears before it knows its cluster is not logged as another cluster's.
+// TestNoRefusalBeforeANodeHasAnID checks that a node without a cluster id does not report messages as coming from another cluster.
 func TestNoRefusalBeforeANodeHasAnID(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		var log bytes.Buffer

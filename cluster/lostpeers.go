@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// lostPeerRetention is how long the address of a lost node is tried again.
+	// lostPeerRetention is how long the joiner keeps trying the address of a lost node.
 	lostPeerRetention = time.Hour
 	maxLostPeers      = 256
 )
 
-// lostPeers holds the gossip addresses of nodes that went without a word. A partition never heals by itself: nodes that hold
-// each other dead do not talk, so somebody has to dial.
+// lostPeers holds the gossip addresses of nodes that disappeared without leaving. The joiner dials them, because a long partition does
+// not heal by itself: nodes that consider each other dead no longer gossip with each other.
 type lostPeers struct {
 	mu     sync.Mutex
 	lostAt map[string]time.Time
@@ -23,7 +23,7 @@ type lostPeers struct {
 
 func newLostPeers() *lostPeers { return &lostPeers{lostAt: make(map[string]time.Time)} }
 
-// update compares two views that follow each other.
+// update records the nodes that disappeared between two consecutive views without draining, and forgets those that are back.
 func (l *lostPeers) update(before, v *View, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,7 +38,7 @@ func (l *lostPeers) update(before, v *View, now time.Time) {
 	maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return now.Sub(at) > lostPeerRetention })
 }
 
-// add takes addresses from an earlier run as lost.
+// add records addresses as lost, for example the peers of an earlier run.
 func (l *lostPeers) add(now time.Time, addrs ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,7 +49,7 @@ func (l *lostPeers) add(now time.Time, addrs ...string) {
 	}
 }
 
-// pickRandom returns up to n addresses at random.
+// pickRandom returns up to n randomly chosen addresses.
 func (l *lostPeers) pickRandom(n int, now time.Time) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

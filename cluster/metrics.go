@@ -2,7 +2,7 @@ package cluster
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Metrics are those of a node's part in the cluster.
+// Metrics holds the Prometheus metrics of a Cluster.
 type Metrics struct {
 	members     *prometheus.GaugeVec
 	viewChanges prometheus.Counter
@@ -10,7 +10,7 @@ type Metrics struct {
 	refused     *prometheus.CounterVec
 }
 
-// NewMetrics registers the families.
+// NewMetrics creates the metrics and registers them with r.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := newMetrics()
 	for _, c := range [...]prometheus.Collector{m.members, m.viewChanges, m.joins, m.refused} {

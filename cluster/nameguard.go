@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// probeTimeout is how long silence lasts until it counts as an answer.
+	// probeTimeout is how long a probe waits for a response.
 	probeTimeout = time.Second
-	// probeInterval is how soon a newer run that did not answer is asked again.
+	// probeInterval is the time between two probes of a newer run that has not responded.
 	probeInterval = 5 * time.Second
 )
 
@@ -24,11 +24,13 @@ type nameGuard struct {
 	ownHomes  *ownHomes
 }
 
-// run watches for other runs of this node. A run that meets others claims its name, once no older run answers; an
-// older run that is alive wins, and this one has to exit. Against a newer run that has claimed the name this one loses:
-// it was suspended or cut off when it was asked. So of two at most one exits.
+// run watches for other runs of this node, and reports a fault if this run has to exit.
+//
+// After joining, a run claims its name, provided that no older run responds. If an older run is alive, this run exits. This run also
+// exits if a newer run has claimed the name, which means that this run was suspended or cut off when it was probed. Of two runs, at
+// most one exits.
 func (g *nameGuard) run(ctx context.Context) {
-	probedAt := make(map[string]time.Time) // newer runs that did not answer
+	probedAt := make(map[string]time.Time) // by boot id, for newer runs that did not respond
 	for {
 		changed := g.stateChanged.Next()
 		if g.contact.joined() {
@@ -46,6 +48,8 @@ func (g *nameGuard) run(ctx context.Context) {
 	}
 }
 
+// checkName returns an error if another live run has the right to this node's name. Otherwise it claims the name, if this run has not
+// done so yet.
 func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time) error {
 	own := g.roster.copySelf()
 	for _, e := range g.roster.newerRuns() {
@@ -63,13 +67,13 @@ func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time
 	return g.claimName(ctx)
 }
 
-// claimName makes this node's name its own, once no older run of it answers.
+// claimName claims this node's name for this run. It returns a *DoubleError if an older run responds.
 func (g *nameGuard) claimName(ctx context.Context) error {
 	older := g.olderRuns()
 	result, duplicateErr := g.probeAll(ctx, older)
 	if result == probeTimedOut {
-		// It may be suspended and wake at any moment. Then it asks its peers, so they have to know of this run before it is asked
-		// for the last time: either it answers now, or it hears of its successor before it answers anybody else.
+		// The older run may be suspended, and will consult its peers when it resumes. So make this run known to the peers before the
+		// last probe. The older run then either responds to the probe, or learns of its successor before it serves any request.
 		g.gossip.exchange(g.roster.peerAddrs())
 		result, duplicateErr = g.probeAll(ctx, older)
 	}
@@ -84,8 +88,8 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 	return nil
 }
 
-// olderRuns returns the runs of this node that may still be there: those that gossip tells of, and those that had a home and have not
-// closed its store.
+// olderRuns returns the older runs of this node that may still be alive: those in the roster, and those that were a home and have not
+// closed the store.
 func (g *nameGuard) olderRuns() []member {
 	own := g.roster.copySelf()
 	runs := make(map[string]member)

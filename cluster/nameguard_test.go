@@ -38,7 +38,7 @@ func requireNoFault(t *testing.T, nodes ...*clustertest.Node) {
 	}
 }
 
-// TestDuplicateNodeExits holds that of two live nodes of one name the newcomer goes, and that others never see it.
+// TestDuplicateNodeExits checks that the newer of two live nodes with one name exits, and never appears in the views of peers.
 func TestDuplicateNodeExits(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(3)
@@ -58,8 +58,8 @@ func TestDuplicateNodeExits(t *testing.T) {
 	})
 }
 
-// TestRestartSupersedes holds that a node that crashed and comes back under another address is replaced at once, not when
-// gossip finds its old run dead.
+// TestRestartSupersedes checks that a node which restarts at another address after a crash replaces its old run at once, before gossip
+// detects the crash.
 func TestRestartSupersedes(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(5)
@@ -79,8 +79,8 @@ func TestRestartSupersedes(t *testing.T) {
 	})
 }
 
-// TestClockWentBack holds that a restart whose boot is lower than that of the run before gets its name all the same, once
-// gossip has found the other dead.
+// TestClockWentBack checks that a run with a lower boot id than its predecessor still gets the name, once gossip has declared the
+// predecessor dead.
 func TestClockWentBack(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		early := clustertest.Boot()
@@ -99,7 +99,7 @@ func TestClockWentBack(t *testing.T) {
 	})
 }
 
-// TestDuplicatesStartTogether holds that of two nodes of one name that start together exactly one goes.
+// TestDuplicatesStartTogether checks that exactly one node exits if two with the same name start together.
 func TestDuplicatesStartTogether(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
@@ -124,7 +124,7 @@ func TestDuplicatesStartTogether(t *testing.T) {
 	})
 }
 
-// TestProbeThatPanics holds that a probe that goes wrong counts as no answer and takes nobody down.
+// TestProbeThatPanics checks that a panic in a probe counts as no response, and does not crash the node.
 func TestProbeThatPanics(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(2)
@@ -141,21 +141,21 @@ func TestProbeThatPanics(t *testing.T) {
 	})
 }
 
-// TestWokenNodeIsSuperseded holds that a node that could not answer while its successor came exits when it is back.
+// TestWokenNodeIsSuperseded checks that a node which was suspended while its successor started exits when it resumes.
 func TestWokenNodeIsSuperseded(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(4)
 		f.AwaitAll(f.Nodes, 5*time.Second, "four", hasNodes(4))
 		old := f.Nodes[3]
 		f.Net.Cut(old.Gossip)
-		f.Net.SetProbeResponder(old.Addr, "") // asleep
+		f.Net.SetProbeResponder(old.Addr, "") // suspended
 		again := f.Add(named(old.Name))
 		rest := []*clustertest.Node{f.Nodes[0], f.Nodes[1], f.Nodes[2], again}
 		f.AwaitAll(rest, 20*time.Second, "successor", func(v *cluster.View) bool {
 			n, _ := v.Node(old.Name)
 			return n.Boot == again.Boot
 		})
-		<-time.After(3 * time.Second) // it asks the old one twice before it claims the name
+		<-time.After(3 * time.Second) // the successor probes the old run twice before it claims the name
 		f.Net.SetProbeResponder(old.Addr, old.Name+"~"+old.Boot)
 		f.Net.Heal()
 		err := awaitFault(f, old, 13*time.Second)

@@ -12,20 +12,22 @@ import (
 	"sync/atomic"
 )
 
-// ownHomes tracks the homes that this node holds or has lost, and declares the start and the end of each tenure.
+// ownHomes tracks the homes that this node holds or has lost. It declares the start and the end of each tenure, which is the time
+// during which this node is the home of a module.
 type ownHomes struct {
 	life       *lifecycle
 	homeGossip *homeGossip
 	homes      *homeTable
 	markGen    markGenerator
 
-	// declareMu is held while a home of this node begins, ends or is asserted again. It is taken before mu.
+	// declareMu is held while a home is added, released or declared again, so that the declarations keep their order. Take it before
+	// mu.
 	declareMu sync.Mutex
 
 	mu        sync.Mutex
 	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
-	// anyLost is true once lostHomes has an entry. It lets Cluster.Holds avoid the lock.
+	// anyLost is true once lostHomes has an entry. It lets Cluster.CheckHome avoid the lock.
 	anyLost atomic.Bool
 }
 
@@ -39,7 +41,7 @@ func (o *ownHomes) add(home Home) {
 	o.homeGossip.declare(homeUpdate{Home: home})
 }
 
-// get returns the home of a module, if this node is that.
+// get returns the home of a module, if this node holds it.
 func (o *ownHomes) get(module string) (Home, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -47,14 +49,14 @@ func (o *ownHomes) get(module string) (Home, bool) {
 	return h, ok
 }
 
-// list returns the homes that this node has.
+// list returns the homes that this node holds.
 func (o *ownHomes) list() []Home {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Collect(maps.Values(o.held))
 }
 
-// reassert declares a home again, unless this node has released it meanwhile.
+// reassert declares a home again, unless its tenure has ended in the meantime.
 func (o *ownHomes) reassert(mine Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -63,6 +65,7 @@ func (o *ownHomes) reassert(mine Home) {
 	}
 }
 
+// markReleased implements Cluster.MarkGiven.
 func (o *ownHomes) markReleased(ctx context.Context, module string, keep func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
@@ -76,6 +79,7 @@ func (o *ownHomes) markReleased(ctx context.Context, module string, keep func(co
 	return nil
 }
 
+// release ends the tenure for a module, and reports whether it has declared the home as released.
 func (o *ownHomes) release(module string) bool {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -89,13 +93,14 @@ func (o *ownHomes) release(module string) bool {
 	mark := o.markGen.takeReleaseMark(h)
 	known, hasKnown, _, _ := o.homes.lookup(module)
 	if !hasKnown || !known.sameRun(h) {
-		return false // another has taken its place
+		return false // another home has already replaced this one
 	}
 	known.Turn, known.Mark = known.Turn+1, mark
 	o.homeGossip.declare(homeUpdate{Home: known})
 	return true
 }
 
+// closeAll implements Cluster.Close.
 func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home) error) error {
 	o.mu.Lock()
 	own := slices.Collect(maps.Values(o.held))
@@ -117,12 +122,13 @@ func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home
 	return errors.Join(errs...)
 }
 
-// markLost ends this node's part as the home of a module at once: Holds says so before anybody stops the node.
+// markLost ends a tenure because another home has won, and reports a fault. Cluster.CheckHome fails from now on, even before the node
+// stops.
 func (o *ownHomes) markLost(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	o.mu.Lock()
 	current, held := o.held[mine.Module]
-	if held = held && current.Mark == mine.Mark; held { // Holds must not find it gone from there and not lost yet
+	if held = held && current.Mark == mine.Mark; held { // update both maps under one lock, so that the home is always in one of them
 		o.lostHomes[mine.Module] = err
 		o.anyLost.Store(true)
 		delete(o.held, mine.Module)
@@ -133,7 +139,7 @@ func (o *ownHomes) markLost(mine, winner Home) {
 	}
 }
 
-// yieldAll ends this node's part as a home: a newer run of it has taken over, with a copy of its data.
+// yieldAll marks all homes as lost to a newer run of this node, which has taken over with a copy of the data.
 func (o *ownHomes) yieldAll(to *SupersededError) {
 	for _, mine := range o.list() {
 		winner := mine
@@ -142,6 +148,7 @@ func (o *ownHomes) yieldAll(to *SupersededError) {
 	}
 }
 
+// lostError returns the *TakenError of a lost home, or nil if the module's home was not lost.
 func (o *ownHomes) lostError(module string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -157,16 +164,17 @@ func (o *ownHomes) allLost() []*TakenError {
 	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// markGenerator makes the marks of this run. The first tenure of a run is marked with its boot. Once a home was given away, a store may come back
-// in the same run, so each further mark has a number of its own.
+// markGenerator creates the values of Home.Mark for this run. At first the mark of a tenure is just the boot id. A released store may
+// return within the same run, so after the first attempt to release a home each mark also gets a unique number.
 type markGenerator struct {
 	mu    sync.Mutex
 	count int
-	// releaseMarks are the marks that MarkGiven has written, by module.
+	// releaseMarks holds, by module, the last mark that Cluster.MarkGiven has saved in the store.
 	releaseMarks map[string]string
 }
 
-// forClaim returns the mark for a new claim. That may bring another store, which lacks the mark of an earlier attempt to give the module away.
+// forClaim returns the mark for a new claim. It forgets the module's release mark, because the claim may be for another store that
+// lacks that mark.
 func (m *markGenerator) forClaim(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -177,26 +185,28 @@ func (m *markGenerator) forClaim(module, boot string) string {
 	return m.next(boot)
 }
 
-// newReleaseMark returns the mark for one attempt to give a store away.
+// newReleaseMark returns the mark for one attempt to release a store.
 func (m *markGenerator) newReleaseMark(boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next(boot) + releasedSuffix
 }
 
+// next returns a new numbered mark. The caller holds mu.
 func (m *markGenerator) next(boot string) string {
 	m.count++
 	return boot + "." + strconv.Itoa(m.count)
 }
 
-// recordReleaseMark notes the mark that the store of a module has kept last.
+// recordReleaseMark records that the module's store has saved this release mark.
 func (m *markGenerator) recordReleaseMark(module, mark string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.releaseMarks[module] = mark
 }
 
-// takeReleaseMark returns the mark with which a home ends.
+// takeReleaseMark returns and forgets the mark with which a home is released. If the store has saved none, the mark is derived from
+// that of the tenure.
 func (m *markGenerator) takeReleaseMark(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

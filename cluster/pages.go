@@ -6,24 +6,23 @@ import (
 	"fmt"
 )
 
-// modulePage holds modules of one run of a node that its metadata has no room for. Pages travel behind the homes, where releases
-// that know of none pass over them: those see the modules in the metadata alone.
+// modulePage lists modules of a node that do not fit into the node's metadata. Pages follow the homes in a homeMessage. Releases
+// without support for pages ignore them, and see only the modules in the metadata.
 type modulePage struct {
-	gossipName string // the run's gossip name
+	gossipName string // of the run that has the modules
 	number     uint8
-	// revision grows with each change; the highest counts.
+	// revision grows with each change of the node's record. The page with the highest revision wins.
 	revision uint32
 	modules  []moduleRecord
 }
 
-// maxPageSize is how many bytes a page's modules have at most, so that it fits into a packet, and maxPages how many pages one
-// message may have.
+// maxPageSize limits the bytes of a page's modules, so that the page fits into a packet. maxPages limits the pages in one message.
 const (
 	maxPageSize = 900
 	maxPages    = 4096
 )
 
-// sizeOnPage is how many bytes a module takes on a page, sizeInMetadata in the metadata.
+// sizeOnPage returns how many bytes the module takes on a page.
 func (m *moduleRecord) sizeOnPage() int { return 7 + len(m.version) }
 
 func (m *moduleRecord) sizeInMetadata() int {
@@ -40,10 +39,11 @@ func (r *nodeRecord) metadata() []byte {
 	return short.encode()
 }
 
-// modulesInMetadata is how many modules fit into the metadata, whatever id the cluster has.
+// modulesInMetadata returns how many modules fit into the metadata. It reserves space for the longest cluster id, so that the number
+// does not change when the node adopts an id.
 func (r *nodeRecord) modulesInMetadata() int {
 	bare := *r
-	bare.modules, bare.moreKeys = nil, nil // keys come and go, and must not move modules to other pages
+	bare.modules, bare.moreKeys = nil, nil // a change of keys must not move modules to other pages
 	free := maxMetadataSize - 1 - len(bare.encode()) + len(r.clusterID) - maxIDLen
 	for n, m := range r.modules {
 		if free -= m.sizeInMetadata(); free < 0 {
@@ -53,8 +53,8 @@ func (r *nodeRecord) modulesInMetadata() int {
 	return len(r.modules)
 }
 
-// pages are the modules that are not in the metadata. Which module is on which page does not change while the node runs. A page whose
-// modules were all removed stays, and is empty.
+// pages distributes the modules that do not fit into the metadata over pages. A module never changes its page while the node runs. A
+// page whose modules were all removed remains as an empty page.
 func (r *nodeRecord) pages(name string, revision uint32) (all []modulePage) {
 	free := 0
 	for _, m := range r.modules[r.modulesInMetadata():] {
@@ -87,7 +87,7 @@ func appendPages(b []byte, pages []modulePage) []byte {
 	return b
 }
 
-// readPages reads what may follow the homes.
+// readPages reads the optional pages at the end of a homeMessage.
 func readPages(in *fieldReader) (all []modulePage, err error) {
 	if in.err != nil || len(in.unread) == 0 {
 		return nil, in.err

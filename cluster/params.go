@@ -19,62 +19,65 @@ import (
 // Module is a module placed on this node.
 type Module struct {
 	Name string
-	// Major is the major version of its contract, 0 to 255.
+	// Major is the major version of the module's contract, from 0 to 255.
 	Major int
-	// Version is that of code that has one of its own, of 32 bytes at most; empty for most.
+	// Version is the module's own version, of at most 32 bytes. It is empty for most modules, which have only the node's version.
 	Version string
-	// Shared says that a server keeps the module's data, so that it runs on any number of nodes and has no home.
+	// Shared is true if the module's data is in PostgreSQL. Such a module runs on any number of nodes and has no home.
 	Shared bool
 }
 
-// IDStore keeps the cluster's id in the data folder, which several nodes of one machine may share.
+// IDStore saves the cluster id in the data folder, which several nodes of one machine may share.
 type IDStore interface {
-	// Get returns the id that is kept, empty when there is none.
+	// Get returns the saved id, or an empty string if there is none.
 	Get() (string, error)
-	// Adopt keeps id unless one is kept already, and returns the one that is kept.
+	// Adopt saves id unless an id is already saved, and returns the saved id.
 	Adopt(id string) (string, error)
 }
 
-// Probe dials a node address and reports whether that very run of the node answers there. It gets at most a second.
+// Probe dials a node address and reports whether exactly that run of the node responds. Its context ends after one second.
 type Probe func(ctx context.Context, addr, node, boot string) (alive bool)
 
-// Params are what New needs.
+// Params are the parameters of New.
 type Params struct {
-	// Node is this node's name, Boot the UUIDv7 of this run. Of two runs the one with the later Boot is the newer.
+	// Node is this node's name. Boot is the UUIDv7 of this run of the process; the run with the greater Boot is the newer one.
 	Node, Boot string
-	// Version is shown to others, cut after 32 bytes.
+	// Version is the release that this node shows to its peers. It is truncated to 32 bytes.
 	Version string
-	// Addr is the address that others are told to call, host:port of the node port. Empty waits for SetAddr.
+	// Addr is the host:port of the node port, at which other nodes call this node. If it is empty, call SetAddr before Start.
 	Addr string
-	// Bind is where gossip listens, ip:port; port 0 takes a free one. Empty means 127.0.0.1:7946.
+	// Bind is the ip:port on which the node listens for gossip. Port 0 selects a free port. The default is 127.0.0.1:7946.
 	Bind string
-	// Advertise is where others send gossip, a host or host:port. Empty means Bind, which must then name an interface.
+	// Advertise is the host or host:port to which other nodes send gossip. The default is Bind, which must then name a specific
+	// interface.
 	Advertise string
-	// Seeds are hosts or host:port to join; a host without a port gets 7946. Names are resolved anew for each join.
+	// Seeds are the hosts or host:port addresses to join. The default port is 7946. Names are resolved again for each join.
 	Seeds []string
-	// Nearby are more gossip addresses, ip:port, that are tried as the peers of the last run are: for an hour, and without a warning.
+	// Nearby are further gossip addresses (ip:port) to join. Like the peers of the last run, they are tried for an hour, and failures
+	// cause no warning.
 	Nearby []string
-	// StartAlone lets a new store become a home when no seed answers.
+	// StartAlone lets a new store become a home even if no seed responds.
 	StartAlone bool
-	// Modules are those of this node, Known the names of all modules of this binary.
+	// Modules are the modules placed on this node. Known lists the names of all modules in this binary.
 	Modules []Module
 	Known   []string
-	// Folder is where peers.json and homes.json are kept. Empty means that nothing is remembered.
+	// Folder is the directory for peers.json and homes.json. If it is empty, peers and homes are not saved.
 	Folder string
-	// Others are the folders of other nodes that have used the same data. What they remember counts too: the data may have
-	// been theirs, and may be a copy.
+	// Others are the folders of other nodes that have used the same data dir. Their saved peers and homes are loaded too, because the
+	// data may have belonged to those nodes, and may be a copy.
 	Others []string
-	// ID keeps the cluster's id.
+	// ID saves the cluster id.
 	ID IDStore
-	// Probe tells a double from a process that is gone. Without it every older run counts as gone.
+	// Probe checks whether another run with this node's name is still alive. If it is nil, every other run counts as gone.
 	Probe Probe
-	// MaxStale is how long nodes that were all lost at once are still offered. Zero means five minutes.
+	// MaxStale is how long the view keeps offering peers after all of them were lost at once (see View.Stale). The default is five
+	// minutes.
 	MaxStale time.Duration
-	// Large chooses slower timings, meant for more than 100 nodes. All nodes should agree.
+	// Large selects slower gossip timings, for more than 100 nodes. All nodes should use the same value.
 	Large bool
-	// Keyring encrypts gossip; nil means that it is open.
+	// Keyring makes memberlist encrypt gossip. It may be nil.
 	Keyring *memberlist.Keyring
-	// Trust proves who other nodes are, and seals what is said to them; nil believes everybody.
+	// Trust authenticates other nodes and encrypts the gossip with them. If it is nil, every node is trusted.
 	Trust *trust.PeerAuth
 	// Transport replaces the network, for tests.
 	Transport memberlist.Transport
@@ -90,7 +93,6 @@ const (
 	defaultMaxStale = 5 * time.Minute
 )
 
-// validateAndSetDefaults checks the parameters and fills in what was left out.
 func (p *Params) validateAndSetDefaults() error {
 	if err := validateName(p.Node); err != nil {
 		return fmt.Errorf("node: %w", err)
@@ -114,7 +116,7 @@ func (p *Params) validateAndSetDefaults() error {
 	}
 	p.Version = p.Version[:min(len(p.Version), maxVersionLen)]
 	if p.Metrics == nil {
-		p.Metrics = newMetrics() // not registered
+		p.Metrics = newMetrics() // unregistered, so that other code needs no nil checks
 	}
 	return nil
 }
@@ -130,7 +132,8 @@ func (p *Params) validateBind(bind string) error {
 	return nil
 }
 
-// moduleNamesByHash maps the hash of each known module to its name, and refuses names that nobody could tell apart.
+// moduleNamesByHash maps the hash of each known module name to that name. It fails if two names have the same hash, because gossip
+// carries only the hashes.
 func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 	known := slices.Clone(p.Known)
 	for _, m := range p.Modules {
@@ -147,7 +150,7 @@ func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 	return names, nil
 }
 
-// initialRecord is what the node says of itself at first.
+// initialRecord returns the record that this node announces at its start.
 func (p *Params) initialRecord() (nodeRecord, error) {
 	r := nodeRecord{addr: p.Addr, version: p.Version}
 	if p.Trust != nil {

@@ -12,39 +12,41 @@ import (
 
 const (
 	formatVersion = 1
-	// maxMetadataSize is the most bytes a node's metadata may have, without its further keys. memberlist panics beyond 512.
+	// maxMetadataSize limits a node's metadata in bytes, not counting moreKeys. memberlist panics above 512 bytes.
 	maxMetadataSize = 400
-	// maxIDLen, maxNameLen, maxVersionLen bound strings of a record, in bytes.
+	// maxIDLen, maxNameLen and maxVersionLen limit the strings of a record, in bytes.
 	maxIDLen, maxNameLen, maxVersionLen = 40, 128, 32
 	stateMask, flagNameClaimed          = 0x03, 0x80
 )
 
-// nodeRecord is what a node says of itself in its metadata. doc.go has the format.
+// nodeRecord is a node's description of itself, which it gossips as its memberlist metadata. doc.go describes the format.
 type nodeRecord struct {
 	state State
-	// nameClaimed means that the node has met others and made sure that nobody else alive bears its name.
+	// nameClaimed is true once the node has joined a peer and has verified that no other live process uses its name.
 	nameClaimed              bool
 	clusterID, addr, version string
 	modules                  []moduleRecord
-	// key is the number of that with which packets to the node are sealed, 0 for one that reads none. It reads those of moreKeys too.
+	// key is the number of the key with which peers should seal packets for the node. It is 0 if the node cannot open sealed packets.
+	// The node also accepts the keys in moreKeys.
 	key      uint32
 	moreKeys []uint32
 }
 
+// moduleRecord describes one module in a nodeRecord or on a modulePage.
 type moduleRecord struct {
 	hash  uint32
 	major uint8
 	state State
-	// shared says that a server keeps the module's data.
+	// shared is true if the module's data is in PostgreSQL.
 	shared bool
-	// version is empty for a module that has none of its own.
+	// version is empty unless the module has its own version.
 	version string
-	// removed says that the module has left this node. It keeps its room, so that no other module moves to another page.
+	// removed is true if the module has left this node. Its entry stays, so that no other module moves to another page.
 	removed bool
 }
 
-// flagShared stands beside a module's state. A release that does not know it takes the module for one that is starting, and calls it
-// nowhere: all nodes are of one that does before the first module is on a server.
+// flagShared is set in the state byte of a shared module. A release that does not know the flag treats the module as starting, and
+// never calls it. All nodes must therefore be upgraded before the first module uses PostgreSQL.
 const flagShared = 0x10
 
 func (m *moduleRecord) flags() byte {
@@ -96,7 +98,7 @@ func (r *nodeRecord) encode() []byte {
 	return b
 }
 
-// keys are all with which packets to the node may be sealed, the one that it prefers first.
+// keys returns the numbers of all keys that the node accepts, with the preferred key first.
 func (r *nodeRecord) keys() []uint32 {
 	if r.key == 0 {
 		return nil
@@ -131,14 +133,14 @@ func decodeRecord(meta []byte) (nodeRecord, error) {
 		}
 		r.modules = append(r.modules, m)
 	}
-	if len(in.unread) > 0 { // else it is from before modules had versions
+	if len(in.unread) > 0 { // absent in releases before modules had versions
 		for range in.uint8() {
 			if i, version := int(in.uint8()), in.string(); in.err == nil && i < len(r.modules) {
 				r.modules[i].version = version
 			}
 		}
 	}
-	if len(in.unread) > 0 { // else it is from before packets were sealed
+	if len(in.unread) > 0 { // absent in releases before packets were sealed
 		r.key = in.uint32()
 	}
 	if len(in.unread) > 0 && len(in.unread) > 4*int(in.unread[0]) {
@@ -152,13 +154,14 @@ func decodeRecord(meta []byte) (nodeRecord, error) {
 	return r, r.validate()
 }
 
-// unknownFormatError says who speaks a format that this release does not, and what to do.
+// unknownFormatError returns the error for a message in a format that this release cannot read. writer names the release or node that
+// wrote the message.
 func unknownFormatError(what string, format uint8, writer string) error {
 	return fmt.Errorf("%s has format %d, as %.64q writes it, and this release reads format %d: run one release on all nodes, the later one",
 		what, format, writer, formatVersion)
 }
 
-// validate holds a record to what can be shown and put into an instance's string.
+// validate returns an error if a field of the record is unsafe to display, or to use in the string of an Instance.
 func (r *nodeRecord) validate() error {
 	if len(r.clusterID) > maxIDLen || !isVisibleASCII(r.clusterID) {
 		return errors.New("cluster id is too long or has characters other than visible ASCII")
@@ -186,14 +189,14 @@ func validateAddr(addr string) error {
 	return nil
 }
 
-// isVisibleASCII reports whether s has visible ASCII characters only.
 func isVisibleASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// gossipName joins a node's name and boot; splitGossipName takes them apart and checks them.
+// gossipName returns the name under which memberlist knows one run of a node.
 func gossipName(node, boot string) string { return node + "~" + boot }
 
+// splitGossipName is the inverse of gossipName. It also validates both parts.
 func splitGossipName(name string) (node, boot string, err error) {
 	node, boot, ok := strings.Cut(name, "~")
 	if !ok || validateName(node) != nil || validateName(boot) != nil {
@@ -209,7 +212,7 @@ func validateName(s string) error {
 	return nil
 }
 
-// module returns a module that is placed, or nil.
+// module returns the record of a module, or nil if the module is not placed on the node.
 func (r *nodeRecord) module(name string) *moduleRecord {
 	hash := hashModuleName(name)
 	for i := range r.modules {
@@ -220,7 +223,7 @@ func (r *nodeRecord) module(name string) *moduleRecord {
 	return nil
 }
 
-// withoutRemoved leaves out the modules that were removed.
+// withoutRemoved returns the modules that are still placed. It does not modify its argument.
 func withoutRemoved(modules []moduleRecord) []moduleRecord {
 	removed := func(m moduleRecord) bool { return m.removed }
 	if !slices.ContainsFunc(modules, removed) {

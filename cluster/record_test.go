@@ -42,8 +42,8 @@ func TestRecordRoundTrip(t *testing.T) {
 	}
 }
 
-// TestMetadataFits holds what memberlist would answer with a panic, and that each module is told of once: in the metadata, as
-// releases know it that know nothing else, or on a page.
+// TestMetadataFits checks that the metadata stays below the size at which memberlist panics. Each module must appear exactly once:
+// either in the metadata, which all releases read, or on a page.
 func TestMetadataFits(t *testing.T) {
 	t.Parallel()
 	for _, count := range []int{0, 1, 30, 45, 60, 100, 300, 2000} {
@@ -80,8 +80,7 @@ func TestAddress(t *testing.T) {
 	require.Error(t, n.SetAddr("nowhere"))
 }
 
-// TestManyModules has a node with 100 modules of long names found by those that were there and by those that come later, and its
-// changes too.
+// TestManyModules checks that existing and later peers see all 100 modules of a node, and their changes, although the names are long.
 func TestManyModules(t *testing.T) {
 	t.Parallel()
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
@@ -124,7 +123,7 @@ func TestRecordRefused(t *testing.T) {
 	t.Parallel()
 	good := cluster.NewRecord(cluster.Ready, true, "c", "h:1", "v", cluster.NewModuleRecord("work", 1, cluster.Ready))
 	b := good.Encode()
-	const key, versions = 4, 1 // which earlier releases do not say
+	const key, versions = 4, 1 // the sizes of the fields that earlier releases omit
 	for n := range len(b) {
 		before, err := cluster.DecodeRecord(b[:n])
 		if n == len(b)-key || n == len(b)-key-versions {
@@ -152,7 +151,7 @@ func TestRecordRefused(t *testing.T) {
 	}
 }
 
-// TestNewerState holds that a state of a later version gets no calls.
+// TestNewerState checks that a module in a state that only a later release knows gets no calls.
 func TestNewerState(t *testing.T) {
 	t.Parallel()
 	r := cluster.NewRecord(3, false, "", "h:1", "", cluster.NewModuleRecord("work", 1, 9))

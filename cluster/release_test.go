@@ -33,7 +33,7 @@ func homeFleet(t *testing.T, f *clustertest.Fleet, size int) *fakeStore {
 		n.SetState(cluster.Ready)
 	}
 	takeOverHome(t, f.Nodes[0], &d)
-	<-time.After(fullViewTimeout) // what was queued goes out
+	<-time.After(fullViewTimeout) // let the queued broadcasts drain
 	return &d
 }
 
@@ -69,8 +69,8 @@ func requireNothingLost(t *testing.T, nodes ...*clustertest.Node) {
 	}
 }
 
-// TestHomeMovesThereAndBack holds that all nodes follow each move without a round of gossip, and that only the copy that was handed
-// over is accepted, also by the run that had the store before.
+// TestHomeMovesThereAndBack checks that all nodes follow each move without waiting for gossip. Only the copy that was handed over may
+// be accepted, even by the run that had the store before.
 func TestHomeMovesThereAndBack(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		d := homeFleet(t, f, 8)
@@ -78,16 +78,16 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 		var old []fakeStore
 		for range 4 {
 			require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
-			old = append(old, *d) // of a move that was given up
+			old = append(old, *d) // the copy from an abandoned move
 			require.NoError(t, (<-claimAsync(t.Context(), from, d.claim("s1"))).err)
 
 			began := time.Now()
 			releaseHome(t, from, to, d)
-			<-time.After(time.Millisecond) // a node answers before it takes in what it was told
+			<-time.After(time.Millisecond) // a node responds before it merges the state that it has received
 			for _, copied := range old {
 				require.ErrorAs(t, (<-claimAsync(t.Context(), to, copied.claim("s1"))).err, new(*cluster.OldStoreError))
 			}
-			old = append(old, *d) // what the source keeps
+			old = append(old, *d) // the copy that stays on the source
 			takeOverHome(t, to, d)
 			others := slices.DeleteFunc(slices.Clone(f.Nodes), func(n *clustertest.Node) bool { return n == to })
 			f.AwaitAll(others, 20*time.Millisecond, "the new home", servedBy(to))
@@ -114,7 +114,7 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 	})
 }
 
-// TestReleasedHome holds what may follow a release, or the death of the source before it.
+// TestReleasedHome checks which claims succeed after a release, and after the source has died before its release.
 func TestReleasedHome(t *testing.T) {
 	within := func(t *testing.T, limit time.Duration, n *clustertest.Node, claim cluster.Claim) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestReleasedHome(t *testing.T) {
 		"the target restarts before it has settled": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			releaseHome(t, a, b, d)
 			b.Crash()
-			within(t, 900*time.Millisecond, f.Add(named(b.Name)), d.claim("s1")) // less than a claim must stand
+			within(t, 900*time.Millisecond, f.Add(named(b.Name)), d.claim("s1")) // less than ClaimDelay
 		},
 		"the store could not be marked": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			a.Release(t.Context(), "order", b.Name)
@@ -203,7 +203,7 @@ func TestReleasedHome(t *testing.T) {
 	}
 }
 
-// TestForcedHomeWins holds that of a target behind a partition and a source that was forced to take the module back, the target yields.
+// TestForcedHomeWins checks that a target behind a partition yields to a source that was forced to take the module back.
 func TestForcedHomeWins(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		d := homeFleet(t, f, 3)
@@ -220,8 +220,8 @@ func TestForcedHomeWins(t *testing.T) {
 	})
 }
 
-// TestPlaceBeyondTheMetadata holds that modules come and go on a node that has more of them than its metadata holds, and that no other
-// module is ever missing or there twice.
+// TestPlaceBeyondTheMetadata places and removes modules on a node whose modules do not all fit into its metadata. No other module may
+// ever be missing or appear twice.
 func TestPlaceBeyondTheMetadata(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		var names []string

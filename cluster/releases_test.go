@@ -10,7 +10,7 @@ import (
 	"holon/transport/formats/formatstest"
 )
 
-// TestFirstRelease reads what nodes of release 0.1 gossip.
+// TestFirstRelease decodes the gossip of release 0.1.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	said := formatstest.Kept(t, "0.1")
@@ -30,7 +30,7 @@ func TestFirstRelease(t *testing.T) {
 	require.Equal(t, cluster.NewHomeMessage("byyqdh7jk2m4n6p8", "n1~b1", home, other), m)
 }
 
-// TestFirstPages reads a page of modules as the first release that wrote some did.
+// TestFirstPages decodes a page of modules from the first release that had pages.
 func TestFirstPages(t *testing.T) {
 	t.Parallel()
 	said := formatstest.Kept(t, "3a36957")["page"]
@@ -43,7 +43,7 @@ func TestFirstPages(t *testing.T) {
 	}, cluster.ModulesOnPages(m))
 }
 
-// TestFirstKeysAndChains reads several gossip keys and the chain of a home as the first release that had both wrote them.
+// TestFirstKeysAndChains decodes several gossip keys and the chain of a home from the first release that had both.
 func TestFirstKeysAndChains(t *testing.T) {
 	t.Parallel()
 	said := formatstest.Kept(t, "bf0921e")

@@ -11,11 +11,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestWakesAtAnyMoment suspends a home and wakes it at each moment while another node takes its place. Either it is still the home, and
-// the other one never becomes it, or it answers nothing any more.
+// TestWakesAtAnyMoment suspends a home and resumes it at many different moments while another node replaces it. Either the old node
+// stays the home and the other never becomes it, or the old node serves nothing more.
 func TestWakesAtAnyMoment(t *testing.T) {
 	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // the detector itself gives up after so many fleets in one process
+	testenv.SkipIfRace(t) // the race detector fails after this many fleets in one process
 	for _, heir := range []struct {
 		name  string
 		bears bool
@@ -39,7 +39,7 @@ func TestWakesAtAnyMoment(t *testing.T) {
 					require.NoError(t, (<-claimAsync(t.Context(), old, kept.claim("s1"))).err)
 					f.Await(5*time.Second, "the home is known", func() bool { return len(f.Nodes[0].Homes())+len(f.Nodes[1].Homes()) == 2 })
 					f.Net.Cut(old.Gossip)
-					f.Net.SetProbeResponder(old.Addr, "") // asleep
+					f.Net.SetProbeResponder(old.Addr, "") // suspended
 					<-time.After(10 * time.Second)
 					next := f.Add(func(p *cluster.Params) {
 						if heir.bears {

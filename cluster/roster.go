@@ -9,21 +9,21 @@ import (
 	"sync"
 )
 
-// member is a node as gossip tells of it.
+// member is one run of a node, as gossip describes it.
 type member struct {
 	nodeRecord
 	node, boot, gossipAddr string
 }
 
-// roster holds the nodes that memberlist believes alive, by gossip name, and this node's own record. Its mutex is taken
-// inside memberlist's callbacks and held for nothing but these maps.
+// roster holds this node's own record, and the peers that memberlist considers alive, by gossip name. memberlist's callbacks take its
+// mutex, so code that holds the mutex must not block or call memberlist.
 type roster struct {
 	mu              sync.Mutex
 	moduleNames     map[uint32]string // known module names by hash
 	self            member
-	appliedMetadata []byte // this node's metadata as memberlist has it
+	appliedMetadata []byte // this node's metadata as memberlist currently has it
 	peers           map[string]member
-	// pages are the pages of others, by gossip name and number; revision is that of this node's own.
+	// pages holds the pages of the peers, by gossip name and page number. revision is the revision of this node's own pages.
 	pages    map[string]map[uint8]modulePage
 	revision uint32
 }
@@ -45,7 +45,7 @@ func (r *roster) remove(name string) {
 	delete(r.pages, name)
 }
 
-// editSelf changes this node's own record.
+// editSelf calls f to change this node's own record. f runs under the roster's mutex.
 func (r *roster) editSelf(f func(*nodeRecord)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,27 +61,28 @@ func (r *roster) copySelf() member {
 	return e
 }
 
-// metadata returns this node's metadata.
+// metadata returns this node's encoded metadata.
 func (r *roster) metadata() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.self.metadata()
 }
 
-// setAppliedMetadata notes what memberlist tells others of this node; applied reports whether that is what they should know.
+// setAppliedMetadata records the metadata that memberlist currently gossips for this node.
 func (r *roster) setAppliedMetadata(meta []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.appliedMetadata = bytes.Clone(meta)
 }
 
+// isMetadataApplied reports whether memberlist has this node's current metadata.
 func (r *roster) isMetadataApplied() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return bytes.Equal(r.appliedMetadata, r.self.metadata())
 }
 
-// listPeers returns the others as they are, doubles included.
+// listPeers returns all peers. The result may contain several runs of one node, including other runs of this node.
 func (r *roster) listPeers() []member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +101,7 @@ func (r *roster) peerCount() int {
 	return len(r.peers)
 }
 
-// hasPeer reports whether another run of a node is there, superseded or not.
+// hasPeer reports whether the given run is among the peers, even if another run has superseded it.
 func (r *roster) hasPeer(node, boot string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +109,7 @@ func (r *roster) hasPeer(node, boot string) bool {
 	return ok
 }
 
-// KeysOf returns the keys that a run of a node reads; known is false for one that is not in the cluster.
+// KeysOf implements gossipnet.Peers.
 func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,6 +117,7 @@ func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	return e.keys(), known
 }
 
+// SharesKey implements gossipnet.Peers.
 func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +129,7 @@ func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	return false
 }
 
-// peersWithoutKey returns the nodes whose key this one has not got, sorted.
+// peersWithoutKey returns the sorted names of the peers that announce no key for which has returns true.
 func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,7 +142,7 @@ func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
 	return names
 }
 
-// isAlive reports whether a run of a node is in the cluster and was not superseded.
+// isAlive reports whether a run of a node is a member that no other run has superseded.
 func (r *roster) isAlive(node, boot string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,8 +161,8 @@ func (r *roster) isAlive(node, boot string) bool {
 	return true
 }
 
-// supersedes reports whether e is to be shown instead of another run of the same node: the one that made sure of the name,
-// else the newer one.
+// supersedes reports whether e takes precedence over o, another run of the same node. A run that has claimed the name wins; otherwise
+// the newer run does.
 func (e *member) supersedes(o *member) bool {
 	if e.nameClaimed != o.nameClaimed {
 		return e.nameClaimed
@@ -168,8 +170,8 @@ func (e *member) supersedes(o *member) bool {
 	return e.boot > o.boot
 }
 
-// view makes a snapshot: each name once, by name, and this node as itself. It depends on what is in the roster and not on
-// how it came there.
+// view returns a snapshot of the roster with one run for each node, sorted by name. For this node it always shows this run. The result
+// does not depend on the order in which the roster was filled.
 func (r *roster) view() *View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,6 +190,7 @@ func (r *roster) view() *View {
 	return v
 }
 
+// toNode converts a member to a Node, including the modules on its pages. The caller holds mu.
 func (r *roster) toNode(e *member) Node {
 	n := Node{Name: e.node, Boot: e.boot, Addr: e.addr, Gossip: e.gossipAddr, Version: e.version, State: e.state,
 		Modules: make([]ModuleState, 0, len(e.modules))}
@@ -212,7 +215,7 @@ func (r *roster) setGossipAddr(addr string) {
 	r.self.gossipAddr = addr
 }
 
-// peerAddrs returns those of the nodes that are there.
+// peerAddrs returns the gossip addresses of all peers.
 func (r *roster) peerAddrs() (addrs []string) {
 	for _, e := range r.listPeers() {
 		addrs = append(addrs, e.gossipAddr)
@@ -220,7 +223,7 @@ func (r *roster) peerAddrs() (addrs []string) {
 	return addrs
 }
 
-// placeModule adds a module to this node's record. A module that was there before gets its old position.
+// placeModule adds a module to this node's record. A module that was placed before in the same version gets its old position back.
 func (r *roster) placeModule(name string, m moduleRecord) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -241,8 +244,8 @@ func (r *roster) placeModule(name string, m moduleRecord) error {
 	return nil
 }
 
-// mergePages takes pages of nodes that are here, and returns those that were news. A page that comes before its node comes again with a
-// push/pull.
+// mergePages stores the pages of members, and returns those that were new. It drops a page that arrives before its node, because a
+// later push/pull delivers the page again.
 func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -263,13 +266,14 @@ func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 	return newPages
 }
 
-// ownPages are this node's pages, allPages those of all nodes.
+// ownPages returns the pages of this node.
 func (r *roster) ownPages() []modulePage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.self.pages(gossipName(r.self.node, r.self.boot), r.revision)
 }
 
+// allPages returns the pages of all nodes, up to the limit of one message.
 func (r *roster) allPages() []modulePage {
 	all := r.ownPages()
 	r.mu.Lock()

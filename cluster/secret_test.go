@@ -14,7 +14,7 @@ import (
 	"holon/transport/trust"
 )
 
-// newSecretAuth returns a door, and what replaces its secrets.
+// newSecretAuth returns the authentication of a node with cluster secrets, and a function that replaces those secrets.
 func newSecretAuth(t *testing.T, node, list string) (*trust.PeerAuth, func(string)) {
 	t.Helper()
 	var now atomic.Value
@@ -26,7 +26,8 @@ func newSecretAuth(t *testing.T, node, list string) (*trust.PeerAuth, func(strin
 	return d, func(list string) { now.Store(list) }
 }
 
-// TestRetiredKeyIsForMembers: a node that has only the dropped secret hears nobody, and must not be able to tell that all are dead.
+// TestRetiredKeyIsForMembers checks that packets from a node which has only the dropped secret are refused. That node receives
+// nothing, and would report all others as dead.
 func TestRetiredKeyIsForMembers(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
@@ -43,7 +44,8 @@ func TestRetiredKeyIsForMembers(t *testing.T) {
 	clustertest.Await(t, 10*time.Second, "a refusal", func() bool { return n.Metrics().Refused("unproved") == 1 })
 }
 
-// TestHomeUnderASecretHasNoProof: nobody would check it, and it has the node's certificate, which names all modules of the program.
+// TestHomeUnderASecretHasNoProof checks that homes are unsigned under a cluster secret. No peer would verify the proof, and it is
+// large, because its certificate names all modules of the program.
 func TestHomeUnderASecretHasNoProof(t *testing.T) {
 	t.Parallel()
 	auth, _ := newSecretAuth(t, "n", trust.NewSecret())

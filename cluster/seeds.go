@@ -11,16 +11,17 @@ import (
 // lookupTimeout is how long a seed's name may take to resolve.
 const lookupTimeout = 2 * time.Second
 
-// seed is where to look for the cluster. Its name is resolved for each join, because what is behind it changes.
+// seed is a configured address at which to search for the cluster. Its host is resolved for each join, because the DNS records may
+// change.
 type seed struct{ host, port string }
 
 func (s seed) String() string { return net.JoinHostPort(s.host, s.port) }
 
-// SeedAddr returns the host:port of a seed, with the default port where it names none.
+// SeedAddr returns a seed as host:port, adding the default port if the seed has none. It returns a malformed seed unchanged.
 func SeedAddr(text string) string {
 	s, err := parseSeed(text)
 	if err != nil {
-		return text // whoever dials it says what is wrong
+		return text // dialing it will report the error
 	}
 	return s.String()
 }

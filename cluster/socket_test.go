@@ -49,8 +49,8 @@ func TestOnRealSockets(t *testing.T) {
 	require.NoError(t, a.Leave(t.Context()))
 }
 
-// TestAdvertisedName holds that the address for others may be a name, keeps the port that was bound, and is none that only this
-// machine can reach, as many have for their own name.
+// TestAdvertisedName checks that the advertised address may be a host name, and keeps the bound port. The name must not resolve only
+// to loopback, as the own name of many machines does.
 func TestAdvertisedName(t *testing.T) {
 	t.Parallel()
 	named := func(bind string, ips ...string) *clustertest.Node {
@@ -92,7 +92,7 @@ func TestPortTaken(t *testing.T) {
 	other.Stop()
 }
 
-// TestStopDoesNotWaitForASilentSeed holds that a seed that takes connections and says nothing holds up no exit.
+// TestStopDoesNotWaitForASilentSeed checks that a seed which accepts connections but never responds does not delay the exit.
 func TestStopDoesNotWaitForASilentSeed(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -125,7 +125,7 @@ func (l *logBuffer) count() int {
 	return bytes.Count(l.b.Bytes(), []byte("\n"))
 }
 
-// TestGarbage holds that whoever writes nonsense to the gossip port is counted, logged seldom and harms nobody.
+// TestGarbage checks that invalid input on the gossip port is counted, is rarely logged, and does not disturb the cluster.
 func TestGarbage(t *testing.T) {
 	t.Parallel()
 	var logged logBuffer
@@ -141,7 +141,7 @@ func TestGarbage(t *testing.T) {
 		packet := make([]byte, 1+i%300)
 		_, _ = noise.Read(packet)
 		if i%2 == 0 {
-			packet[0] = byte(i / 2 % 16) // a type that exists
+			packet[0] = byte(i / 2 % 16) // a valid message type
 		}
 		_, _ = udp.Write(packet)
 	}
@@ -165,7 +165,7 @@ func TestGarbage(t *testing.T) {
 	clustertest.Await(t, 10*time.Second, "still listening", func() bool { n, ok := a.View().Node("b"); return ok && n.State == cluster.Ready })
 }
 
-// TestHungLog holds that a log that blocks stops nobody who writes to it: they hold memberlist's locks.
+// TestHungLog checks that a blocked log does not block its writers, which may hold memberlist's locks.
 func TestHungLog(t *testing.T) {
 	t.Parallel()
 	stuck := make(chan struct{})
@@ -184,7 +184,7 @@ type writer func([]byte) (int, error)
 
 func (w writer) Write(b []byte) (int, error) { return w(b) }
 
-// TestLogIsThrottled holds the pace of lines of one kind: one at once, then ever more seldom while they keep coming.
+// TestLogIsThrottled checks that the first entry of a kind is written at once, and further ones at growing intervals.
 func TestLogIsThrottled(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, _ *clustertest.Fleet) {
 		var logged logBuffer

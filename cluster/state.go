@@ -1,21 +1,21 @@
 package cluster
 
-// State is how far a node, or a module on it, is in its life.
+// State is the lifecycle state of a node, or of a module on a node.
 type State uint8
 
-// The states, in order of life. Their numbers cross the wire.
+// The numbers of the states are part of the wire format.
 const (
-	// Starting takes no calls yet.
+	// Starting means that the node or module accepts no calls yet.
 	Starting State = 0
-	// Ready serves.
+	// Ready means that the node or module serves calls.
 	Ready State = 1
-	// Draining still serves and is chosen last, because it goes.
+	// Draining means that the node or module is about to stop. It still serves, but callers choose it last.
 	Draining State = 2
-	// Failing still serves and is chosen last, because its own checks fail. Only modules do.
+	// Failing means that a module's own health checks fail. It still serves, but callers choose it last. Nodes never have this state.
 	Failing State = 3
 )
 
-// String returns the word that instances and tables show.
+// String returns the name of the state, as used in instance strings and tables.
 func (s State) String() string {
 	switch s {
 	case Ready:
@@ -29,7 +29,7 @@ func (s State) String() string {
 	}
 }
 
-// knownNodeState is known for a node, which does not fail.
+// knownNodeState is like knownState for a node, which cannot be Failing.
 func knownNodeState(s State) State {
 	if s > Draining {
 		return Starting
@@ -37,7 +37,7 @@ func knownNodeState(s State) State {
 	return s
 }
 
-// knownState maps what a newer version may send to what is safe: a state nobody here knows gets no calls.
+// knownState maps a state that this release does not know to Starting. That is the safe choice, because it gets no calls.
 func knownState(s State) State {
 	if s > Failing {
 		return Starting

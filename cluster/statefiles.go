@@ -20,26 +20,27 @@ import (
 
 const (
 	homesFile = "homes.json"
-	// saveInterval is how long changes gather until they are written.
+	// saveInterval is how long changes are collected before they are saved.
 	saveInterval = 2 * time.Second
 )
 
 const (
 	peersFile = "peers.json"
-	// maxSavedPeers is how many addresses are kept: some of them will answer.
+	// maxSavedPeers limits the addresses in peers.json. A few suffice, because one responding peer is enough to join.
 	maxSavedPeers = 20
 )
 
-// diskFormat is the newest format of homes.json and peers.json that is read, and the one written.
+// diskFormat is the format number written to homes.json and peers.json. Files with a higher number are rejected.
 const diskFormat = 1
 
-// homesOnDisk is what homes.json has. Homes of another cluster are not this one's.
+// homesOnDisk is the content of homes.json. The homes are ignored if Cluster is the id of another cluster.
 type homesOnDisk struct {
 	formats.Mark
 	Cluster string `json:"cluster"`
 	Homes   []Home `json:"homes"`
 }
 
+// peersOnDisk is the content of peers.json.
 type peersOnDisk struct {
 	formats.Mark
 	// Peers are gossip addresses.
@@ -63,8 +64,8 @@ type stateFiles struct {
 	savedHomes homesOnDisk
 }
 
-// load reads what earlier runs wrote. Lost peers only make a join slower; damaged homes are an error, because without
-// them an empty store could take the place of the real one.
+// load reads the state that earlier runs have saved. An unreadable peers.json causes only a warning, because it merely slows down the
+// join. An unreadable homes.json of this node is an error, because without it an empty store could replace the real one.
 func (f *stateFiles) load() error {
 	if err := f.admission.loadID(); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (f *stateFiles) load() error {
 	return nil
 }
 
-// loadHomes takes in what a folder remembers of this cluster.
+// loadHomes merges the homes saved in a folder into the table, if they belong to this cluster.
 func (f *stateFiles) loadHomes(folder string) error {
 	var saved homesOnDisk
 	if err := readJSON(filepath.Join(folder, homesFile), &saved); err != nil {
@@ -104,7 +105,7 @@ func (f *stateFiles) loadHomes(folder string) error {
 	return nil
 }
 
-// loadPeers takes the peers of the last run as lost ones, to be joined again for an hour.
+// loadPeers records the peers saved in a folder as lost, so that the joiner tries them for an hour.
 func (f *stateFiles) loadPeers(folder string) {
 	peers, err := LastPeers(folder)
 	if err != nil {
@@ -114,7 +115,7 @@ func (f *stateFiles) loadPeers(folder string) {
 	f.lost.add(time.Now(), peers...)
 }
 
-// LastPeers returns the gossip addresses of nodes that a node has seen before it stopped, from its folder.
+// LastPeers reads from a node's folder the gossip addresses of the last peers that the node has seen.
 func LastPeers(folder string) ([]string, error) {
 	var saved peersOnDisk
 	if err := readJSON(filepath.Join(folder, peersFile), &saved); err != nil {
@@ -127,7 +128,7 @@ func LastPeers(folder string) ([]string, error) {
 	return saved.Peers[:min(maxSavedPeers, len(saved.Peers))], nil
 }
 
-// run writes peers and homes when they change, and keeps the cluster id.
+// run saves the cluster id, the peers and the homes after they change, and once more when the cluster stops.
 func (f *stateFiles) run(ctx context.Context) {
 	defer f.save()
 	for {
@@ -161,7 +162,8 @@ func (f *stateFiles) save() {
 	}
 }
 
-// savePeers keeps the last peers there were: once all are gone it is they who may come back.
+// savePeers writes the current peers to peers.json. If there are none, it leaves the file alone, because the last peers are the most
+// likely ones to return.
 func (f *stateFiles) savePeers() {
 	v := f.feed.view()
 	var peers []string
@@ -180,7 +182,7 @@ func (f *stateFiles) savePeers() {
 	f.savedPeers = peers
 }
 
-// saveHomes writes the homes unless they are on disk as they are.
+// saveHomes writes the homes to homes.json if they have changed.
 func (f *stateFiles) saveHomes() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -195,12 +197,12 @@ func (f *stateFiles) saveHomes() error {
 	return err
 }
 
-// fileHeader is what this release's files begin with.
+// fileHeader returns the format number and release with which both files begin.
 func (f *stateFiles) fileHeader() formats.Mark {
 	return formats.Mark{Format: diskFormat, Release: f.params.Version}
 }
 
-// readJSON leaves to as it is when there is no file.
+// readJSON decodes a file into to. If the file does not exist, it leaves to unchanged and returns nil.
 func readJSON(path string, to any) error {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -215,7 +217,7 @@ func readJSON(path string, to any) error {
 	return nil
 }
 
-// writeJSON replaces a file.
+// writeJSON replaces a file with the JSON encoding of v.
 func writeJSON(path string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {

@@ -6,56 +6,58 @@ import (
 	"strings"
 )
 
-// View is what a node knows of all nodes at one moment. It never changes; treat its slices as read only.
+// View is a snapshot of the cluster as this node sees it. A View never changes, so do not modify its slices.
 type View struct {
-	// Version grows by one with each view of this process.
+	// Version grows by one with each view that this process publishes.
 	Version uint64
-	// Cluster is the cluster's id, empty while this node has none.
+	// Cluster is the cluster id. It is empty while this node has none.
 	Cluster string
 	// Self is this node, as it describes itself.
 	Self Node
-	// Nodes are all nodes, this one among them, by name. Each name is there once.
+	// Nodes lists all nodes, including this one, sorted by name. Each name occurs once.
 	Nodes []Node
-	// Stale are nodes that were lost together with all others. While nobody can be heard they are still worth a call.
+	// Stale lists the last known peers after all of them were lost at once. The fault is then most likely in this node's gossip, so
+	// calls to them may still succeed.
 	Stale []Node
-	// homeNodes are the nodes that have a module's data, by module. Another one that has the module too has other data.
+	// homeNodes maps each module to the name of its home node. Another node that runs the same module has different data.
 	homeNodes map[string]string
 }
 
 // Node is one process of the cluster.
 type Node struct {
-	// Name is the node's name, Boot the UUIDv7 of this run of it.
+	// Name is the node's name, and Boot is the UUIDv7 of this run of the node.
 	Name, Boot string
-	// Addr is where it takes calls, Gossip where it takes gossip; both host:port.
+	// Addr is the host:port for calls to the node, and Gossip is the host:port for gossip.
 	Addr, Gossip string
 	Version      string
 	State        State
-	// Modules are those placed on the node, by name.
+	// Modules lists the modules placed on the node, sorted by name.
 	Modules []ModuleState
 }
 
-// ModuleState is a module on a node.
+// ModuleState describes a module on a node.
 type ModuleState struct {
-	// Name is the module's name, or # and the hash of it when this binary does not know the module.
+	// Name is the module's name. If this binary does not know the module, Name is # followed by the hash of the name.
 	Name  string
 	Major int
 	State State
-	// Version is that of code that has one of its own, beside the node's.
+	// Version is the module's own version, if it has one apart from the node's.
 	Version string
-	// Shared says that a server keeps the module's data, and any node that has the module may be called.
+	// Shared is true if the module's data is in PostgreSQL, so that any node with the module may be called.
 	Shared bool
 }
 
-// Instance is a module on one node, as a caller chooses it.
+// Instance is a module on one node, which a caller can choose as the target of a call.
 type Instance struct {
 	Node, Boot, Addr string
-	// Version is the module's own, empty for most.
+	// Version is the module's own version. It is empty for most modules.
 	Version string
 	// State is Ready, Draining or Failing.
 	State State
 }
 
-// String returns node~boot@addr;state, the form that instancers hand out. It knows two states: whoever is not ready is chosen last.
+// String returns node~boot@addr;state, the form in which instancers provide an instance. The state is either ready or draining,
+// because callers treat all other states alike and choose them last.
 func (i Instance) String() string {
 	s := i.State
 	if s != Ready {
@@ -64,7 +66,7 @@ func (i Instance) String() string {
 	return i.Node + "~" + i.Boot + "@" + i.Addr + ";" + s.String()
 }
 
-// Node returns the node of that name.
+// Node returns the node with the given name. It does not search Stale.
 func (v *View) Node(name string) (Node, bool) {
 	i, ok := slices.BinarySearchFunc(v.Nodes, name, func(n Node, name string) int { return strings.Compare(n.Name, name) })
 	if !ok {
@@ -73,14 +75,15 @@ func (v *View) Node(name string) (Node, bool) {
 	return v.Nodes[i], true
 }
 
-// Peers returns how many other nodes there are.
+// Peers returns the number of nodes other than this one.
 func (v *View) Peers() int { return max(len(v.Nodes)-1, 0) }
 
-// Instances returns where a module can be called, by node name: starting ones are left out, stale ones are among them. A module that
-// has a home is called there and nowhere else, one whose data a server keeps wherever it is.
+// Instances returns the instances at which a module can be called, in the order of Nodes and then Stale. It omits instances that are
+// still starting. A module with a home is offered only there, and a shared module on every node that runs it.
 func (v *View) Instances(module string) []Instance { return v.instances(module, false) }
 
-// instances is Instances, and with restarting also those whose module is Starting on a node that has started.
+// instances implements Instances. With includeRestarting it also returns modules that are Starting on a node that has finished
+// starting.
 func (v *View) instances(module string, includeRestarting bool) []Instance {
 	var found []Instance
 	home, has := v.homeNodes[module]
@@ -98,7 +101,8 @@ func (v *View) instances(module string, includeRestarting bool) []Instance {
 	return found
 }
 
-// effectiveState returns the state a caller should assume of a module on the node; Starting also when it is not there.
+// effectiveState combines the states of the node and one of its modules into the state that matters to callers. It returns Starting if
+// the node lacks the module.
 func (n *Node) effectiveState(module string) State {
 	m, ok := n.Module(module)
 	switch {
@@ -111,7 +115,7 @@ func (n *Node) effectiveState(module string) State {
 	}
 }
 
-// Module returns what the node says of a module.
+// Module returns the state of a module on the node, and whether the node has that module.
 func (n *Node) Module(name string) (ModuleState, bool) {
 	i, ok := slices.BinarySearchFunc(n.Modules, name, func(m ModuleState, name string) int { return strings.Compare(m.Name, name) })
 	if !ok {
@@ -125,7 +129,7 @@ func (n *Node) equal(o *Node) bool {
 		n.State == o.State && slices.Equal(n.Modules, o.Modules)
 }
 
-// equal reports whether two views say the same, their versions aside.
+// equal reports whether two views have the same content, ignoring Version.
 func (v *View) equal(o *View) bool {
 	eq := func(a, b Node) bool { return a.equal(&b) }
 	return maps.Equal(v.homeNodes, o.homeNodes) && v.Cluster == o.Cluster && v.Self.equal(&o.Self) && slices.EqualFunc(v.Nodes, o.Nodes, eq) && slices.EqualFunc(v.Stale, o.Stale, eq)

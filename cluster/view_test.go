@@ -23,14 +23,14 @@ func anyRun() *rapid.Generator[cluster.Run] {
 	})
 }
 
-// TestViewOfRoster holds that a view says what is in the roster, however it came there: each name once, the run that has
-// claimed the name before others, the newer before the older, and always this very run of this node.
+// TestViewOfRoster checks that a view depends only on the roster's content, and not on the order of changes. Each name appears once: a
+// run that has claimed the name wins, and otherwise the newer run. This node always appears as its own run.
 func TestViewOfRoster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	self := cluster.Run{Node: "me", Boot: "b2", State: cluster.Ready}
 	rapid.Check(t, func(t *rapid.T) {
-		// One run has one record: of several the last drawn counts, so later ones of a run are left out here.
+		// Each run has one record, so the generated runs must be distinct.
 		runs := rapid.SliceOfNDistinct(anyRun(), 0, 8, func(r cluster.Run) string { return r.Node + r.Boot }).Draw(t, "runs")
 		gone := rapid.SliceOfN(anyRun(), 0, 3).Draw(t, "gone")
 		order := rapid.Permutation(runs).Draw(t, "order")
@@ -98,7 +98,7 @@ func TestInstances(t *testing.T) {
 	require.False(t, ok)
 }
 
-// TestSlowWatcher holds that a watcher that does not read gets the newest view when it does, and stops nobody.
+// TestSlowWatcher checks that a slow watcher gets the newest view, and does not block the publisher.
 func TestSlowWatcher(t *testing.T) {
 	t.Parallel()
 	f := cluster.NewFeed()
@@ -129,9 +129,9 @@ func TestInstancer(t *testing.T) {
 	defer f.Close()
 	i := f.Instancer("work")
 	reads, never := make(chan sd.Event), make(chan sd.Event)
-	i.Register(never) // nobody reads it
+	i.Register(never) // this channel is never read
 	i.Register(reads)
-	i.Register(reads) // counts once
+	i.Register(reads) // a second registration has no effect
 	require.Empty(t, (<-reads).Instances)
 
 	f.Publish(&cluster.View{Nodes: []cluster.Node{node("a", cluster.Ready, cluster.Ready)}})
@@ -168,7 +168,7 @@ func TestStale(t *testing.T) {
 	require.Equal(t, []cluster.Node{a, b}, v.Stale, "all are lost, the one that left is not offered")
 	require.Equal(t, time.Minute, left)
 
-	// The same node with another boot comes back: what it was is offered no more.
+	// When the node returns with another boot id, its old run is no longer offered.
 	back := a
 	back.Boot = "b2"
 	again := with(back)

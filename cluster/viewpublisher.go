@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// coalesceDelay is how long changes gather before they become one view.
+// coalesceDelay is how long changes are collected, so that they result in one view or one message.
 const coalesceDelay = 50 * time.Millisecond
 
 // viewPublisher turns the roster and the table of homes into views, and publishes them to watchers and instancers.
@@ -24,7 +24,7 @@ type viewPublisher struct {
 	instancers map[string]*instancer
 }
 
-// run makes a view whenever the roster has changed, and when stale nodes are no longer to be offered.
+// run publishes a view after each change of the roster or the homes, and when the stale nodes expire.
 func (p *viewPublisher) run(ctx context.Context) {
 	for {
 		outdated, homeMoved := p.viewOutdated.Next(), p.homeMoved.Next()
@@ -35,7 +35,7 @@ func (p *viewPublisher) run(ctx context.Context) {
 	}
 }
 
-// publish makes a view out of the roster, and returns when the next one is due even if nothing changes.
+// publish builds and publishes a view. It returns the time after which the view expires even without a change.
 func (p *viewPublisher) publish(now time.Time) time.Duration {
 	before, v := p.feed.view(), p.roster.view()
 	expires := p.stale.addTo(before, v, now, p.params.MaxStale)
@@ -44,11 +44,12 @@ func (p *viewPublisher) publish(now time.Time) time.Duration {
 	if p.feed.publish(v) {
 		p.params.Metrics.recordView(v)
 	}
-	// Runs that a view does not show matter too, to whoever guards names and homes.
+	// Signal even if the view is unchanged: nameGuard and homeGuard also watch superseded runs, which views omit.
 	p.stateChanged.Send()
 	return expires
 }
 
+// instancer returns the instancer of a module, which it creates on first use.
 func (p *viewPublisher) instancer(module string) *instancer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,8 +71,8 @@ func (p *viewPublisher) waitForInstancers() {
 	}
 }
 
-// viewFeed holds the present view and hands each new one to whoever watches. A watcher's channel holds one view, the newest:
-// who is slow misses those in between and holds up nobody.
+// viewFeed holds the current view and delivers each new one to the watchers. A watcher's channel buffers only the newest view, so a
+// slow watcher skips views and never blocks the publisher.
 type viewFeed struct {
 	mu       sync.Mutex
 	current  *View
@@ -89,7 +90,7 @@ func (f *viewFeed) view() *View {
 	return f.current
 }
 
-// publish makes v the present view unless it says the same as the one before. It reports whether it did.
+// publish makes v the current view and returns true, unless v equals the current view or the feed is closed.
 func (f *viewFeed) publish(v *View) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,11 +104,12 @@ func (f *viewFeed) publish(v *View) bool {
 		case <-ch:
 		default:
 		}
-		ch <- v // only publish sends, and the place is free
+		ch <- v // cannot block: the buffer is empty, and only publish sends
 	}
 	return true
 }
 
+// watch implements Cluster.Watch.
 func (f *viewFeed) watch() (<-chan *View, func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,7 +130,7 @@ func (f *viewFeed) watch() (<-chan *View, func()) {
 	}
 }
 
-// close ends all channels. The last view stays readable.
+// close closes the channels of all watchers. The last view stays readable.
 func (f *viewFeed) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,14 +141,14 @@ func (f *viewFeed) close() {
 	}
 }
 
-// lostTogetherWindow is how long before the last peer others may have been lost to count as lost with it.
+// lostTogetherWindow defines which peers count as lost at once: those lost within this time before the last peer.
 const lostTogetherWindow = 30 * time.Second
 
-// staleNodes remembers nodes that went without a word, for the case that all of them do: then most likely it is this node
-// that cannot hear, and the last known addresses are better than none.
+// staleNodes remembers the nodes that disappeared without leaving, in case all peers do. Then the fault is most likely in this node's
+// gossip, and the last known addresses are better than none.
 type staleNodes struct {
 	gone map[string]goneNode // by node name
-	// aloneSince is when the last peer was lost, zero while there is one.
+	// aloneSince is when the last peer was lost. It is zero while the node has a peer.
 	aloneSince time.Time
 }
 
@@ -155,7 +157,7 @@ type goneNode struct {
 	lostAt time.Time
 }
 
-// addTo puts the stale nodes into v, the view after before. It returns how long that view holds by itself.
+// addTo fills v.Stale, given the previous view before. It returns the time until the stale nodes expire.
 func (s *staleNodes) addTo(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.

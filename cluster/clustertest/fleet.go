@@ -16,7 +16,7 @@ import (
 	"holon/cluster"
 )
 
-// Fleet is a number of nodes on one network. All of them are stopped when the test ends.
+// Fleet is a set of nodes on one Network. The nodes are stopped when the test ends.
 type Fleet struct {
 	t       testing.TB
 	Net     *Network
@@ -27,28 +27,28 @@ type Fleet struct {
 // Node is one node of a fleet.
 type Node struct {
 	*cluster.Cluster
-	// Name, Boot, Addr and Gossip are what the node says of itself.
+	// Name, Boot, Addr and Gossip are the values that the node announces.
 	Name, Boot, Addr, Gossip string
 	fleet                    *Fleet
 }
 
-// shutdownGrace is how long memberlist's goroutines may take to end after a node has stopped: they wait for their time-outs.
+// shutdownGrace is how long memberlist's goroutines may outlive a stopped node, because they wait for their timeouts.
 const shutdownGrace = 15 * time.Second
 
-// Run runs a test with a fleet inside a synctest bubble: timers cost no time there, and nothing real may be waited for.
+// Run runs a test with a new fleet inside a synctest bubble. Timers take no real time there, and the test must not wait for real I/O.
 func Run(t *testing.T, test func(t *testing.T, f *Fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// Time in a bubble stands still once its test has returned.
+		// Time stops in a bubble once its test has returned, so let memberlist's timeouts pass first.
 		t.Cleanup(func() { <-time.After(shutdownGrace) })
 		test(t, NewFleet(t))
 	})
 }
 
-// NewFleet returns a fleet without nodes, in real time.
+// NewFleet returns an empty fleet. Unlike Run, it creates no synctest bubble.
 func NewFleet(t testing.TB) *Fleet { return &Fleet{t: t, Net: NewNetwork()} }
 
-// Start adds n nodes with a module "work" each. The first node of a fleet has no seeds; all others have the first as theirs.
+// Start adds n nodes, each with a module "work". The first node of a fleet has no seeds, and is the seed of all others.
 func (f *Fleet) Start(n int) []*Node {
 	f.t.Helper()
 	from := len(f.Nodes)
@@ -58,7 +58,7 @@ func (f *Fleet) Start(n int) []*Node {
 	return f.Nodes[from:]
 }
 
-// Add starts one node whose parameters edit may change.
+// Add starts one node and adds it to Nodes. edit may change the node's parameters, and may be nil.
 func (f *Fleet) Add(edit func(*cluster.Params)) *Node {
 	f.t.Helper()
 	node, err := f.New(edit)
@@ -70,7 +70,7 @@ func (f *Fleet) Add(edit func(*cluster.Params)) *Node {
 	return node
 }
 
-// New makes a node that is not started and not counted among the nodes.
+// New creates a node like Add, but neither starts it nor adds it to Nodes.
 func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
 	f.created++
 	i := f.created
@@ -96,24 +96,24 @@ func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
 	return &Node{Cluster: c, Name: p.Node, Boot: p.Boot, Addr: p.Addr, Gossip: gossip, fleet: f}, err
 }
 
-// At makes a node gossip at an address of the network instead of one of its own.
+// At returns an edit function that gives a node the specified gossip address in place of a generated one.
 func At(addr string) func(*cluster.Params) {
 	return func(p *cluster.Params) { p.Transport = transportPlaceholder{addr: addr} }
 }
 
-// transportPlaceholder stands for an address until the node is made.
+// transportPlaceholder carries a gossip address in Params.Transport until Fleet.New opens the real transport.
 type transportPlaceholder struct {
 	memberlist.Transport
 	addr string
 }
 
-// Crash ends the node without a word. A node that was left or has crashed is not touched.
+// Crash stops the node without notifying its peers. It does nothing if the node has already stopped.
 func (n *Node) Crash() {
 	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 	n.Stop()
 }
 
-// MustLeave leaves the cluster in order.
+// MustLeave makes the node leave the cluster gracefully, and fails the test if that returns an error.
 func (n *Node) MustLeave() {
 	n.fleet.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -122,13 +122,13 @@ func (n *Node) MustLeave() {
 	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 }
 
-// Await waits until ok holds, at most d, and returns how long that took.
+// Await calls the function [Await] with the fleet's test.
 func (f *Fleet) Await(d time.Duration, what string, ok func() bool) time.Duration {
 	f.t.Helper()
 	return Await(f.t, d, what, ok)
 }
 
-// AwaitAll waits until ok holds for the views of all given nodes.
+// AwaitAll is like Await, but waits until ok returns true for the views of all given nodes.
 func (f *Fleet) AwaitAll(nodes []*Node, d time.Duration, what string, ok func(*cluster.View) bool) time.Duration {
 	f.t.Helper()
 	return Await(f.t, d, what, func() bool {
@@ -141,7 +141,7 @@ func (f *Fleet) AwaitAll(nodes []*Node, d time.Duration, what string, ok func(*c
 	})
 }
 
-// Await waits until ok holds, at most d, and returns how long that took.
+// Await polls until ok returns true, and returns how long that took. After d it fails the test with the description what.
 func Await(t testing.TB, d time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -156,7 +156,7 @@ func Await(t testing.TB, d time.Duration, what string, ok func() bool) time.Dura
 	return time.Since(start)
 }
 
-// Boot returns a new boot id, higher than those before.
+// Boot returns a new boot id, which is greater than all earlier ones.
 func Boot() string { return uuid.Must(uuid.NewV7()).String() }
 
 // ID is a cluster.IDStore in memory.
@@ -165,17 +165,17 @@ type ID struct {
 	id string
 }
 
-// NewID returns a store that keeps id; empty means none yet.
+// NewID returns a store that contains id. An empty id means that none is saved yet.
 func NewID(id string) *ID { return &ID{id: id} }
 
-// Get returns the id that is kept.
+// Get returns the saved id.
 func (s *ID) Get() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id, nil
 }
 
-// Adopt keeps id unless one is kept.
+// Adopt saves id unless an id is already saved, and returns the saved id.
 func (s *ID) Adopt(id string) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

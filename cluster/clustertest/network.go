@@ -14,19 +14,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// errRefused is what a dial gets where nobody listens.
+// errRefused is the error of a dial to an address without a listener.
 var errRefused = errors.New("connection refused")
 
-// packetQueueSize is how many packets wait for a receiver before more are lost.
+// packetQueueSize is how many packets are queued for a receiver. Further packets are dropped.
 const packetQueueSize = 1024
 
-// Network is a network in memory. Addresses are ip:port; each has one transport at a time.
+// Network is a network in memory. Each address is an ip:port, and has at most one Transport at a time.
 type Network struct {
 	mu         sync.Mutex
 	hosts      map[string]*Transport
-	partitions map[string]int // which side of a cut an address is on
+	partitions map[string]int // by gossip address; only addresses with the same number reach each other
 	lossRate   float64
-	responders map[string]string // node address -> node~boot that answers probes there
+	responders map[string]string // by node address, the node~boot that responds to probes there
 }
 
 // NewNetwork returns a network without hosts.
@@ -34,7 +34,7 @@ func NewNetwork() *Network {
 	return &Network{hosts: make(map[string]*Transport), partitions: make(map[string]int), responders: make(map[string]string)}
 }
 
-// Transport opens an address; it panics when the address is open already, which is a mistake of the test.
+// Transport opens an address. It panics if the address is already open, which is a mistake in the test.
 func (n *Network) Transport(addr string) *Transport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -46,7 +46,8 @@ func (n *Network) Transport(addr string) *Transport {
 	return t
 }
 
-// Cut parts the network: the given gossip addresses reach each other and none of the rest. Packets vanish, dials time out.
+// Cut partitions the network, so that the given gossip addresses reach only each other. Across the cut, packets are dropped and dials
+// time out.
 func (n *Network) Cut(addrs ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -63,21 +64,22 @@ func (n *Network) Heal() {
 	clear(n.partitions)
 }
 
-// Lose makes the network lose that share of packets, 0 to 1. Streams are not touched.
+// Lose makes the network drop the given share of packets, from 0 to 1. Streams are not affected.
 func (n *Network) Lose(share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lossRate = share
 }
 
-// SetProbeResponder makes node~boot answer probes at a node address; an empty name makes whoever is there keep silent.
+// SetProbeResponder makes the run with the given name (node~boot) respond to probes at a node address. With an empty name, probes of
+// that address time out.
 func (n *Network) SetProbeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.responders[addr] = name
 }
 
-// Probe is a cluster.Probe: it reports whether that run answers at the node address.
+// Probe implements cluster.Probe. It reports whether the given run responds at the node address.
 func (n *Network) Probe(ctx context.Context, addr, node, boot string) bool {
 	n.mu.Lock()
 	name, exists := n.responders[addr]
@@ -88,7 +90,7 @@ func (n *Network) Probe(ctx context.Context, addr, node, boot string) bool {
 	return name == node+"~"+boot
 }
 
-// removeResponder makes an address stop answering probes for a run, unless another one answers there by now.
+// removeResponder stops a run from responding to probes, unless another run has taken over the address.
 func (n *Network) removeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,14 +99,14 @@ func (n *Network) removeResponder(addr, name string) {
 	}
 }
 
-// route returns the transport at to as seen from an address, and whether the way there is open.
+// route returns the transport at the address to, if any, and whether both addresses are on the same side of all cuts.
 func (n *Network) route(from, to string) (t *Transport, open bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.hosts[to], n.partitions[from] == n.partitions[to]
 }
 
-// Transport is one address of a network.
+// Transport is the memberlist.Transport for one address of a Network.
 type Transport struct {
 	net     *Network
 	addr    string
@@ -114,10 +116,10 @@ type Transport struct {
 	closed  chan struct{}
 }
 
-// Addr returns the address.
+// Addr returns the transport's address.
 func (t *Transport) Addr() string { return t.addr }
 
-// FinalAdvertiseAddr returns the address whatever was asked for.
+// FinalAdvertiseAddr returns the transport's address, and ignores its arguments.
 func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	a, err := net.ResolveTCPAddr("tcp", t.addr)
 	if err != nil {
@@ -126,7 +128,7 @@ func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return a.IP, a.Port, nil
 }
 
-// WriteTo sends a packet, which may be lost and never blocks.
+// WriteTo sends a packet, which may be dropped. It never blocks.
 func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	now := time.Now()
 	select {
@@ -148,10 +150,10 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return now, nil
 }
 
-// PacketCh returns the packets that came.
+// PacketCh returns the channel of incoming packets.
 func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// DialTimeout opens a stream. Over a cut it fails after the time-out, where nobody listens at once.
+// DialTimeout opens a stream. It fails after the timeout if a cut is in between, and at once if the address has no listener.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to, open := t.net.route(t.addr, addr)
 	expired := time.After(timeout)
@@ -176,10 +178,10 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	}
 }
 
-// StreamCh returns the streams that others opened.
+// StreamCh returns the channel of incoming streams.
 func (t *Transport) StreamCh() <-chan net.Conn { return t.streams }
 
-// Shutdown closes the address; another transport may take it.
+// Shutdown closes the transport, and frees its address for another one.
 func (t *Transport) Shutdown() error {
 	t.once.Do(func() {
 		t.net.mu.Lock()

@@ -1,4 +1,5 @@
-// Package gossiplog is the log of the cluster.
+// Package gossiplog provides the throttled, non-blocking [Logger] of package cluster, which also adapts memberlist's log to slog. It
+// is holon's machinery.
 package gossiplog
 
 import (
@@ -13,16 +14,18 @@ import (
 )
 
 const (
-	// queueSize is how many lines wait for a slow log; more are dropped, because who writes them holds memberlist's locks.
+	// queueSize is how many entries can wait for a slow log. Further entries are dropped, because their writers may hold memberlist's
+	// locks.
 	queueSize = 64
-	// maxKinds bounds the kinds of lines that are told apart.
+	// maxKinds limits how many kinds of entries are throttled separately.
 	maxKinds = 64
-	// minInterval and maxInterval are how long a kind of line is silent after one was written; it doubles while lines keep coming.
+	// After an entry is written, its kind is suppressed for minInterval. The interval doubles up to maxInterval while such entries
+	// keep coming.
 	minInterval, maxInterval = time.Second, 10 * time.Minute
 )
 
-// Logger takes log lines, memberlist's among them, and writes each kind seldom: what a peer can cause it can cause without
-// end. Nothing here waits for the log.
+// Logger writes log entries from a background goroutine, so that callers never wait for the log. It throttles the entries by their
+// kind, a key that the caller chooses, because a peer can trigger the same entry without end.
 type Logger struct {
 	log       *slog.Logger
 	onGarbage func()
@@ -40,11 +43,14 @@ type entry struct {
 	attrs   []any
 }
 
+// New returns a Logger that writes to log. It calls onGarbage each time memberlist logs that it has received something other than
+// valid gossip.
 func New(log *slog.Logger, onGarbage func()) *Logger {
 	return &Logger{log: log, onGarbage: onGarbage, queue: make(chan entry, queueSize),
 		throttle: wake.LogThrottle[string]{Interval: wake.Backoff{Min: minInterval, Max: maxInterval}, MaxKeys: maxKinds}}
 }
 
+// Start starts the goroutine that writes the queued entries.
 func (l *Logger) Start() {
 	l.group.Go(func() {
 		for e := range l.queue {
@@ -53,7 +59,7 @@ func (l *Logger) Start() {
 	})
 }
 
-// Stop returns when all lines are written; later ones are dropped.
+// Stop returns when all queued entries are written. Later entries are dropped.
 func (l *Logger) Stop() {
 	l.mu.Lock()
 	if !l.stopped {
@@ -64,14 +70,17 @@ func (l *Logger) Stop() {
 	l.group.Wait()
 }
 
+// Debug queues an entry at the debug level, unless its kind is throttled.
 func (l *Logger) Debug(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelDebug, message, attrs})
 }
 
+// Info queues an entry at the info level, unless its kind is throttled.
 func (l *Logger) Info(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelInfo, message, attrs})
 }
 
+// Warn queues a warning, unless its kind is throttled.
 func (l *Logger) Warn(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelWarn, message, attrs})
 }
@@ -95,14 +104,14 @@ func (l *Logger) add(kind string, e entry) {
 	}
 }
 
-// garbagePattern are the beginnings of memberlist's words for what cannot be a message of a node.
+// garbagePattern matches memberlist's log messages about input that is not valid gossip.
 var garbagePattern = regexp.MustCompile(`(?i)^(failed to (receive|decode|read remote|decompress)|received invalid|msg type|missing message|` +
 	`got invalid checksum|decrypt packet|discarding|unable to decode|unexpected double|.*label)`)
 
-// variablePattern is what differs between lines of one kind.
+// variablePattern matches the words that differ between messages of one kind, such as addresses and numbers.
 var variablePattern = regexp.MustCompile(`\S*[0-9~@:'"(\[]\S*`)
 
-// Write takes a line of memberlist's logger: "[LEVEL] memberlist: text".
+// Write logs one line from memberlist's logger, which has the form "[LEVEL] memberlist: text".
 func (l *Logger) Write(b []byte) (int, error) {
 	level, text := slog.LevelInfo, strings.TrimSpace(string(b[:min(len(b), 500)]))
 	if levelName, message, ok := strings.Cut(strings.TrimPrefix(text, "["), "] "); ok && text[0] == '[' {
@@ -111,7 +120,7 @@ func (l *Logger) Write(b []byte) (int, error) {
 	if level >= slog.LevelWarn && garbagePattern.MatchString(text) {
 		l.onGarbage()
 	}
-	// Of refused nodes this package speaks itself, and with fewer words.
+	// Package cluster logs refused nodes itself, and more briefly.
 	if !strings.HasPrefix(text, "ignoring alive message") {
 		kind := strings.Join(strings.Fields(variablePattern.ReplaceAllString(text, "")), " ")
 		l.add("gossip "+kind[:min(len(kind), 40)], entry{level, "gossip", []any{"detail", text}})

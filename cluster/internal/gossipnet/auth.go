@@ -16,33 +16,33 @@ import (
 	"holon/transport/trust"
 )
 
-// AuthTransport lets nobody speak to memberlist who cannot prove to be one of the cluster: connections are those of a trust.Door, and
-// packets are sealed for nodes that can read them.
+// AuthTransport lets only authenticated nodes reach memberlist. trust.PeerAuth authenticates each connection and opens each packet.
+// Outgoing packets are sealed, except for nodes on the same machine that have no key in common with this node.
 type AuthTransport struct {
 	*Transport
 	auth          *trust.PeerAuth
 	peers         Peers
 	reportRefusal func(reason string, err error, from net.Addr)
 
-	// proving are the connections whose other end has not proved itself yet, the oldest first. mu guards them.
+	// mu guards handshaking, which lists the connections whose peer is not authenticated yet, oldest first.
 	mu          sync.Mutex
 	handshaking []net.Conn
 	packets     chan *memberlist.Packet
 	streams     chan net.Conn
-	// readCtx ends with the transport.
+	// readCtx ends when Shutdown has closed the ports.
 	readCtx     context.Context
 	stopReading context.CancelFunc
 	group       sync.WaitGroup
 }
 
 const (
-	// handshakeTimeout is how long whoever connects has to prove itself.
+	// handshakeTimeout is how long a connecting peer has to authenticate itself.
 	handshakeTimeout = 3 * time.Second
-	// MaxHandshakes is how many may be at it at once, so that strangers do not use up the files that this process may open.
+	// MaxHandshakes limits the concurrent handshakes, so that unauthenticated clients cannot use up this process's file descriptors.
 	MaxHandshakes = 128
 )
 
-// Peers gives the gossip keys of the members.
+// Peers provides the gossip keys of the members.
 type Peers interface {
 	// KeysOf returns the keys that a node accepts. known is false for a node that is not a member.
 	KeysOf(gossipName string) (keys []uint32, known bool)
@@ -56,14 +56,14 @@ const (
 	ReasonCrowded  = "crowded"
 )
 
-// NewAuthTransport wraps t and starts the goroutines that read from it, which Shutdown ends. It calls refuse for each connection and
-// packet that it refuses.
+// NewAuthTransport wraps base and starts the goroutines that read from it, which Shutdown ends. The transport calls refuse for each
+// connection and packet that it refuses.
 func NewAuthTransport(base *Transport, auth *trust.PeerAuth, peers Peers, refuse func(reason string, err error, from net.Addr)) *AuthTransport {
 	transport := &AuthTransport{
 		Transport: base, auth: auth, peers: peers, reportRefusal: refuse,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
-	transport.readCtx, transport.stopReading = context.WithCancel(context.WithoutCancel(base.runCtx)) // what arrives is taken until the ports are closed
+	transport.readCtx, transport.stopReading = context.WithCancel(context.WithoutCancel(base.runCtx)) // keep reading until the ports are closed
 	transport.group.Go(transport.readPackets)
 	transport.group.Go(transport.acceptStreams)
 	return transport
@@ -74,6 +74,7 @@ func (t *AuthTransport) StreamCh() <-chan net.Conn           { return t.streams 
 
 var errRetiredKey = errors.New("it has only a cluster_secret or gossip key that this node has dropped")
 
+// readPackets opens incoming packets and passes the authentic ones to memberlist.
 func (t *AuthTransport) readPackets() {
 	for {
 		select {
@@ -83,7 +84,7 @@ func (t *AuthTransport) readPackets() {
 				continue
 			}
 			if err == nil && t.auth.Retired(p.Buf) && !t.peers.SharesKey(p.From.String(), t.auth.Keys()) {
-				err = errRetiredKey // it is being locked out, and would tell that all others are dead
+				err = errRetiredKey // the sender is being locked out, and would report all other nodes as dead
 			}
 			if err != nil {
 				t.reportRefusal(ReasonUnproved, err, p.From)
@@ -101,12 +102,13 @@ func (t *AuthTransport) readPackets() {
 	}
 }
 
+// acceptStreams starts a handshake for each incoming connection.
 func (t *AuthTransport) acceptStreams() {
 	for {
 		select {
 		case c := <-t.Transport.StreamCh():
 			if oldest := t.beginHandshake(c); oldest != nil {
-				_ = oldest.Close() // a node would have proved itself by now
+				_ = oldest.Close() // a real node would have finished its handshake by now
 				t.reportRefusal(ReasonCrowded, errTooManyHandshakes, oldest.RemoteAddr())
 			}
 			t.group.Go(func() { t.admitStream(c) })
@@ -116,8 +118,8 @@ func (t *AuthTransport) acceptStreams() {
 	}
 }
 
-// beginHandshake notes who is to prove itself. Where there are too many, the oldest is returned, which has to go: nobody shall keep nodes out by
-// saying nothing.
+// beginHandshake records a new handshake. If there are too many, it returns the oldest connection, which the caller must close.
+// Refusing the new connection instead would let idle clients lock out real nodes.
 func (t *AuthTransport) beginHandshake(c net.Conn) (oldest net.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,7 +130,7 @@ func (t *AuthTransport) beginHandshake(c net.Conn) (oldest net.Conn) {
 	return oldest
 }
 
-// endHandshake forgets who has done so, or will not.
+// endHandshake forgets a connection whose handshake has succeeded or failed.
 func (t *AuthTransport) endHandshake(c net.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -137,18 +139,18 @@ func (t *AuthTransport) endHandshake(c net.Conn) {
 
 var errTooManyHandshakes = fmt.Errorf("too many unauthenticated connections: %d handshakes are already in progress", MaxHandshakes)
 
-// isDisconnect reports whether the other end went away before it showed anything: a probe of the port, or a node that ran out of time.
+// isDisconnect reports whether err only means that the connection was closed, for example by a port check or by a node that timed out.
 func isDisconnect(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// admitStream hands a connection over whose other end is one of the cluster.
+// admitStream authenticates a connection and passes it to memberlist, or closes it.
 func (t *AuthTransport) admitStream(c net.Conn) {
-	stop := context.AfterFunc(t.readCtx, func() { _ = c.Close() }) // the handshake sees it
+	stop := context.AfterFunc(t.readCtx, func() { _ = c.Close() }) // interrupts the handshake
 	opened, err := t.handshake(c)
 	t.endHandshake(c)
 	if !stop() || err != nil {
-		_ = c.Close() // whoever is there was told what can be told
+		_ = c.Close() // the handshake has already sent the peer any explanation
 		if err != nil && !isDisconnect(err) {
 			t.reportRefusal(ReasonUnproved, err, c.RemoteAddr())
 		}
@@ -157,7 +159,7 @@ func (t *AuthTransport) admitStream(c net.Conn) {
 	select {
 	case t.streams <- opened:
 	case <-t.readCtx.Done():
-		_ = c.Close() // nobody listens any more
+		_ = c.Close() // memberlist no longer accepts streams
 	}
 }
 
@@ -179,9 +181,11 @@ func (t *AuthTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// errNoTrustedKey is for a packet that only those could read who should not.
+// errNoTrustedKey is the error for a packet that could be sent to another machine only unencrypted.
 var errNoTrustedKey = errors.New("the node there has no trusted key, and unencrypted packets must not go to another machine")
 
+// WriteToAddress seals a packet with a key that the receiver accepts, and sends it. It sends a packet unsealed only if trust.PeerAuth
+// allows that for the address.
 func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	keys, known := t.peers.KeysOf(a.Name)
 	plaintextAllowed := t.auth.Plain(a.Addr)
@@ -197,13 +201,14 @@ func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Tim
 		var err error
 		if sent, err = t.Transport.WriteToAddress(sealed, a); known || err != nil {
 			return sent, err
-		} // a node that is not known yet may have any one of the keys
+		} // an unknown node may have any of the keys, so send one copy for each
 	}
 	switch {
 	case !sent.IsZero():
 		return sent, nil
 	case !plaintextAllowed:
-		// As of the network: memberlist gives up on a node that cannot be sent to, and not on one for which this node is at fault.
+		// Return a network error. memberlist then counts the probe as failed, whereas it blames other errors on this node and keeps
+		// the peer alive.
 		return time.Time{}, &net.OpError{Op: "write", Net: "udp", Err: errNoTrustedKey}
 	}
 	return t.Transport.WriteToAddress(b, a)
@@ -225,7 +230,7 @@ func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Du
 	return t.auth.Dial(dial)(ctx, "tcp", a.Addr)
 }
 
-// Shutdown closes the ports first: what comes until then is taken, or memberlist's own transport would wait for ever.
+// Shutdown closes the ports before it stops reading, because memberlist's transport would block forever on input that is not read.
 func (t *AuthTransport) Shutdown() error {
 	err := t.Transport.Shutdown()
 	t.stopReading()

@@ -1,4 +1,5 @@
-// Package gossipnet has the transports of gossip.
+// Package gossipnet provides the network transports that package cluster gives to memberlist. [Transport] closes outgoing connections
+// when the node stops, and [AuthTransport] adds authentication and encryption on top of it. The package is holon's machinery.
 package gossipnet
 
 import (
@@ -9,14 +10,14 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Transport is memberlist's own, with connections that end when this node stops: a peer that does not answer shall not
-// hold up an exit.
+// Transport is memberlist's network transport, except that the connections which it dials are closed when this node stops. An
+// unresponsive peer therefore cannot delay the exit.
 type Transport struct {
 	*memberlist.NetTransport
 	runCtx context.Context
 }
 
-// NewTransport wraps t. When run ends, the transport stops dialing and closes the connections that it has dialed.
+// NewTransport wraps t. When runCtx ends, the transport stops dialing and closes the connections that it has dialed.
 func NewTransport(runCtx context.Context, t *memberlist.NetTransport) *Transport {
 	return &Transport{NetTransport: t, runCtx: runCtx}
 }
@@ -34,6 +35,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	return &cancelableConn{Conn: conn, stop: context.AfterFunc(t.runCtx, func() { _ = conn.Close() })}, nil
 }
 
+// cancelableConn is a connection that is closed when a context ends. Close releases the registration with that context.
 type cancelableConn struct {
 	net.Conn
 	stop func() bool
