@@ -54,14 +54,14 @@ func TestNewerPartIsAccepted(t *testing.T) {
 	p := params(t.TempDir())
 	newer := pins()
 	newer["00002_colour.sql"] = migration("ALTER TABLE boards ADD COLUMN colour TEXT NOT NULL DEFAULT 'white'")
-	log, text := logged()
+	log, text := bufferLogger()
 	p.Log = log
 	s, err := openWith(t, p, "pins", newer)
 	require.NoError(t, err)
 	require.Contains(t, text.String(), `msg="migration applied" version=2 of=pins`)
 	require.NoError(t, s.Close(t.Context()))
 
-	log, text = logged()
+	log, text = bufferLogger()
 	p.Log = log
 	s, err = openWith(t, p, "pins", pins())
 	require.NoError(t, err)

@@ -68,7 +68,7 @@ func BenchmarkRead(b *testing.B) {
 
 // BenchmarkServer measures the same writes and reads on PostgreSQL.
 func BenchmarkServer(b *testing.B) {
-	open := func(b *testing.B) store { return openStore(b, onServer(b, postgrestest.Database(b))) }
+	open := func(b *testing.B) store { return openStore(b, postgresParams(b, postgrestest.Database(b))) }
 	b.Run("write", func(b *testing.B) {
 		s := open(b)
 		b.ReportAllocs()
@@ -106,9 +106,9 @@ func BenchmarkSQL(b *testing.B) {
 		b.Run(engine, func(b *testing.B) {
 			p := params(b.TempDir())
 			if engine == "server" {
-				p = onServer(b, postgrestest.Database(b))
+				p = postgresParams(b, postgrestest.Database(b))
 			}
-			h := openHandled(b, p)
+			h := openSQLFixture(b, p)
 			require.NoError(b, h.insert(b.Context(), "0", text))
 			var last atomic.Int64
 			id := func() string { return strconv.FormatInt(last.Add(1), 10) }

@@ -14,7 +14,7 @@ import (
 func TestCancelWhileQueued(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan error)
 	go func() {
@@ -33,7 +33,7 @@ func TestCancelWhileQueued(t *testing.T) {
 func TestCancelWhileRunning(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var told [3]error
 	var wg sync.WaitGroup
@@ -69,10 +69,10 @@ func TestCancelledBeforehand(t *testing.T) {
 	require.Empty(t, s.all(t, t.Context()))
 }
 
-func TestFullQueueWaitsForRoom(t *testing.T) {
+func TestFullQueueBlocksCallers(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	var wg sync.WaitGroup
 	for i := range storage.QueueLimit {
 		wg.Go(func() {

@@ -31,7 +31,7 @@ func TestCheck(t *testing.T) {
 func TestCheckHonoursItsContext(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan error)
 	go func() { told <- s.Check(ctx) }()
@@ -52,16 +52,16 @@ func TestCheckNoticesAFileThatWasMoved(t *testing.T) {
 	require.ErrorContains(t, s.Check(t.Context()), "replaced")
 }
 
-func TestSettleKeepsTheFirstTime(t *testing.T) {
+func TestRecordHomeKeepsTheFirstTime(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
 	require.Zero(t, s.Tenure())
 	first := time.Date(2026, 1, 2, 3, 4, 5, 678_901_234, time.UTC)
-	require.NoError(t, s.Settle(t.Context(), first, "b1"))
-	require.NoError(t, s.Settle(t.Context(), first.Add(time.Hour), "b2"))
-	require.NoError(t, s.Settle(t.Context(), first.Add(time.Hour), "b2"))
+	require.NoError(t, s.RecordHome(t.Context(), first, "b1"))
+	require.NoError(t, s.RecordHome(t.Context(), first.Add(time.Hour), "b2"))
+	require.NoError(t, s.RecordHome(t.Context(), first.Add(time.Hour), "b2"))
 	want := storage.Tenure{Since: first.Truncate(time.Microsecond), Marks: []string{"b1", "b2"}}
 	require.Equal(t, want, s.Tenure())
 	id := s.StoreID()
@@ -76,7 +76,7 @@ func TestCheckGoesByTheMonotonicClock(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.Check(t.Context()))
-	require.Contains(t, storage.Probed(s.DB).String(), " m=")
+	require.Contains(t, storage.LastProbe(s.DB).String(), " m=")
 }
 
 // TestFileFromBeforeMarks opens a file that has no marks: it goes on as the store that it was.
@@ -86,7 +86,7 @@ func TestFileFromBeforeMarks(t *testing.T) {
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
 	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	require.NoError(t, s.Settle(t.Context(), since, "b"))
+	require.NoError(t, s.RecordHome(t.Context(), since, "b"))
 	require.NoError(t, s.insert(t.Context(), "a", "kept"))
 	id := s.StoreID()
 	require.NoError(t, s.Close(t.Context()))
@@ -99,7 +99,7 @@ func TestFileFromBeforeMarks(t *testing.T) {
 	s = openStore(t, p)
 	require.Equal(t, id, s.StoreID())
 	require.Equal(t, storage.Tenure{Since: since}, s.Tenure())
-	require.NoError(t, s.Settle(t.Context(), since, "c"))
+	require.NoError(t, s.RecordHome(t.Context(), since, "c"))
 	require.Equal(t, map[string]string{"a": "kept"}, s.all(t, t.Context()))
 	require.Equal(t, []string{"c"}, s.Tenure().Marks)
 }

@@ -17,9 +17,9 @@ import (
 	"holon/transport/status"
 )
 
-// playChild is the life of a child process: it opens the store in the dir it is given and then holds it, or writes
+// runChild is the life of a child process: it opens the store in the dir it is given and then holds it, or writes
 // to it until it is killed, printing the id of every row it was told is committed.
-func playChild(part string, args []string) int {
+func runChild(part string, args []string) int {
 	p := params(args[0])
 	p.Node = "child-node"
 	db, err := storage.New(p)
@@ -35,15 +35,15 @@ func playChild(part string, args []string) int {
 		childWrites(s)
 	}
 	if part == "quota" {
-		for tellWrite(s) {
+		for writeAndPrint(s) {
 		}
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin) // until the parent is gone
 	return 0
 }
 
-// tellWrite writes a row and prints what came of it, until the parent is gone.
-func tellWrite(s store) bool {
+// writeAndPrint writes a row and prints what came of it, until the parent is gone.
+func writeAndPrint(s store) bool {
 	code := "ok"
 	if err := s.insert(context.Background(), uuid.NewString(), "body"); err != nil {
 		code = status.From(err).Code.String()

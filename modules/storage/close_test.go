@@ -17,7 +17,7 @@ func TestCloseFinishesQueuedWrites(t *testing.T) {
 	p := params(t.TempDir())
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	var wg sync.WaitGroup
 	for i := range 50 {
 		wg.Go(func() {
@@ -67,7 +67,7 @@ func TestCloseThatRunsOutOfTime(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, params(t.TempDir()))
 	require.NoError(t, s.Open(t.Context()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.ErrorIs(t, s.Close(ctx), context.Canceled)

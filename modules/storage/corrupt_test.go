@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage"
 )
 
-// filled returns the parameters and the file of a closed store with some hundred pages.
-func filled(t *testing.T) (storage.Params, string) {
+// filledStore returns the parameters and the file of a closed store with some hundred pages.
+func filledStore(t *testing.T) (storage.Params, string) {
 	t.Helper()
 	p := params(t.TempDir())
 	s := newStore(t, p)
@@ -43,7 +43,7 @@ func TestCorruptFileIsRefusedAndLeftAlone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, path := filled(t)
+			p, path := filledStore(t)
 			good := mustRead(t, path)
 			bad := spoil(bytes.Clone(good))
 			require.NoError(t, os.WriteFile(path, bad, 0o600))
@@ -85,7 +85,7 @@ func TestJournalWithoutItsFile(t *testing.T) {
 
 func TestCorruptionFoundLater(t *testing.T) {
 	t.Parallel()
-	p, path := filled(t)
+	p, path := filledStore(t)
 	b := mustRead(t, path)
 	for i := len(b) / 2; i < len(b); i++ {
 		b[i] = 0xff
@@ -109,7 +109,7 @@ func TestCorruptionFoundLater(t *testing.T) {
 // back; that must not look like damage.
 func TestRollbackJournalOfACrash(t *testing.T) {
 	t.Parallel()
-	_, path := filled(t)
+	_, path := filledStore(t)
 	makeFile(t, path, "PRAGMA journal_mode = DELETE")
 	crashed := params(t.TempDir())
 	makeHotJournal(t, path, filepath.Join(crashed.Dir, "order.db"))

@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// pair returns two open stores in one data dir.
-func pair(t *testing.T) (a, b store) {
+// openTwoStores returns two open stores in one data dir.
+func openTwoStores(t *testing.T) (a, b store) {
 	t.Helper()
 	p := params(t.TempDir())
 	a = openStore(t, p)
@@ -37,7 +37,7 @@ func cut(t *testing.T, ctx context.Context, stores ...store) (*storage.Cut, erro
 
 func TestCutSeesNothingLater(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
+	a, b := openTwoStores(t)
 	require.NoError(t, a.insert(t.Context(), "before", "1"))
 	c, err := cut(t, t.Context(), b, a)
 	require.NoError(t, err)
@@ -64,8 +64,8 @@ func TestCutSeesNothingLater(t *testing.T) {
 func TestCutGivesUpOnAWriterThatIsStuck(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	a, b := pair(t)
-	release := a.hold(t)
+	a, b := openTwoStores(t)
+	release := a.blockWriter(t)
 	began := time.Now()
 	_, err := cut(t, t.Context(), a, b)
 	require.Equal(t, status.Unavailable, status.From(err).Code, "%v", err)
@@ -86,7 +86,7 @@ func TestCutGivesUpOnAWriterThatIsStuck(t *testing.T) {
 
 func TestOneCutAtATime(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
+	a, b := openTwoStores(t)
 	_, err := cut(t, t.Context(), a, b, a)
 	require.Equal(t, status.Unavailable, status.From(err).Code, "%v", err)
 	require.ErrorContains(t, err, "another backup")
@@ -95,7 +95,7 @@ func TestOneCutAtATime(t *testing.T) {
 
 func TestCloseWaitsForSnapshots(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
+	a, b := openTwoStores(t)
 	c, err := cut(t, t.Context(), a, b)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -112,7 +112,7 @@ func TestCloseWaitsForSnapshots(t *testing.T) {
 // Stores are closed one after the other, and the first waits for a snapshot that waits for the copy of the second.
 func TestCloseEndsTheCopyOfAnotherStore(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
+	a, b := openTwoStores(t)
 	c, err := cut(t, t.Context(), a, b)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -127,7 +127,7 @@ func TestCloseEndsTheCopyOfAnotherStore(t *testing.T) {
 
 // What the journal has gathered while a snapshot was open is moved by whoever ends it, beside a busy writer. A journal
 // of which everything was moved is written again from its beginning.
-func TestSnapshotTakesTheJournalIn(t *testing.T) {
+func TestSnapshotCheckpointsOnClose(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.insert(t.Context(), "before", ""))
@@ -138,7 +138,7 @@ func TestSnapshotTakesTheJournalIn(t *testing.T) {
 	}
 	grown := s.Stats().Journal
 	require.Greater(t, grown, int64(20<<20))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.NoError(t, c.Close(ctx), "also when its caller is in a hurry")
@@ -188,7 +188,7 @@ func BenchmarkCommitAfterSnapshot(b *testing.B) {
 func TestCutOfABusyStore(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	told := make(chan error)
 	const waiting = 20
 	for i := range waiting {
@@ -222,7 +222,7 @@ func TestCutIsOneInstant(t *testing.T) {
 		stores[i] = openStore(t, p)
 	}
 	first, second, third := stores[0], stores[1], stores[2]
-	release := second.hold(t)
+	release := second.blockWriter(t)
 	var c *storage.Cut
 	cuts := make(chan error, 1)
 	go func() {

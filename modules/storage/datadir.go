@@ -17,7 +17,7 @@ import (
 // FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
 func FileOf(module string) string { return module + ".db" }
 
-func fileIn(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
+func databasePath(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
 
 // Suffixes are what the names of the files end in that belong to a database file and are nothing without it.
 var Suffixes = [...]string{"-wal", "-shm", "-journal"}
@@ -26,9 +26,11 @@ var Suffixes = [...]string{"-wal", "-shm", "-journal"}
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
 // IsModule reports whether name could be a module's: see contract.IsModuleName. A name in snake_case may have 63 characters here.
-func IsModule(name string) bool { return contract.IsModuleName(name) || snakeCase.MatchString(name) }
+func IsModule(name string) bool {
+	return contract.IsModuleName(name) || snakeCasePattern.MatchString(name)
+}
 
-var snakeCase = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+var snakeCasePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
 type (
 	// Lock is an exclusive lock on a file. The process holds it until it calls the method Release, or ends in any way.
@@ -70,8 +72,8 @@ func Free(dir string) (int64, error) {
 // ReplacedPrefix is what the names of the folders begin with that Aside makes.
 const ReplacedPrefix = "replaced-"
 
-// Aside makes a folder in a data dir for files that something else takes the place of, and returns its name.
-func Aside(dataDir string) (name string, err error) {
+// MakeReplacedDir makes a folder in a data dir for files that something else takes the place of, and returns its name.
+func MakeReplacedDir(dataDir string) (name string, err error) {
 	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
 	name = stamp
 	for n := 2; ; n++ {
@@ -99,11 +101,11 @@ type Swap struct {
 // SwapFormat is the newest format of a Swap that is read, and the one written.
 const SwapFormat = 1
 
-// Restoring returns the folder in a data dir where a restore keeps its work.
-func Restoring(dataDir string) string { return filepath.Join(dataDir, "restoring") }
+// RestoreDir returns the folder in a data dir where a restore keeps its work.
+func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restoring") }
 
 // SwapFile returns where in a data dir a restore's Swap is, as JSON, while it exchanges files.
-func SwapFile(dataDir string) string { return filepath.Join(Restoring(dataDir), "swap.json") }
+func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
 
 // UnfinishedRestoreError says that a restore was interrupted while it exchanged files. Running it again finishes it.
 type UnfinishedRestoreError struct {

@@ -58,14 +58,14 @@ type DB struct {
 	diskFull   diskFullState
 	ownership  ownershipCheck
 
-	binds []binding
-	sql   sqlHandle
+	bindings []binding
+	sql      sqlHandle
 	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
 	inFlight wake.InFlight
 
-	// life is held, as a token, by whoever opens or closes. It guards phase, and what the engine opens.
-	life  chan struct{}
-	phase phase
+	// lifecycleLock is held, as a token, by whoever opens or closes. It guards phase, and what the engine opens.
+	lifecycleLock chan struct{}
+	phase         phase
 }
 
 type phase int
@@ -105,20 +105,20 @@ func New(p Params) (*DB, error) {
 // newDB connects the parts of a DB. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
-		module: p.Module, log: p.Log, life: make(chan struct{}, 1),
-		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, own: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
+		module: p.Module, log: p.Log, lifecycleLock: make(chan struct{}, 1),
+		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullState{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},
 	}
 	d.inFlight.Close()
 	d.migrations.location = d.store.location
-	d.migrations.portable = sync.OnceValue(func() bool { return portable.Asked(d.migrations.own) })
+	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.Asked(d.migrations.moduleFiles) })
 	d.metrics = newMetrics(d)
 	if p.Server != nil {
-		d.engine = newServer(d, p)
+		d.engine = newPostgresEngine(d, p)
 	} else {
-		d.engine = newFile(d, p)
+		d.engine = newSQLiteEngine(d, p)
 	}
 	return d
 }
@@ -127,10 +127,10 @@ func newDB(p Params) *DB {
 // Open. Go does not count that memory.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
 
-// Confirm has every outcome confirmed before anybody is told of it, and every transaction before it begins: with returns an error once
+// SetOwnershipCheck has every outcome confirmed before anybody is told of it, and every transaction before it begins: with returns an error once
 // this store is not the module's any more, because another one has taken its place elsewhere. From then on reads and writes get
 // Unavailable, and nothing is written. It is called for each transaction and each read, so it must be quick while all is well.
-func (d *DB) Confirm(with func(context.Context) error) { d.ownership.check.Store(&with) }
+func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
 
 // Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
 // dir. Close gives the lock back. Errors: *LockedError and those of the file system.
@@ -143,15 +143,15 @@ func (d *DB) claim() error {
 	return d.engine.claim()
 }
 
-// Vet returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
+// Validate returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
 // modules calls it for all before it opens the first, so that a refusal leaves no new schemas behind. It waits for a server as Open
 // does. For a file it does nothing.
-func (d *DB) Vet(ctx context.Context) error {
-	s, ok := d.engine.(*server)
+func (d *DB) Validate(ctx context.Context) error {
+	s, ok := d.engine.(*postgresEngine)
 	if !ok {
 		return nil
 	}
-	return d.whileNew(ctx, "vet", func() error { return s.vetStart(ctx) })
+	return d.whileNew(ctx, "vet", func() error { return s.validate(ctx) })
 }
 
 // Open makes the data dir, takes the module's lock, opens the file or makes it, checks that it belongs to this
@@ -170,7 +170,7 @@ func (d *DB) Vet(ctx context.Context) error {
 func (d *DB) Open(ctx context.Context) error {
 	return d.whileNew(ctx, "open", func() error {
 		if err := d.start(ctx); err != nil {
-			return errors.Join(d.engine.explain(err), d.engine.release())
+			return errors.Join(d.engine.translateError(err), d.engine.release())
 		}
 		d.phase = phaseOpen
 		d.inFlight.Open()
@@ -183,41 +183,41 @@ func (d *DB) start(ctx context.Context) error {
 	if err := d.claim(); err != nil {
 		return err
 	}
-	for _, p := range d.migrations.partsAndModule() {
-		warnOfIgnored(d.log, p)
+	for _, part := range d.migrations.partsAndModule() {
+		warnAboutIgnoredFiles(d.log, part)
 	}
-	d.migrations.warnNotOnServer()
-	return d.migrations.explainTaken(d.engine.start(ctx, d.binds))
+	d.migrations.warnMissingForPostgres()
+	return d.migrations.explainCollision(d.engine.start(ctx, d.bindings))
 }
 
 // Admit decides on a schema of another program, which Open leaves undecided for Server.Joining. shared says that a node of the same
 // cluster has this store open: then the two programs are parts of one system. Otherwise the error is an *OtherProgramError, and the
 // caller closes the database. For all other stores it does nothing.
 func (d *DB) Admit(ctx context.Context, shared bool) error {
-	s, ok := d.engine.(*server)
+	s, ok := d.engine.(*postgresEngine)
 	switch {
-	case !ok || s.setup.undecided == nil:
+	case !ok || s.setup.pendingAdmission == nil:
 		return nil
 	case !shared:
-		return s.setup.undecided
+		return s.setup.pendingAdmission
 	}
 	return d.whileOpen(func() error { return s.setup.admitProgram(ctx) })
 }
 
 // submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
 // was queued, because then the writer still meets it.
-func (d *DB) submit(ctx context.Context, r *request) (reusable bool, err error) {
+func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	if contract.InTransaction(ctx) {
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
 	}
 	if err := ctx.Err(); err != nil {
-		return true, left(d.module, err)
+		return true, notBegunError(d.module, err)
 	}
 	if !d.inFlight.Begin() {
-		return true, d.notOpen()
+		return true, d.notOpenError()
 	}
 	defer d.inFlight.End()
-	d.metrics.note(ctx)
+	d.metrics.markUsed(ctx)
 	r.db = d
 	return d.engine.submit(ctx, r)
 }
@@ -236,37 +236,37 @@ func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 // lock back and unregisters the metrics. When ctx ends before the work does, Close returns its error with the database
 // shut but still held, and may be called again. Closing twice does nothing; a closed database stays closed.
 func (d *DB) Close(ctx context.Context) error {
-	if err := d.takeLife(ctx); err != nil {
+	if err := d.lockLifecycle(ctx); err != nil {
 		return err
 	}
-	defer func() { <-d.life }()
+	defer func() { <-d.lifecycleLock }()
 	if d.phase != phaseOpen {
-		d.sql.end((*sqldriver.Handle).Shutdown)
-		d.end()
+		d.sql.stop((*sqldriver.Handle).Shutdown)
+		d.markClosed()
 		return d.engine.release() // of what was only claimed
 	}
 	d.inFlight.Close()
-	d.sql.end((*sqldriver.Handle).Stop)
+	d.sql.stop((*sqldriver.Handle).Stop)
 	if err := d.inFlight.Wait(ctx); err != nil {
 		return fmt.Errorf("close storage of %s: work is still running: %w", d.module, err)
 	}
-	defer d.end()
-	d.sql.end((*sqldriver.Handle).Shutdown)
+	defer d.markClosed()
+	d.sql.stop((*sqldriver.Handle).Shutdown)
 	return d.engine.stop(ctx)
 }
 
-// end makes the database a closed one.
-func (d *DB) end() {
+// markClosed makes the database a closed one.
+func (d *DB) markClosed() {
 	d.phase = phaseClosed
 	d.metrics.unregister()
 }
 
 // whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close, and fails after a successful Open.
 func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error {
-	if err := d.takeLife(ctx); err != nil {
+	if err := d.lockLifecycle(ctx); err != nil {
 		return err
 	}
-	defer func() { <-d.life }()
+	defer func() { <-d.lifecycleLock }()
 	if d.phase != phaseNew {
 		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
 	}
@@ -280,33 +280,33 @@ func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error
 // whileOpen runs work, and makes Close wait for it. It fails if the database is not open.
 func (d *DB) whileOpen(work func() error) error {
 	if !d.inFlight.Begin() {
-		return d.notOpen()
+		return d.notOpenError()
 	}
 	defer d.inFlight.End()
 	return work()
 }
 
-// takeLife waits until nobody else opens or closes. One who comes with an ended ctx gets the token if it is free: a
+// lockLifecycle waits until nobody else opens or closes. One who comes with an ended ctx gets the token if it is free: a
 // late Close must still refuse new work.
-func (d *DB) takeLife(ctx context.Context) error {
+func (d *DB) lockLifecycle(ctx context.Context) error {
 	select {
-	case d.life <- struct{}{}:
+	case d.lifecycleLock <- struct{}{}:
 		return nil
 	default:
 	}
 	select {
-	case d.life <- struct{}{}:
+	case d.lifecycleLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("storage of %s is being opened or closed: %w", d.module, ctx.Err())
 	}
 }
 
-// notOpen is the error of every use before Open and after Close.
-func (d *DB) notOpen() error {
+// notOpenError is the error of every use before Open and after Close.
+func (d *DB) notOpenError() error {
 	text := fmt.Sprintf("the storage of module %s is not open", d.module)
 	if now := d.Progress(); now != "" {
 		text += " yet: " + now
 	}
-	return unavailable("storage_closed", 1, nil, "%s", text)
+	return unavailableError("storage_closed", 1, nil, "%s", text)
 }

@@ -20,7 +20,7 @@ import (
 func (d *DB) Attach(name string, migrations fs.FS) {
 	p := part{name, name + versionSuffix, portable.InUTF8(migrations)}
 	if name == d.module {
-		p.name = namesake + name
+		p.name = partPrefix + name
 	}
 	d.migrations.parts = append(d.migrations.parts, p)
 }
@@ -29,7 +29,7 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 func (d *DB) Versions() (map[string]int64, error) {
 	versions := make(map[string]int64)
 	for _, p := range d.migrations.partsAndModule() {
-		versions[p.name] = d.migrations.knows(p.name)
+		versions[p.name] = d.migrations.latestVersion(p.name)
 	}
 	return versions, nil
 }
@@ -51,13 +51,15 @@ func (e *LaterSchemaError) Error() string {
 // know all that it holds.
 func (d *DB) CheckSchema(ctx context.Context) error {
 	return d.whileOpen(func() error {
-		_, err := d.migrations.behind(ctx, d.engine.querier())
+		_, err := d.migrations.needsMigration(ctx, d.engine.internalQuerier())
 		return err
 	})
 }
 
-// Behind reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.
-func (d *DB) Behind(ctx context.Context, db DBTX) (bool, error) { return d.migrations.behind(ctx, db) }
+// NeedsMigration reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.
+func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
+	return d.migrations.needsMigration(ctx, db)
+}
 
 // Problems returns what Open has found in the schema of a file, and has logged as warnings. It returns nil on a server.
 func (d *DB) Problems() []Problem {
@@ -81,14 +83,14 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 		return err
 	}
 	for _, p := range d.migrations.partsAndModule() {
-		files := forServer(p.migrations)
-		for _, name := range inOrder(files) {
+		files := postgresMigrations(p.migrations)
+		for _, name := range sortedMigrations(files) {
 			text, err := fs.ReadFile(files, name)
 			if err != nil {
 				return err
 			}
 			up := portable.Up(string(text))
-			if _, err := tx.ExecContext(ctx, concurrently.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
+			if _, err := tx.ExecContext(ctx, concurrentIndexPattern.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
 				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
 			}
 		}
@@ -96,5 +98,5 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 	return nil
 }
 
-// concurrently matches a word that a transaction does not allow.
-var concurrently = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)
+// concurrentIndexPattern matches a word that a transaction does not allow.
+var concurrentIndexPattern = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)

@@ -60,7 +60,7 @@ func (d *DB) Stats() Stats { return d.engine.stats() }
 func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 
 // Reusable returns how many bytes the module can store without taking any from the disk: they are free in its file.
-func (d *DB) Reusable() int64 { return d.engine.fileFree() }
+func (d *DB) Reusable() int64 { return d.engine.reusableBytes() }
 
 // Tenure is what a store keeps of the homes that it was.
 type Tenure struct {
@@ -74,21 +74,21 @@ type Tenure struct {
 // Tenure returns what was settled up to now, nothing before Open.
 func (d *DB) Tenure() Tenure { return d.store.current().tenure }
 
-// Settle records that this store is the home of its module since a time, to the microsecond, and gives it a mark. Of times
+// RecordHome records that this store is the home of its module since a time, to the microsecond, and gives it a mark. Of times
 // only the first counts: it is the home's age. On a server, where a module has no home, it does nothing.
-func (d *DB) Settle(ctx context.Context, since time.Time, mark string) error {
-	return d.engine.settle(ctx, since, mark)
+func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error {
+	return d.engine.recordHome(ctx, since, mark)
 }
 
 // Placed reports whether somebody has put the store here on purpose, in the place of another, and it was not Accepted since.
 func (d *DB) Placed() bool { return d.store.placed.Load() }
 
-// Accepted notes that all know this store as the module's. From now on it has no more right than any other.
-func (d *DB) Accepted() {
+// ClearPlaced notes that all know this store as the module's. From now on it has no more right than any other.
+func (d *DB) ClearPlaced() {
 	if !d.store.placed.Swap(false) {
 		return
 	}
-	if err := d.store.write(false); err != nil {
+	if err := d.store.writeRecord(false); err != nil {
 		d.log.Warn("it is not noted that the store was taken", "err", err) // it is taken for new once more, and no worse
 	}
 }

@@ -18,7 +18,7 @@ func TestEditedMigration(t *testing.T) {
 	p := params(t.TempDir())
 	first := string(schema["00001_notes.sql"].Data)
 	start := func(migration string) string {
-		log, text := logged()
+		log, text := bufferLogger()
 		p.Log = log
 		p.Migrations = fstest.MapFS{"00001_notes.sql": {Data: []byte(migration)}}
 		openAndClose(t, p)
@@ -45,7 +45,7 @@ func TestStoreWithoutDigests(t *testing.T) {
 	defer db.Close()
 	_, err = db.ExecContext(t.Context(), `DROP TABLE holon_migrations`)
 	require.NoError(t, err)
-	log, text := logged()
+	log, text := bufferLogger()
 	p.Log = log
 	openAndClose(t, p)
 	require.NotContains(t, text.String(), "WARN")

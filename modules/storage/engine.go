@@ -19,57 +19,57 @@ type engine interface {
 	claim() error
 	// start migrates the data and prepares the bound queries. explain gives its error a meaning for callers.
 	start(context.Context, []binding) error
-	explain(error) error
+	translateError(error) error
 	// stop closes a started engine that nobody uses any more. release gives back what claim or a failed start has taken.
 	stop(context.Context) error
 	release() error
 
 	// submit runs a write, as DB.submit says, and check is DB.Check. The caller is inside the gate.
-	submit(context.Context, *request) (reusable bool, err error)
+	submit(context.Context, *writeRequest) (reusable bool, err error)
 	check(context.Context) error
-	// querier reads this package's own tables. The caller is inside the gate.
-	querier() querier
+	// internalQuerier reads this package's own tables. The caller is inside the gate.
+	internalQuerier() querier
 	// sqlWriter is the connection of a running write function, and sqlReaders are the readers and their pool, for the handle of SQL.
-	sqlWriter(*request) sqldriver.Conn
+	sqlWriter(*writeRequest) sqldriver.Conn
 	sqlReaders() (sqldriver.Conn, *sql.DB)
-	// settle is DB.Settle.
-	settle(ctx context.Context, since time.Time, mark string) error
-	// transactions counts those that have ended. It is nil where other nodes write too.
-	transactions() *atomic.Uint64
+	// recordHome is DB.Settle.
+	recordHome(ctx context.Context, since time.Time, mark string) error
+	// transactionCounter counts those that have ended. It is nil where other nodes write too.
+	transactionCounter() *atomic.Uint64
 
 	limitCache(bytes int64)
 
 	stats() Stats
-	// uses is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
-	uses() (used, limit int)
-	// diskFree is DB.Free, and fileFree DB.Reusable.
+	// writeLoad is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
+	writeLoad() (used, limit int)
+	// diskFree is DB.Free, and reusableBytes DB.Reusable.
 	diskFree() (int64, error)
-	fileFree() int64
+	reusableBytes() int64
 }
 
-// read runs reads. It is not a method of engine, because a function that is passed to an interface moves to the heap with all that it
+// runRead runs reads. It is not a method of engine, because a function that is passed to an interface moves to the heap with all that it
 // captures: every read would allocate.
-func read(ctx context.Context, e engine, work func(context.Context) error) error {
-	if s, ok := e.(*server); ok {
-		return s.explain(s.look(ctx, work))
+func runRead(ctx context.Context, e engine, work func(context.Context) error) error {
+	if s, ok := e.(*postgresEngine); ok {
+		return s.translateError(s.read(ctx, work))
 	}
-	return e.(*file).look(ctx, work)
+	return e.(*sqliteEngine).read(ctx, work)
 }
 
 // ownershipCheck runs the function that was passed to DB.Confirm, which fails once another node has taken over the module.
 type ownershipCheck struct {
 	module string
-	// check is nil until DB.Confirm is called.
-	check atomic.Pointer[func(context.Context) error]
+	// fn is nil until DB.Confirm is called.
+	fn atomic.Pointer[func(context.Context) error]
 }
 
-func (o *ownershipCheck) confirm(ctx context.Context) error {
-	with := o.check.Load()
-	if with == nil {
+func (o *ownershipCheck) run(ctx context.Context) error {
+	check := o.fn.Load()
+	if check == nil {
 		return nil
 	}
-	if err := (*with)(ctx); err != nil {
-		return unavailable("module_unavailable", 1, err, "module %s is served by another node now", o.module)
+	if err := (*check)(ctx); err != nil {
+		return unavailableError("module_unavailable", 1, err, "module %s is served by another node now", o.module)
 	}
 	return nil
 }
@@ -80,9 +80,9 @@ type querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// pinned is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool
+// pinnedConn is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool
 // by itself but not those of a connection, and a connection with an open statement stays open, file and all.
-type pinned struct {
+type pinnedConn struct {
 	*sql.Conn
 
 	mu    sync.Mutex
@@ -90,7 +90,7 @@ type pinned struct {
 }
 
 // PrepareContext prepares a statement that lives as long as the connection.
-func (p *pinned) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+func (p *pinnedConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
 	s, err := p.Conn.PrepareContext(ctx, query)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (p *pinned) PrepareContext(ctx context.Context, query string) (*sql.Stmt, e
 }
 
 // Close closes the statements and gives the connection back to its pool.
-func (p *pinned) Close() error {
+func (p *pinnedConn) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var errs []error
@@ -113,7 +113,7 @@ func (p *pinned) Close() error {
 	return errors.Join(append(errs, p.Conn.Close())...)
 }
 
-func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // forEachRow runs a query. For each row it scans the columns into dest, and then calls fn.
 func forEachRow(ctx context.Context, db querier, query string, args, dest []any, fn func()) error {

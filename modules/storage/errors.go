@@ -36,8 +36,8 @@ func (e *CorruptError) Error() string { return fmt.Sprintf("%v: %s: %v", ErrCorr
 // Unwrap returns ErrCorrupt and what was found.
 func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// corrupt makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
-func corrupt(module, path string, err error) error {
+// asCorruptError makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
+func asCorruptError(module, path string, err error) error {
 	c := sqlitefile.PrimaryCode(err)
 	_, found := errors.AsType[*sqlitefile.DamageError](err)
 	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
@@ -86,13 +86,13 @@ func UniqueKey(err error) string {
 		return ""
 	}
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if found := serverKey.FindStringSubmatch(e.Detail); found != nil {
+		if found := postgresKeyPattern.FindStringSubmatch(e.Detail); found != nil {
 			return strings.ToLower(e.TableName + "(" + strings.ReplaceAll(found[1], `"`, "") + ")")
 		}
 		return strings.ToLower(e.ConstraintName)
 	}
 	e, _ := errors.AsType[*sqlite.Error](err)
-	found := fileKey.FindStringSubmatch(strings.ToLower(e.Error()))
+	found := sqliteKeyPattern.FindStringSubmatch(strings.ToLower(e.Error()))
 	switch {
 	case found == nil:
 		return e.Error()
@@ -104,10 +104,10 @@ func UniqueKey(err error) string {
 }
 
 var (
-	// serverKey finds the columns in `Key (a, "order")=(1, 2) already exists.`, in any language of the server.
-	serverKey = regexp.MustCompile(`^[^(]*\(((?:[\pL\d_$]+|"[^"]+")(?:, (?:[\pL\d_$]+|"[^"]+"))*)\)=\(`)
-	// fileKey finds the index, or the table and the columns, in `unique constraint failed: t.a, t.b (2067)`.
-	fileKey = regexp.MustCompile(`unique constraint failed: (?:index '(.+)'|([^.]+)\.(.+)) \(\d+\)`)
+	// postgresKeyPattern finds the columns in `Key (a, "order")=(1, 2) already exists.`, in any language of the server.
+	postgresKeyPattern = regexp.MustCompile(`^[^(]*\(((?:[\pL\d_$]+|"[^"]+")(?:, (?:[\pL\d_$]+|"[^"]+"))*)\)=\(`)
+	// sqliteKeyPattern finds the index, or the table and the columns, in `unique constraint failed: t.a, t.b (2067)`.
+	sqliteKeyPattern = regexp.MustCompile(`unique constraint failed: (?:index '(.+)'|([^.]+)\.(.+)) \(\d+\)`)
 )
 
 // fullRetryAfter is how long a client should leave a full disk alone: nobody makes room faster.
@@ -120,7 +120,7 @@ type diskFullState struct {
 	wasFull atomic.Bool
 }
 
-func (s *diskFullState) full(cause error) error {
+func (s *diskFullState) fullError(cause error) error {
 	if s.wasFull.CompareAndSwap(false, true) {
 		s.log.Error("the disk is full: writes are refused until there is space", "err", cause)
 	}
@@ -137,7 +137,7 @@ func (s *diskFullState) recovered() {
 	}
 }
 
-// unavailable returns an Unavailable error that tells the client to retry after some seconds. cause may be nil.
-func unavailable(reason string, retryAfter int, cause error, format string, args ...any) error {
+// unavailableError returns an Unavailable error that tells the client to retry after some seconds. cause may be nil.
+func unavailableError(reason string, retryAfter int, cause error, format string, args ...any) error {
 	return status.New(status.Unavailable, reason, format, args...).With(status.DetailRetryAfter, strconv.Itoa(retryAfter)).WithCause(cause)
 }

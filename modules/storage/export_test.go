@@ -8,40 +8,40 @@ import (
 )
 
 // SetBatch sets how many writes of db may share a transaction. It must be called before Open.
-func SetBatch(db *DB, n int) { db.engine.(*file).queue.batch = n }
+func SetBatch(db *DB, n int) { db.engine.(*sqliteEngine).queue.batchSize = n }
 
 // Queued returns how many writes wait in the queue of db.
-func Queued(db *DB) int { return len(db.engine.(*file).queue.requests) }
+func Queued(db *DB) int { return len(db.engine.(*sqliteEngine).queue.requests) }
 
 // QueueLimit is how many may.
-const QueueLimit = queueLimit
+const QueueLimit = maxQueuedWrites
 
-// CheckUnclean looks for damage in the file of db, of which it is told the size.
-func CheckUnclean(db *DB, ctx context.Context, bytes int64) error {
-	return db.engine.(*file).file.checkUnclean(ctx, bytes)
+// CheckAfterCrash looks for damage in the file of db, of which it is told the size.
+func CheckAfterCrash(db *DB, ctx context.Context, bytes int64) error {
+	return db.engine.(*sqliteEngine).file.checkAfterCrash(ctx, bytes)
 }
 
-// Probed returns when Check last saw a write reach the disk.
-func Probed(db *DB) time.Time { return *db.engine.(*file).probed.Load() }
+// LastProbe returns when Check last saw a write reach the disk.
+func LastProbe(db *DB) time.Time { return *db.engine.(*sqliteEngine).lastProbe.Load() }
 
 // JournalLimit is how large a journal may become.
 const JournalLimit = sqlitefile.MaxJournalSize
 
 // Shrinks reports whether the file of db can give space back.
-func Shrinks(db *DB) bool { return db.engine.(*file).writer.vacuumer.shrinks }
+func Shrinks(db *DB) bool { return db.engine.(*sqliteEngine).writer.vacuumer.canShrink }
 
-// KnownKeys returns for how many keys k has something.
-func KnownKeys[V any](k *Known[V]) int {
+// CachedKeys returns for how many keys k has something.
+func CachedKeys[V any](k *Cache[V]) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.found)
+	return len(k.entries)
 }
 
 // AgeLease has db find that its lease has run out, as after a freeze.
 func AgeLease(db *DB) {
-	then := time.Now().Add(-trustFor)
-	db.engine.(*server).lease.held.Store(&then)
-	db.engine.(*server).lease.allowed.Store(&then)
+	then := time.Now().Add(-leaseCommitWindow)
+	db.engine.(*postgresEngine).lease.renewedAt.Store(&then)
+	db.engine.(*postgresEngine).lease.writableAt.Store(&then)
 }
 
 // SetSQLLimits sets how long a write of the handle of db waits for its turn, and how long a transaction may be idle.

@@ -115,7 +115,7 @@ func TestFollowerMissesNoPage(t *testing.T) {
 	piecewise.requireSame(t, s)
 }
 
-func TestFollowerSaysWhatWaits(t *testing.T) {
+func TestFollowerReportsPendingChanges(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	m := follow(t, s, "")
@@ -193,7 +193,7 @@ func TestChangesOfSeveralStoresHaveOneInstant(t *testing.T) {
 			return errors.Join(effects.apply(c[0]), causes.apply(c[1]))
 		})
 	}
-	release := effect.hold(t)
+	release := effect.blockWriter(t)
 	require.NoError(t, read(), "an open transaction holds up nobody")
 	release()
 

@@ -39,7 +39,7 @@ func TestFullDatabase(t *testing.T) {
 		fns = append(fns, inserting(fmt.Sprint(i), big))
 	}
 	full := 0
-	for i, err := range s.together(t, fns...) {
+	for i, err := range s.writeTogether(t, fns...) {
 		if err == nil {
 			want[fmt.Sprint(i)] = big
 			continue
@@ -52,7 +52,7 @@ func TestFullDatabase(t *testing.T) {
 		require.NotContains(t, e.Message+e.Details[status.DetailHint], p.Dir, "a client learns no path")
 	}
 	require.NotZero(t, full)
-	require.NotZero(t, gathered(t, metrics)["holon_storage_writes_total module=order result=lost"])
+	require.NotZero(t, gatherMetrics(t, metrics)["holon_storage_writes_total module=order result=lost"])
 	require.Equal(t, want, s.all(t, t.Context()), "told committed and only told committed")
 
 	s.limitPages(t, 1000)
@@ -63,7 +63,7 @@ func TestFullDatabaseTakesTheWholeTransaction(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	s.limitPages(t, 4)
-	told := s.together(t,
+	told := s.writeTogether(t,
 		inserting("small", "1"),
 		func(ctx context.Context, q *notes) error {
 			require.Error(t, q.Insert(ctx, "big", strings.Repeat("x", 100_000)))

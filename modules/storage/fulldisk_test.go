@@ -111,14 +111,14 @@ func TestDiskWithoutFiles(t *testing.T) {
 
 func TestStats(t *testing.T) {
 	t.Parallel()
-	p, path := filled(t)
+	p, path := filledStore(t)
 	s := newStore(t, p)
 	before := s.Stats()
 	require.Positive(t, before.Free)
 	require.EqualValues(t, len(mustRead(t, path)), before.File)
 	require.Zero(t, before.Journal)
 	require.NoError(t, s.Open(t.Context()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	done := make(chan error)
 	go func() { done <- s.insert(context.WithoutCancel(t.Context()), "a", "1") }()
 	s.awaitQueued(t, 1)

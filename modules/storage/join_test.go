@@ -46,7 +46,7 @@ func openTagged(t *testing.T, p storage.Params) (store, tagger) {
 }
 
 func TestPartsWriteTogether(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, g := openTagged(t, p)
 		write := func(end error) error {
 			return s.Write(t.Context(), func(ctx context.Context, q *notes) error {
@@ -68,7 +68,7 @@ func TestPartsWriteTogether(t *testing.T) {
 
 // TestErrorOfAPartUndoesAll has the part fail after others have written.
 func TestErrorOfAPartUndoesAll(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, g := openTagged(t, p)
 		called := false
 		err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
@@ -84,7 +84,7 @@ func TestErrorOfAPartUndoesAll(t *testing.T) {
 	})
 }
 
-func TestJoiningWhatIsNotThere(t *testing.T) {
+func TestWithinWithoutATransaction(t *testing.T) {
 	t.Parallel()
 	s, g := openTagged(t, params(t.TempDir()))
 	other := openStore(t, params(t.TempDir()))
@@ -115,7 +115,7 @@ func TestJoiningWhatIsNotThere(t *testing.T) {
 
 // TestAfterCommit is when readers see the write, before Write returns, in the order of asking, once.
 func TestAfterCommit(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, _ := openTagged(t, p)
 		var calls []string
 		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
@@ -175,7 +175,7 @@ func TestAfterCommitOfWhatIsUndone(t *testing.T) {
 func TestAfterCommitOfWhatIsNotBegun(t *testing.T) {
 	t.Parallel()
 	s, _ := openTagged(t, params(t.TempDir()))
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan error)
 	go func() {
@@ -208,7 +208,7 @@ func TestAfterCommitOfAGroup(t *testing.T) {
 		}
 	}
 	ok := func() error { return nil }
-	told := s.together(t,
+	told := s.writeTogether(t,
 		write("a", ok),
 		write("b", func() error { return errOwn }),
 		write("c", ok),
@@ -236,7 +236,7 @@ func TestAfterCommitOfALostGroup(t *testing.T) {
 			return end(ctx, q)
 		}
 	}
-	told := s.together(t,
+	told := s.writeTogether(t,
 		after("a", inserting("a", "1")),
 		after("b", func(ctx context.Context, q *notes) error {
 			_, _ = q.db.ExecContext(ctx, "ROLLBACK")

@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage"
 )
 
-// reading begins a read and returns what ends it.
-func (s store) reading(t *testing.T) (end func()) {
+// beginRead begins a read and returns what ends it.
+func (s store) beginRead(t *testing.T) (end func()) {
 	t.Helper()
 	begun, let := make(chan struct{}), make(chan struct{})
 	done := make(chan error, 1)
@@ -85,7 +85,7 @@ func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
 	readers.Wait()
 	t.Logf("100 MiB were written; the journal had %d MiB at most", largest>>20)
 	require.Less(t, largest, int64(4*storage.JournalLimit))
-	require.InDelta(t, s.Stats().Journal, gathered(t, metrics)["holon_storage_journal_bytes module=order"], 0)
+	require.InDelta(t, s.Stats().Journal, gatherMetrics(t, metrics)["holon_storage_journal_bytes module=order"], 0)
 }
 
 // A read that goes on and on keeps the journal, and nobody waits for it; the journal starts over when it has ended.
@@ -94,7 +94,7 @@ func TestJournalOfALongRead(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
-	end := s.reading(t)
+	end := s.beginRead(t)
 	s.fill(t, "during", 40)
 	require.Greater(t, s.Stats().Journal, int64(2*storage.JournalLimit))
 	require.Len(t, s.all(t, t.Context()), 161, "others read meanwhile")

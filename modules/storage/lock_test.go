@@ -88,7 +88,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 }
 
 // A holder that removes the file takes the name from the lock, so who waited for it has not got that of the next.
-func TestLockIsOfItsName(t *testing.T) {
+func TestLockFollowsItsPath(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "node.lock")
 	target := path + ".target"

@@ -13,9 +13,9 @@ const childEnv = "HOLON_STORAGE_TEST_CHILD"
 func TestMain(m *testing.M) {
 	if part := os.Getenv(childEnv); part != "" {
 		if play := bareChildren[part]; play != nil {
-			os.Exit(playBare(play, os.Args[1]))
+			os.Exit(runBareChild(play, os.Args[1]))
 		}
-		os.Exit(playChild(part, os.Args[1:]))
+		os.Exit(runChild(part, os.Args[1:]))
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -20,8 +20,8 @@ type metrics struct {
 	retries prometheus.Counter
 
 	// The histograms count every write, but have series only once the module is used: from its first write that is not upkeep.
-	batch, commit, wait prometheus.Histogram
-	used                atomic.Bool
+	batchSize, commitDuration, queueWait prometheus.Histogram
+	used                                 atomic.Bool
 
 	all collectors
 	// unregister takes all out of the registry. Only its first call does: later the series may be those of the module's next DB.
@@ -45,23 +45,23 @@ func (all collectors) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// late is a collector that has no series while the module is unused.
-type late struct {
+// lazyCollector is a collector that has no series while the module is unused.
+type lazyCollector struct {
 	prometheus.Collector
 
 	used *atomic.Bool
 }
 
 // Collect is for the registry.
-func (l late) Collect(to chan<- prometheus.Metric) {
+func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 	if l.used.Load() {
 		l.Collector.Collect(to)
 	}
 }
 
-// note is told of each write. One that makes room is upkeep too.
-func (m *metrics) note(ctx context.Context) {
-	if !m.used.Load() && !upkeep.Is(ctx) && ctx.Value(freeing{}) == nil {
+// markUsed is told of each write. One that makes room is upkeep too.
+func (m *metrics) markUsed(ctx context.Context) {
+	if !m.used.Load() && !upkeep.Is(ctx) && ctx.Value(freeingKey{}) == nil {
 		m.used.Store(true)
 	}
 }
@@ -85,18 +85,18 @@ func newMetrics(d *DB) *metrics {
 		lost:       writes.WithLabelValues("lost"),
 		abandoned:  writes.WithLabelValues("abandoned"),
 		retries:    counter("holon_storage_retries_total", "Transactions that the database server had run again, because another one had come first."),
-		batch: histogram("holon_storage_batch_size", "Writes that shared one transaction.",
+		batchSize: histogram("holon_storage_batch_size", "Writes that shared one transaction.",
 			prometheus.ExponentialBuckets(1, 2, 8)),
-		commit: histogram("holon_storage_commit_duration_seconds", "Time from the begin of a transaction to the end of its commit or rollback.",
+		commitDuration: histogram("holon_storage_commit_duration_seconds", "Time from the begin of a transaction to the end of its commit or rollback.",
 			prometheus.ExponentialBuckets(0.000_1, 2.5, 12)),
-		wait: histogram("holon_storage_queue_wait_seconds", "Time from the queueing of a write to the begin of its transaction.",
+		queueWait: histogram("holon_storage_queue_wait_seconds", "Time from the queueing of a write to the begin of its transaction.",
 			prometheus.ExponentialBuckets(0.000_01, 4, 11)),
 	}
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
 	own := collectors{
-		writes, m.commits, m.retries, late{m.batch, &m.used}, late{m.commit, &m.used}, late{m.wait, &m.used},
+		writes, m.commits, m.retries, lazyCollector{m.batchSize, &m.used}, lazyCollector{m.commitDuration, &m.used}, lazyCollector{m.queueWait, &m.used},
 		gauge("holon_storage_server_busy", "Connections to the database server that a transaction has now.", func() int64 {
 			if s := d.Stats().Server; s != nil {
 				return int64(s.Busy)
@@ -111,7 +111,7 @@ func newMetrics(d *DB) *metrics {
 	}
 	m.all = collectors{
 		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
-		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.uses() }), // no label module, as it shares its families with other packages
+		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.writeLoad() }), // no label module, as it shares its families with other packages
 	}
 	return m
 }

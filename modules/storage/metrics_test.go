@@ -10,8 +10,8 @@ import (
 	"holon/modules/storage"
 )
 
-// gathered returns the values of counters and gauges and the counts of histograms, by name and labels.
-func gathered(t testing.TB, from prometheus.Gatherer) map[string]float64 {
+// gatherMetrics returns the values of counters and gauges and the counts of histograms, by name and labels.
+func gatherMetrics(t testing.TB, from prometheus.Gatherer) map[string]float64 {
 	t.Helper()
 	families, err := from.Gather()
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func gathered(t testing.TB, from prometheus.Gatherer) map[string]float64 {
 // commits returns how many transactions were committed.
 func commits(t testing.TB, from prometheus.Gatherer) int {
 	t.Helper()
-	return int(gathered(t, from)["holon_storage_commits_total module=order"])
+	return int(gatherMetrics(t, from)["holon_storage_commits_total module=order"])
 }
 
 func TestMetrics(t *testing.T) {
@@ -39,8 +39,8 @@ func TestMetrics(t *testing.T) {
 	p, metrics := params(t.TempDir()), prometheus.NewRegistry()
 	p.Metrics = metrics
 	s := openStore(t, p)
-	s.together(t, inserting("a", "1"), inserting("a", "2"))
-	release := s.hold(t)
+	s.writeTogether(t, inserting("a", "1"), inserting("a", "2"))
+	release := s.blockWriter(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan error)
 	go func() { told <- s.insert(ctx, "b", "3") }()
@@ -68,7 +68,7 @@ func TestMetrics(t *testing.T) {
 		"holon_storage_queue_length module=order":                  0,
 		"holon_storage_retries_total module=order":                 0,
 		"holon_storage_server_busy module=order":                   0,
-	}, gathered(t, metrics))
+	}, gatherMetrics(t, metrics))
 }
 
 func TestMetricsOfOneNode(t *testing.T) {

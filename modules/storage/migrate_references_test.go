@@ -41,8 +41,8 @@ func library(p storage.Params, actions string, further ...string) storage.Params
 	return p
 }
 
-// askWriter opens a store, and returns the rows of a query on its writer, with blanks between them, or the error of Open.
-func askWriter(t *testing.T, p storage.Params, query string) (string, error) {
+// queryOnWriter opens a store, and returns the rows of a query on its writer, with blanks between them, or the error of Open.
+func queryOnWriter(t *testing.T, p storage.Params, query string) (string, error) {
 	t.Helper()
 	db, err := storage.New(p)
 	require.NoError(t, err)
@@ -73,7 +73,7 @@ const selectBooks = `SELECT id || ':' || coalesce(author, 0) FROM books ORDER BY
 
 func requireBooks(t *testing.T, p storage.Params, want string) {
 	t.Helper()
-	books, err := askWriter(t, p, selectBooks)
+	books, err := queryOnWriter(t, p, selectBooks)
 	require.NoError(t, err)
 	require.Equal(t, want, books)
 }
@@ -86,10 +86,10 @@ func (c referenceCase) run(t *testing.T, p storage.Params) {
 		requireBooks(t, library(p, c.actions, c.migration), c.want)
 		return
 	}
-	_, err := askWriter(t, library(p, c.actions, c.migration), selectBooks)
+	_, err := queryOnWriter(t, library(p, c.actions, c.migration), selectBooks)
 	require.Error(t, err)
 	requireBooks(t, library(p, c.actions), allBooks) // the release before starts
-	authors, _ := askWriter(t, library(p, c.actions), `SELECT id || name FROM authors ORDER BY id`)
+	authors, _ := queryOnWriter(t, library(p, c.actions), `SELECT id || name FROM authors ORDER BY id`)
 	require.Equal(t, "1a 2b", authors)
 	require.Regexp(t, `00002_m\.sql: .*books`, err.Error())
 }
@@ -105,7 +105,7 @@ func TestMigrationOfParentRowsOnBothEngines(t *testing.T) {
 		"orphan":          {"", noTransaction + "INSERT INTO books VALUES (0, 99);", ""},
 		"deferred":        {"DEFERRABLE INITIALLY DEFERRED", deleteAuthor, ""},
 	} {
-		t.Run(name, func(t *testing.T) { onBoth(t, c.run) })
+		t.Run(name, func(t *testing.T) { onBothEngines(t, c.run) })
 	}
 }
 
@@ -162,15 +162,15 @@ func TestLaterMigrationRepairsReferences(t *testing.T) {
 				requireBooks(t, library(p, "", c.migrations...), c.want)
 				return
 			}
-			_, err := askWriter(t, library(p, "", c.migrations...), selectBooks)
+			_, err := queryOnWriter(t, library(p, "", c.migrations...), selectBooks)
 			require.ErrorContains(t, err, "00002_m.sql: rolled back")
 			requireBooks(t, library(p, ""), allBooks)
 		})
 	}
 }
 
-// TestLockedOutStoreSaysHowToGoOn has the file that release 0.3 left after a migration that deleted an author.
-func TestLockedOutStoreSaysHowToGoOn(t *testing.T) {
+// TestErrorOfALockedOutStoreHasTheRemedy has the file that release 0.3 left after a migration that deleted an author.
+func TestErrorOfALockedOutStoreHasTheRemedy(t *testing.T) {
 	t.Parallel()
 	for actions, want := range map[string]string{"ON DELETE CASCADE": "3:2 4:0", "ON DELETE SET NULL": "1:0 2:0 3:2 4:0"} {
 		p := library(params(t.TempDir()), actions)
@@ -181,7 +181,7 @@ func TestLockedOutStoreSaysHowToGoOn(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
 
-		_, err = askWriter(t, p, selectBooks)
+		_, err = queryOnWriter(t, p, selectBooks)
 		require.ErrorContains(t, err, "rows in books that refer to nothing in authors")
 		_, repair, found := strings.Cut(err.Error(), "run: ")
 		require.True(t, found, err)

@@ -26,7 +26,7 @@ func TestModuleBeginsWithHolonsPragmas(t *testing.T) {
 		"PRAGMA synchronous = OFF;\nPRAGMA journal_mode = DELETE;\nPRAGMA ignore_check_constraints = ON;\nVACUUM;",
 		"CREATE TEMP TABLE books (id bigint);",
 	} {
-		got, err := askWriter(t, library(params(t.TempDir()), "", noTransaction+migration), settings)
+		got, err := queryOnWriter(t, library(params(t.TempDir()), "", noTransaction+migration), settings)
 		require.NoError(t, err)
 		require.Equal(t, "2 wal 0 0", got, migration)
 	}
@@ -47,10 +47,10 @@ func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 				address = postgrestest.Pooler(t, address, "transaction", "default_pool_size=1")
 			}
 			separator := map[bool]string{true: "&", false: "?"}[strings.Contains(address, "?")]
-			p := library(onServer(t, address+separator+"timezone=Europe/Paris"), "", "CREATE TABLE seen (settings text);",
+			p := library(postgresParams(t, address+separator+"timezone=Europe/Paris"), "", "CREATE TABLE seen (settings text);",
 				sets, note, "SELECT pg_catalog.set_config('search_path', '', false);", note,
 				noTransaction+sets, note, noTransaction+"BEGIN;\n"+sets+"COMMIT;", note, sets)
-			got, err := askWriter(t, p, "SELECT settings FROM seen UNION SELECT "+settings)
+			got, err := queryOnWriter(t, p, "SELECT settings FROM seen UNION SELECT "+settings)
 			require.NoError(t, err)
 			require.Equal(t, "order 4MB Europe/Paris", got)
 		})
@@ -61,17 +61,17 @@ func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 func TestTemporaryTableLastsItsMigrationBehindAPooler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Pooler(t, postgrestest.Database(t), "session"))
+	p := postgresParams(t, postgrestest.Pooler(t, postgrestest.Database(t), "session"))
 	requireBooks(t, library(p, "", noTransaction+"CREATE TEMP TABLE old AS SELECT 1 AS id;\nDELETE FROM books WHERE id IN (TABLE old);"), "2:1 3:2")
 }
 
-func TestFailedLookOutsideTheSchemaOnlyWarns(t *testing.T) {
+func TestFailedCheckOutsideTheSchemaOnlyWarns(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	asAdmin(t, address, `ALTER FUNCTION parse_ident RENAME TO hidden`, `SELECT 1`)
-	p := library(onServer(t, address), "")
-	log, text := logged()
+	p := library(postgresParams(t, address), "")
+	log, text := bufferLogger()
 	p.Log = log
 	requireBooks(t, p, allBooks)
 	require.Contains(t, text.String(), "cannot check for tables outside")
@@ -80,7 +80,7 @@ func TestFailedLookOutsideTheSchemaOnlyWarns(t *testing.T) {
 func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := library(onServer(t, postgrestest.Database(t)), "", "SELECT set_config('search_path', '', false);", "DELETE FROM books;")
+	p := library(postgresParams(t, postgrestest.Database(t)), "", "SELECT set_config('search_path', '', false);", "DELETE FROM books;")
 	db, err := storage.New(p)
 	require.NoError(t, err)
 	defer db.Close(t.Context())
@@ -97,10 +97,10 @@ func TestTablesOutsideTheSchemaAreNamed(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Database(t)
 	asAdmin(t, address, `CREATE TABLE books ()`, `CREATE TABLE of_others ()`, `SELECT 1`)
-	p := library(onServer(t, address), "", `CREATE UNLOGGED TABLE IF NOT EXISTS public."U" (); CREATE TABLE w (); ALTER TABLE w SET SCHEMA public;`,
+	p := library(postgresParams(t, address), "", `CREATE UNLOGGED TABLE IF NOT EXISTS public."U" (); CREATE TABLE w (); ALTER TABLE w SET SCHEMA public;`,
 		"SET search_path TO public;\nCREATE TABLE v ();")
 	for range 2 {
-		log, text := logged()
+		log, text := bufferLogger()
 		p.Log = log
 		requireBooks(t, p, allBooks)
 		require.Contains(t, text.String(), `tables="public.\"U\", public.v, public.w"`)

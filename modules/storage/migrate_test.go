@@ -24,7 +24,7 @@ func TestNewerSchemaIsAccepted(t *testing.T) {
 
 	older := newer
 	older.Migrations = schema
-	log, text := logged()
+	log, text := bufferLogger()
 	older.Log = log
 	s = newStore(t, older)
 	require.NoError(t, s.Open(t.Context()))
@@ -34,15 +34,15 @@ func TestNewerSchemaIsAccepted(t *testing.T) {
 	require.Contains(t, text.String(), "level=WARN")
 	require.Contains(t, text.String(), "database_version=2 binary_version=1")
 
-	log, text = logged()
+	log, text = bufferLogger()
 	newer.Log = log
 	openStore(t, newer)
 	require.NotContains(t, text.String(), "WARN", "back on the newer binary")
 }
 
-func TestMigrationsAreToldAtDebug(t *testing.T) {
+func TestMigrationsAreLoggedAtDebug(t *testing.T) {
 	t.Parallel()
-	log, text := logged()
+	log, text := bufferLogger()
 	p := params(t.TempDir())
 	p.Log = log
 	openStore(t, p)
@@ -58,7 +58,7 @@ const rebuild = `
 
 func TestRebuiltTableKeepsItsReferences(t *testing.T) {
 	t.Parallel()
-	p := tagged(t)
+	p := taggedStore(t)
 	p.Migrations.(fstest.MapFS)["00002_rebuild.sql"] = migration(rebuild)
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
@@ -76,13 +76,13 @@ func TestMigrationThatBreaksReferences(t *testing.T) {
 	t.Parallel()
 	p := library(params(t.TempDir()), "", noTransaction+"DROP TABLE authors;\nCREATE TABLE authors (id bigint PRIMARY KEY);\nVACUUM;")
 	for range 2 {
-		_, err := askWriter(t, p, selectBooks)
+		_, err := queryOnWriter(t, p, selectBooks)
 		require.ErrorContains(t, err, "rows in books that refer to nothing in authors (the last migration is 00002_m.sql)", "a second start finds it too")
 	}
 }
 
-// tagged returns the parameters of a closed store that holds a note and a tag that refers to it.
-func tagged(t *testing.T) storage.Params {
+// taggedStore returns the parameters of a closed store that holds a note and a tag that refers to it.
+func taggedStore(t *testing.T) storage.Params {
 	t.Helper()
 	p := params(t.TempDir())
 	s := newStore(t, p)

@@ -25,13 +25,13 @@ func withFiles(p storage.Params, files map[string]string) storage.Params {
 const deleteBook = "-- +goose Up\nDELETE FROM books WHERE id = 1;\n"
 
 func TestFilesThatNeverRunAreNamed(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		files := map[string]string{}
 		for _, name := range []string{"00002-add.sql", "00002.sql", "V2__add.sql", "0000_add.sql", "2026-03-01_add.sql", "00002_add.SQL", "add.sql",
 			"00002_add.sql.txt", "more/00002_add.sql"} {
 			files[name] = "-- +holon breaks older releases\n-- +holon nonsense\n" + deleteBook
 		}
-		log, text := logged()
+		log, text := bufferLogger()
 		p.Log = log
 		requireBooks(t, withFiles(p, files), allBooks)
 		require.Equal(t, len(files), strings.Count(text.String(), "never runs"))
@@ -45,26 +45,26 @@ func TestFilesThatNeverRunAreNamed(t *testing.T) {
 func TestMissingFolderOfMigrationsIsNamed(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
-	log, text := logged()
+	log, text := bufferLogger()
 	p.Log, p.Migrations = log, os.DirFS(filepath.Join(p.Dir, "misspelt"))
-	_, err := askWriter(t, p, "SELECT 1")
+	_, err := queryOnWriter(t, p, "SELECT 1")
 	require.NoError(t, err)
 	require.Contains(t, text.String(), "a folder of migrations cannot be read")
 }
 
 func TestDirectivesWithOtherBlanks(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
-		log, text := logged()
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
+		log, text := bufferLogger()
 		p.Log = log
 		requireBooks(t, withFiles(p, map[string]string{"00002_a.sql": "--+holon breaks older releases\r\n--+holon nonsense\n" + deleteBook}), "2:1 3:2")
-		_, err := askWriter(t, withFiles(p, nil), selectBooks)
+		_, err := queryOnWriter(t, withFiles(p, nil), selectBooks)
 		require.ErrorAs(t, err, new(*storage.NewerStoreError))
 		require.Contains(t, text.String(), `file=00002_a.sql of=order lines="[--+holon nonsense]"`)
 	})
 }
 
 func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		body := "CREATE TRIGGER t AFTER INSERT ON books BEGIN\nSELECT 1;\nEND;"
 		if p.Server != nil {
 			body = "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN\nRETURN 1;\nEND $$;"
@@ -77,7 +77,7 @@ func TestErrorsOfMigrationsNameFileAndRemedy(t *testing.T) {
 			`00002_a.up.sql; .*remove the .down.sql files`: {"00002_a.up.sql": "SELECT 1;", "00002_a.down.sql": "SELECT 1;"},
 			`00002_b.sql; give .* a higher number`:         {"00002_a.sql": deleteBook, "00002_b.sql": deleteBook},
 		} {
-			_, err := askWriter(t, withFiles(p, files), selectBooks)
+			_, err := queryOnWriter(t, withFiles(p, files), selectBooks)
 			require.Error(t, err, want)
 			require.Regexp(t, "(?s)"+want, err.Error())
 		}
@@ -93,11 +93,11 @@ func TestTriggersNeedNoSemicolonBeforeStatementEnd(t *testing.T) {
 }
 
 func TestMigrationOfAMergedBranch(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		files := map[string]string{"00009_ours.sql": "-- +goose Up"}
 		requireBooks(t, withFiles(p, files), allBooks)
 		files["00005_theirs.sql"] = deleteBook
-		_, err := askWriter(t, withFiles(p, files), selectBooks)
+		_, err := queryOnWriter(t, withFiles(p, files), selectBooks)
 		require.ErrorContains(t, err, "00005_theirs.sql has not run, but migration 9 has")
 		require.ErrorContains(t, err, "a number above 9")
 
@@ -107,13 +107,13 @@ func TestMigrationOfAMergedBranch(t *testing.T) {
 		for name, file := range maps.Clone(both) {
 			both["postgres/"+name] = file
 		}
-		log, text := logged()
+		log, text := bufferLogger()
 		p.Log = log
 		requireBooks(t, p, "2:1 3:2")
 		require.Contains(t, text.String(), `higher number" version=5 after=9`)
 		if p.Server == nil {
 			both["00006_rebuild.sql"] = migration(rebuildAuthors)
-			_, err = askWriter(t, p, selectBooks)
+			_, err = queryOnWriter(t, p, selectBooks)
 			require.ErrorContains(t, err, "00006_rebuild.sql has not run", "it would drop the columns of later migrations")
 		}
 	})

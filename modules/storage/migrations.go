@@ -23,15 +23,15 @@ import (
 // to compare a database with this binary.
 type migrationSet struct {
 	module, release string
-	// own are the migrations of the module itself.
-	own        fs.FS
-	parts      []part
-	onPostgres bool
-	log        *slog.Logger
+	// moduleFiles are the migrations of the module itself.
+	moduleFiles fs.FS
+	parts       []part
+	onPostgres  bool
+	log         *slog.Logger
 	// location returns where the store is, for error messages.
 	location func() string
-	// portable reports whether a migration has portable.Directive. Then both engines return the same Go values.
-	portable func() bool
+	// isPortable reports whether a migration has portable.Directive. Then both engines return the same Go values.
+	isPortable func() bool
 	// problems is the result of DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }
@@ -43,64 +43,64 @@ type part struct {
 	migrations  fs.FS
 }
 
-// namesake begins the name of a part that is called like its module.
-const namesake = "part "
+// partPrefix begins the name of a part that is called like its module.
+const partPrefix = "part "
 
 const versionSuffix = "_version"
 
 // partsAndModule returns all that has migrations, in the order in which they run.
 func (s *migrationSet) partsAndModule() []part {
-	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.own})
+	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
 // forEngine returns the migrations of a part that the store's engine runs.
 func (s *migrationSet) forEngine(all fs.FS) fs.FS {
 	if s.onPostgres {
-		return forServer(all)
+		return postgresMigrations(all)
 	}
 	return all
 }
 
-// knows returns the number of the last migration that this binary has of the module or a part, 0 for a part that it lacks.
-func (s *migrationSet) knows(part string) (last int64) {
+// latestVersion returns the number of the last migration that this binary has of the module or a part, 0 for a part that it lacks.
+func (s *migrationSet) latestVersion(part string) (last int64) {
 	for _, p := range s.partsAndModule() {
 		if p.name == part {
-			for _, name := range inOrder(s.forEngine(p.migrations)) {
-				last = versionOf(name)
+			for _, name := range sortedMigrations(s.forEngine(p.migrations)) {
+				last = migrationVersion(name)
 			}
 		}
 	}
 	return last
 }
 
-func (s *migrationSet) behind(ctx context.Context, db querier) (behind bool, err error) {
+func (s *migrationSet) needsMigration(ctx context.Context, db querier) (behind bool, err error) {
 	for _, h := range s.partsAndModule() {
-		knows := s.knows(h.name)
-		if knows == 0 {
+		binaryVersion := s.latestVersion(h.name)
+		if binaryVersion == 0 {
 			continue // a module that only listens has no tables of its own
 		}
-		var has int64
-		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(h.table)).Scan(&has); err != nil {
+		var dbVersion int64
+		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoteName(h.table)).Scan(&dbVersion); err != nil {
 			return false, fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
-		if has > knows {
-			return false, &LaterSchemaError{Module: s.module, Part: h.name, Path: s.location(), Has: has, Knows: knows}
+		if dbVersion > binaryVersion {
+			return false, &LaterSchemaError{Module: s.module, Part: h.name, Path: s.location(), Has: dbVersion, Knows: binaryVersion}
 		}
-		behind = behind || has < knows
+		behind = behind || dbVersion < binaryVersion
 	}
 	return behind, nil
 }
 
-// history is the migrations of the module or of a part, and what the database has of them.
-type history struct {
+// migrationHistory is the migrations of the module or of a part, and what the database has of them.
+type migrationHistory struct {
 	name       string
 	migrations fs.FS
 	provider   *goose.Provider
 	// versions is the table of the migrations that have run.
 	versions database.Store
-	// outOfOrder reports whether a migration may run after one with a higher number. A part with a folder for the server needs that,
-	// to add what warnNotOnServer asks for.
-	outOfOrder func(*goose.Source) bool
+	// allowsOutOfOrder reports whether a migration may run after one with a higher number. A part with a folder for the server needs that,
+	// to add what warnMissingForPostgres asks for.
+	allowsOutOfOrder func(*goose.Source) bool
 }
 
 // newProvider returns goose's runner of migrations. Their order is left to history.pending, whose error names the file.
@@ -110,7 +110,7 @@ func newProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.
 }
 
 // pending returns the migrations that have not run, in order, and the highest number that has run.
-func (h history) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, has int64, err error) {
+func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
 	if _, err := h.provider.GetDBVersion(ctx); err != nil { // this makes the table
 		return nil, 0, err
 	}
@@ -120,23 +120,23 @@ func (h history) pending(ctx context.Context, db *sql.DB) (pending []*goose.Sour
 	}
 	pending = h.provider.ListSources()
 	for _, m := range applied {
-		pending, has = slices.DeleteFunc(pending, func(s *goose.Source) bool { return s.Version == m.Version }), max(has, m.Version)
+		pending, dbVersion = slices.DeleteFunc(pending, func(s *goose.Source) bool { return s.Version == m.Version }), max(dbVersion, m.Version)
 	}
 	for _, m := range pending {
-		if m.Version < has && !h.outOfOrder(m) {
+		if m.Version < dbVersion && !h.allowsOutOfOrder(m) {
 			return nil, 0, fmt.Errorf("%s has not run, but migration %d has, as after a merge of two branches: give the file a number above %[2]d; "+
-				"a database that has run it under its old number will run it again", m.Path, has)
+				"a database that has run it under its old number will run it again", m.Path, dbVersion)
 		}
 	}
-	return pending, has, nil
+	return pending, dbVersion, nil
 }
 
 // runPending calls run with each migration that has not run, and with its text. An error names the file.
-func (h history) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
-	pending, has, err := h.pending(ctx, db)
+func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
+	pending, dbVersion, err := h.pending(ctx, db)
 	for _, m := range pending {
-		if m.Version < has {
-			log.Warn("a migration runs after one with a higher number", "version", m.Version, "after", has, "of", h.name,
+		if m.Version < dbVersion {
+			log.Warn("a migration runs after one with a higher number", "version", m.Version, "after", dbVersion, "of", h.name,
 				"hint", "check that their order does not matter")
 		}
 		began := time.Now()
@@ -156,7 +156,7 @@ func (h history) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, r
 }
 
 // runAndReset runs a migration on the one connection of pool, and then removes what the migration has left on the session.
-func (h history) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source) error {
+func (h migrationHistory) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source) error {
 	provider, err := newProvider(pool, h.migrations, h.versions)
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
@@ -167,33 +167,33 @@ func (h history) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source)
 	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
 }
 
-// serverFolder is where migrations have those for a server, when their SQL is not the same.
-const serverFolder = "postgres"
+// postgresFolder is where migrations have those for a server, when their SQL is not the same.
+const postgresFolder = "postgres"
 
-func hasServerFolder(migrations fs.FS) bool {
-	_, err := fs.Stat(migrations, serverFolder)
+func hasPostgresFolder(migrations fs.FS) bool {
+	_, err := fs.Stat(migrations, postgresFolder)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// forServer returns the migrations that a server gets.
-func forServer(migrations fs.FS) fs.FS {
-	if hasServerFolder(migrations) {
-		migrations, _ = fs.Sub(migrations, serverFolder) // it fails only for an invalid name
+// postgresMigrations returns the migrations that a server gets.
+func postgresMigrations(migrations fs.FS) fs.FS {
+	if hasPostgresFolder(migrations) {
+		migrations, _ = fs.Sub(migrations, postgresFolder) // it fails only for an invalid name
 	}
 	return migrations
 }
 
-// versionOf returns the number in the name of a migration. It is 0 for a name that goose skips.
-func versionOf(name string) int64 {
+// migrationVersion returns the number in the name of a migration. It is 0 for a name that goose skips.
+func migrationVersion(name string) int64 {
 	version, _ := goose.NumericComponent(name)
 	return version
 }
 
-// inOrder returns the names of the migrations in a folder, sorted by their numbers.
-func inOrder(migrations fs.FS) []string {
+// sortedMigrations returns the names of the migrations in a folder, sorted by their numbers.
+func sortedMigrations(migrations fs.FS) []string {
 	names, _ := fs.Glob(migrations, "*.sql") // the pattern is valid
-	names = slices.DeleteFunc(names, func(name string) bool { return versionOf(name) == 0 })
-	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(versionOf(a), versionOf(b)) })
+	names = slices.DeleteFunc(names, func(name string) bool { return migrationVersion(name) == 0 })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(migrationVersion(a), migrationVersion(b)) })
 	return names
 }
 

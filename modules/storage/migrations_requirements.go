@@ -14,20 +14,20 @@ import (
 // Format is the layout of this package's own tables, and the newest that it reads and writes.
 const Format = 1
 
-// layout is the name under which holon_needs keeps the format; parts and modules have others.
-const layout = ""
+// formatPart is the name under which holon_needs keeps the format; parts and modules have others.
+const formatPart = ""
 
-// needsTable says what a binary must know before it writes to the store: the format, and for the module and each part the
+// createRequirementsTable says what a binary must know before it writes to the store: the format, and for the module and each part the
 // last migration that older binaries cannot work with. release is the program's version that demanded it. Early files lack the
 // table, which means format 1 and nothing else.
-const needsTable = `CREATE TABLE holon_needs (
+const createRequirementsTable = `CREATE TABLE holon_needs (
 	part    TEXT PRIMARY KEY,
 	version INTEGER NOT NULL,
 	release TEXT NOT NULL
 ) STRICT`
 
-// need is a row of it.
-type need struct {
+// requirement is a row of it.
+type requirement struct {
 	part    string
 	version int64
 	release string
@@ -47,7 +47,7 @@ type NewerStoreError struct {
 // Error names both releases and says what to do.
 func (e *NewerStoreError) Error() string {
 	what := "format"
-	if e.Part != layout {
+	if e.Part != formatPart {
 		what = "schema of " + e.Part
 	}
 	this := "this release"
@@ -60,45 +60,45 @@ func (e *NewerStoreError) Error() string {
 		release, e.Path, this, what, e.Needs, e.Knows, release)
 }
 
-// checkNeeds refuses a store that needs a later binary than this one.
-func (s *migrationSet) checkNeeds(needs []need) error {
-	for _, n := range needs {
-		if knows := s.knows(n.part); n.part != layout && n.version > knows { // readNeeds has checked the layout
+// checkRequirements refuses a store that needs a later binary than this one.
+func (s *migrationSet) checkRequirements(requirements []requirement) error {
+	for _, n := range requirements {
+		if binaryVersion := s.latestVersion(n.part); n.part != formatPart && n.version > binaryVersion { // readRequirements has checked the layout
 			return &NewerStoreError{
-				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: knows, Release: n.release, This: s.release,
+				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: binaryVersion, Release: n.release, This: s.release,
 			}
 		}
 	}
 	return nil
 }
 
-// demandFor notes what a binary must know of the schema as it is, or as it will be with all migrations.
-func (s *migrationSet) demandFor(ctx context.Context, db *sql.DB, owner string, h history, all bool) error {
-	has, knows, err := h.provider.GetVersions(ctx)
+// updateRequirement notes what a binary must know of the schema as it is, or as it will be with all migrations.
+func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
+	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return err
 	}
-	if all {
-		has = knows
+	if includePending {
+		dbVersion = binaryVersion
 	}
-	if has > knows {
+	if dbVersion > binaryVersion {
 		return nil // a later binary has said it, and this one may write
 	}
-	version, err := h.breakingUpTo(has)
+	version, err := h.lastBreakingVersion(dbVersion)
 	if err != nil {
 		return err
 	}
-	return s.demand(ctx, db, owner, h.name, version)
+	return s.setRequirement(ctx, db, owner, h.name, version)
 }
 
-// demand notes what a binary must know of a part from now on, 0 for nothing.
+// setRequirement notes what a binary must know of a part from now on, 0 for nothing.
 //
 // Release 0.1 does not look at holon_needs, nor does 0.2 on a server, but they refuse a store that is
 // another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
-func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
-	var was int64
-	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&was)
-	if err != nil || was == version {
+func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
+	var current int64
+	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
+	if err != nil || current == version {
 		return err
 	}
 	err = withTx(ctx, db, func(tx *sql.Tx) (err error) {
@@ -112,7 +112,7 @@ func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part strin
 		if err == nil && owner != "" {
 			_, err = tx.ExecContext(ctx, `UPDATE holon_store SET module = $1 ||
 			coalesce((SELECT $2 || release || ' or later' FROM holon_needs WHERE part <> '' OR version > 1 LIMIT 1), '')`,
-				owner, ofRelease)
+				owner, releaseSeparator)
 		}
 		return err
 	})
@@ -122,11 +122,11 @@ func (s *migrationSet) demand(ctx context.Context, db *sql.DB, owner, part strin
 	return nil
 }
 
-// ofRelease is between a module's name and the release in the owner of a store that release 0.1 must not write.
-const ofRelease = " of release "
+// releaseSeparator is between a module's name and the release in the owner of a store that release 0.1 must not write.
+const releaseSeparator = " of release "
 
-// breakingUpTo returns the last breaking migration that is not above a version, 0 for none.
-func (h history) breakingUpTo(version int64) (last int64, err error) {
+// lastBreakingVersion returns the last breaking migration that is not above a version, 0 for none.
+func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err error) {
 	for _, s := range h.provider.ListSources() {
 		text, err := fs.ReadFile(h.migrations, s.Path)
 		if err != nil {
@@ -138,34 +138,34 @@ func (h history) breakingUpTo(version int64) (last int64, err error) {
 		}
 		for _, line := range unknown {
 			if strings.HasPrefix(line, "-- +holon ") { // other spellings only get a warning: programs with them have been released
-				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, knownDirectives)
+				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, directivesHint)
 			}
 		}
 	}
 	return last, nil
 }
 
-// readNeeds returns what a store demands in its table. It refuses a store of a later format, of which nothing else can be read either.
-func readNeeds(ctx context.Context, db querier, table, path, module string) ([]need, error) {
+// readRequirements returns what a store demands in its table. It refuses a store of a later format, of which nothing else can be read either.
+func readRequirements(ctx context.Context, db querier, table, path, module string) ([]requirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
-	return scanNeeds(rows, path, module)
+	return scanRequirements(rows, path, module)
 }
 
-// scanNeeds reads and closes rows of part, version and release.
-func scanNeeds(rows *sql.Rows, path, module string) (needs []need, err error) {
+// scanRequirements reads and closes rows of part, version and release.
+func scanRequirements(rows *sql.Rows, path, module string) (requirements []requirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
-		var n need
+		var n requirement
 		if err := rows.Scan(&n.part, &n.version, &n.release); err != nil {
 			return nil, fmt.Errorf("read which releases may write: %w", err)
 		}
-		if n.part == layout && n.version > Format {
+		if n.part == formatPart && n.version > Format {
 			return nil, &NewerStoreError{Module: module, Path: path, Needs: n.version, Knows: Format, Release: n.release}
 		}
-		needs = append(needs, n)
+		requirements = append(requirements, n)
 	}
-	return needs, rows.Err()
+	return requirements, rows.Err()
 }

@@ -36,13 +36,13 @@ func (p Problem) String() string {
 	return fmt.Sprintf("column %s.%s (%s): %s; %s", p.Table, p.Column, p.Type, p.Effect, p.Remedy)
 }
 
-// warnOfProblems looks at the module's tables in a migrated file. It refuses nothing: the module may never meet the problem.
-func (s *migrationSet) warnOfProblems(ctx context.Context, db querier) error {
+// warnAboutProblems looks at the module's tables in a migrated file. It refuses nothing: the module may never meet the problem.
+func (s *migrationSet) warnAboutProblems(ctx context.Context, db querier) error {
 	found, err := s.columnProblems(ctx, db)
 	if err != nil {
 		return fmt.Errorf("check the types of columns: %w", err)
 	}
-	found = append(found, s.takenNames()...)
+	found = append(found, s.nameCollisions()...)
 	for _, p := range found {
 		if p.Column == "" {
 			s.log.Warn("a table has a name that holon uses", "table", p.Table, "effect", p.Effect, "hint", p.Remedy)
@@ -61,136 +61,136 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
 		FROM pragma_table_list t, pragma_table_info(t.name) c
 		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`
-	others, oneSet := s.tablesOfHolon(), !hasServerFolder(s.own)
+	holonTables, sharedMigrations := s.holonTables(), !hasPostgresFolder(s.moduleFiles)
 	var p Problem
 	var c portable.Column
 	err = forEachRow(ctx, db, query, []any{portable.Counter}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
 		c.Type = portable.ParseType(p.Type)
-		if p.Effect, p.Remedy = c.Problem(oneSet); p.Effect != "" && !slices.Contains(others, p.Table) {
+		if p.Effect, p.Remedy = c.Problem(sharedMigrations); p.Effect != "" && !slices.Contains(holonTables, p.Table) {
 			found = append(found, p)
 		}
 	})
 	return found, err
 }
 
-// tablesOfHolon returns those that holon keeps among the module's on either engine, except those whose names begin with holon_.
-func (s *migrationSet) tablesOfHolon() (names []string) {
+// holonTables returns those that holon keeps among the module's on either engine, except those whose names begin with holon_.
+func (s *migrationSet) holonTables() (names []string) {
 	for _, p := range s.partsAndModule() {
 		names = append(names, p.table)
 	}
 	for _, p := range s.parts {
-		names = append(names, portable.Tables(p.migrations, ".", serverFolder)...)
+		names = append(names, portable.Tables(p.migrations, ".", postgresFolder)...)
 	}
-	for _, t := range serverTables {
+	for _, t := range postgresTables {
 		names = append(names, t[0])
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ownPrefix) })
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, holonTablePrefix) })
 }
 
-// ownPrefix begins the names of the tables that belong to one store, so that db copy leaves them out.
-const ownPrefix = "holon_"
+// holonTablePrefix begins the names of the tables that belong to one store, so that db copy leaves them out.
+const holonTablePrefix = "holon_"
 
-// takenNames returns the tables of the module that have the name of one of holon's. Some of those exist only on a server.
-func (s *migrationSet) takenNames() (found []Problem) {
-	taken := s.tablesOfHolon()
-	for _, table := range portable.Tables(s.own, ".", serverFolder) {
+// nameCollisions returns the tables of the module that have the name of one of holon's. Some of those exist only on a server.
+func (s *migrationSet) nameCollisions() (found []Problem) {
+	taken := s.holonTables()
+	for _, table := range portable.Tables(s.moduleFiles, ".", postgresFolder) {
 		if slices.Contains(taken, table) {
 			found = append(found, Problem{
 				Table: table, Effect: "holon keeps a table of its own with this name in the module's database",
-				Remedy: "give yours another name than " + strings.Join(taken, ", ") + " and " + ownPrefix + "…",
+				Remedy: "give yours another name than " + strings.Join(taken, ", ") + " and " + holonTablePrefix + "…",
 			})
 		}
 	}
 	return found
 }
 
-// explainTaken adds to the error of a migration whose table holon has made before.
-func (s *migrationSet) explainTaken(err error) error {
+// explainCollision adds to the error of a migration whose table holon has made before.
+func (s *migrationSet) explainCollision(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "already exists") {
 		return err
 	}
-	for _, p := range s.takenNames() {
+	for _, p := range s.nameCollisions() {
 		err = fmt.Errorf("%w: %v", err, p)
 	}
 	return err
 }
 
-// warnNotOnServer names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
+// warnMissingForPostgres names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
 // author sees it first. It can neither refuse nor run them: the folder may have their changes under another number.
-func (s *migrationSet) warnNotOnServer() {
-	missing := inOrder(s.own)
-	for _, name := range inOrder(forServer(s.own)) {
-		missing = slices.DeleteFunc(missing, func(other string) bool { return versionOf(other) == versionOf(name) })
+func (s *migrationSet) warnMissingForPostgres() {
+	missing := sortedMigrations(s.moduleFiles)
+	for _, name := range sortedMigrations(postgresMigrations(s.moduleFiles)) {
+		missing = slices.DeleteFunc(missing, func(other string) bool { return migrationVersion(other) == migrationVersion(name) })
 	}
 	if len(missing) > 0 {
-		s.log.Warn("these migrations do not run on PostgreSQL, because the folder "+serverFolder+" has none with their numbers", "files", missing,
+		s.log.Warn("these migrations do not run on PostgreSQL, because the folder "+postgresFolder+" has none with their numbers", "files", missing,
 			"hint", `add each to that folder; where PostgreSQL needs no change, as a file with only the line "-- +goose Up"`)
 	}
 }
 
-// sqlFile matches the names of files that their author may take for migrations.
-var sqlFile = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
+// sqlFilePattern matches the names of files that their author may take for migrations.
+var sqlFilePattern = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 
-// warnOfIgnored names the SQL files of a part that never run, and the lines for holon that have no effect. It neither runs nor refuses
+// warnAboutIgnoredFiles names the SQL files of a part that never run, and the lines for holon that have no effect. It neither runs nor refuses
 // them, because databases were made without them.
-func warnOfIgnored(log *slog.Logger, p part) {
-	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, unreadable error) error { // it returns no error
+func warnAboutIgnoredFiles(log *slog.Logger, p part) {
+	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // it returns no error
 		switch {
-		case unreadable != nil:
-			log.Warn("a folder of migrations cannot be read, so none in it runs", "folder", name, "of", p.name, "err", unreadable)
-		case entry.IsDir() || !sqlFile.MatchString(name):
-		case versionOf(name) == 0 || path.Dir(name) != "." && path.Dir(name) != serverFolder:
+		case readErr != nil:
+			log.Warn("a folder of migrations cannot be read, so none in it runs", "folder", name, "of", p.name, "err", readErr)
+		case entry.IsDir() || !sqlFilePattern.MatchString(name):
+		case migrationVersion(name) == 0 || path.Dir(name) != "." && path.Dir(name) != postgresFolder:
 			log.Warn("an SQL file among the migrations never runs, because of its name or folder", "file", name, "of", p.name,
 				"hint", "name it like 00002_add_books.sql, with a higher number than all that have run, and put it beside the others; or remove it")
 		default:
 			text, _ := fs.ReadFile(p.migrations, name) // a migration that cannot be read fails when it is run
 			if _, unknown := portable.Directives(string(text)); len(unknown) > 0 {
-				log.Warn("a migration has lines that holon does not know", "file", name, "of", p.name, "lines", unknown, "hint", knownDirectives)
+				log.Warn("a migration has lines that holon does not know", "file", name, "of", p.name, "lines", unknown, "hint", directivesHint)
 			}
 		}
 		return nil
 	})
 }
 
-const knownDirectives = `use "` + portable.Breaks + `" or "` + portable.Directive + `"`
+const directivesHint = `use "` + portable.Breaks + `" or "` + portable.Directive + `"`
 
 // migrationsColumns are those of holon_migrations, which remembers the text of each migration that has run, as a digest. Early stores lack
 // the table: for them, the first start that makes it takes the files as they are then.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
-// warnEdited warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
+// warnAboutEdits warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
 // where it counts on it. The store opens nevertheless, as it may be what an earlier release has left.
-func (s *migrationSet) warnEdited(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
-	has, _, err := p.GetVersions(ctx)
+func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
+	dbVersion, _, err := p.GetVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}
 	key := s.digestKey(part)
-	known := make(map[int64]string)
+	digests := make(map[int64]string)
 	var version int64
 	var stored string
 	err = forEachRow(ctx, db, `SELECT version, digest FROM holon_migrations WHERE part = $1`, []any{key}, []any{&version, &stored},
-		func() { known[version] = stored })
+		func() { digests[version] = stored })
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}
 	for _, source := range p.ListSources() {
-		if source.Version > has {
+		if source.Version > dbVersion {
 			continue
 		}
 		text, err := fs.ReadFile(migrations, source.Path)
 		if err != nil {
 			return err
 		}
-		was, noted := known[source.Version]
-		switch now := digest(string(text)); {
-		case !noted:
-			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, source.Version, now)
+		recorded, isRecorded := digests[source.Version]
+		switch current := migrationDigest(string(text)); {
+		case !isRecorded:
+			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, source.Version, current)
 			if err != nil {
 				return fmt.Errorf("note the digest of migration %s: %w", source.Path, err)
 			}
-		case was != now:
+		case recorded != current:
 			s.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", source.Path, "of", part,
 				"hint", "undo the change, and put it into a new file with the next number")
 		}
@@ -200,20 +200,20 @@ func (s *migrationSet) warnEdited(ctx context.Context, db *sql.DB, part string, 
 
 // digestKey is the name under which digests are kept. Under the name that a module shares with a part, earlier releases have mixed those of both.
 func (s *migrationSet) digestKey(name string) string {
-	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == namesake+name }) {
+	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == partPrefix+name }) {
 		return "module " + name
 	}
 	return name
 }
 
-// digest is the same for texts that differ in blanks and in lines of comment.
-func digest(migration string) string {
-	var words []string
+// migrationDigest is the same for texts that differ in blanks and in lines of comment.
+func migrationDigest(migration string) string {
+	var tokens []string
 	for line := range strings.Lines(migration) {
 		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "--") || strings.HasPrefix(line, "-- +") {
-			words = append(words, strings.Fields(line)...)
+			tokens = append(tokens, strings.Fields(line)...)
 		}
 	}
-	sum := sha256.Sum256([]byte(strings.Join(words, " ")))
+	sum := sha256.Sum256([]byte(strings.Join(tokens, " ")))
 	return hex.EncodeToString(sum[:])
 }

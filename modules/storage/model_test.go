@@ -71,7 +71,7 @@ func runPlans(t *rapid.T, ctx context.Context, s store, round int, writers [][]p
 				body := fmt.Sprintf("round %d writer %d plan %d", round, w, n)
 				wrote, err := runPlan(ctx, s, p, body)
 				mu.Lock()
-				if err != nil && !expected(p, err) {
+				if err != nil && !isExpectedError(p, err) {
 					t.Errorf("plan %+v: %v", p, err)
 				}
 				if err == nil {
@@ -120,8 +120,8 @@ func runPlan(ctx context.Context, s store, p plan, body string) (wrote []string,
 	return wrote, err
 }
 
-// expected reports whether a plan may end with err.
-func expected(p plan, err error) bool {
+// isExpectedError reports whether a plan may end with err.
+func isExpectedError(p plan, err error) bool {
 	switch {
 	case storage.IsUnique(err):
 		return !p.Swallow

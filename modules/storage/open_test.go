@@ -162,8 +162,8 @@ func mustRead(t *testing.T, path string) []byte {
 	return b
 }
 
-// logged returns a logger and the text it was given.
-func logged() (*slog.Logger, *bytes.Buffer) {
+// bufferLogger returns a logger and the text it was given.
+func bufferLogger() (*slog.Logger, *bytes.Buffer) {
 	var text bytes.Buffer
 	return slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &text
 }

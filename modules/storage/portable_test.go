@@ -21,8 +21,8 @@ func portableMigration(up string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte("-- +holon portable\n-- +goose Up\n" + up)}
 }
 
-// opened has an event log, as every module has. run gives a function the writer's connection.
-func opened(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, storage.DBTX)), err error) {
+// openWithEventLog has an event log, as every module has. run gives a function the writer's connection.
+func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, storage.DBTX)), err error) {
 	t.Helper()
 	db, err = storage.New(p)
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func opened(t *testing.T, p storage.Params) (db *storage.DB, run func(func(conte
 
 // TestPortableColumns gives the same statements to both engines, and requires the same Go values.
 func TestPortableColumns(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		p.Migrations = fstest.MapFS{"00001_sales.sql": portableMigration(`CREATE TABLE sales (
 			id    bigserial PRIMARY KEY,
 			at    timestamptz NOT NULL DEFAULT now(),
@@ -48,7 +48,7 @@ func TestPortableColumns(t *testing.T) {
 		);
 		CREATE INDEX sales_by_price ON sales (price);
 		CREATE TABLE defaults (id uuid DEFAULT gen_random_uuid(), ok boolean DEFAULT 'true', raw bytea DEFAULT '\x00ff', day date DEFAULT now());`)}
-		db, run, err := opened(t, p)
+		db, run, err := openWithEventLog(t, p)
 		require.NoError(t, err)
 		require.Empty(t, db.Problems())
 		noon := time.Date(2020, 1, 1, 12, 0, 0, 123456000, time.UTC)
@@ -105,7 +105,7 @@ func TestPortableColumnsRefuse(t *testing.T) {
 	p := params(t.TempDir())
 	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (at timestamptz CHECK (at > '2000'), day date,
 		extra jsonb NOT NULL DEFAULT '1' CONSTRAINT short CHECK (length(extra) < 9), price numeric, CHECK (price <> 13));`)}
-	_, run, err := opened(t, p)
+	_, run, err := openWithEventLog(t, p)
 	require.NoError(t, err)
 	run(func(ctx context.Context, c storage.DBTX) {
 		for _, row := range []struct {
@@ -132,13 +132,13 @@ func TestPortableColumnsRefuse(t *testing.T) {
 
 	p = params(t.TempDir())
 	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (n serial);`)}
-	_, _, err = opened(t, p)
+	_, _, err = openWithEventLog(t, p)
 	require.ErrorContains(t, err, "00001_a.sql: column n of table a counts up")
 }
 
 // TestMigrationsAsEditorsSaveThem also has a Down part, which is never run and so is not refused.
 func TestMigrationsAsEditorsSaveThem(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		saved := func(table string) string {
 			return "\uFEFF--+holon portable\r\n-- +goose Up\r\nCREATE TABLE " + table + " (at timestamptz DEFAULT now(), s text DEFAULT 'é😀');\r\n" +
 				"-- +goose down\r\nALTER TABLE " + table + " ADD old timestamp;\r\n"
@@ -153,7 +153,7 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 			"00002_b.sql": {Data: wide(binary.LittleEndian, saved("b"))},
 			"00003_c.sql": {Data: wide(binary.BigEndian, saved("c"))},
 		}
-		db, _, err := opened(t, p)
+		db, _, err := openWithEventLog(t, p)
 		require.NoError(t, err)
 		for _, table := range []string{"a", "b", "c"} {
 			var text string
@@ -166,11 +166,11 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 // TestChangeToPortableColumns follows docs/sql.md, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		migrations := fstest.MapFS{"00001_posts.sql": migration("CREATE TABLE posts (at timestamptz);")}
 		p.Migrations = migrations
 		at := time.Now().In(time.FixedZone("JST", 9*3600))
-		db, run, err := opened(t, p)
+		db, run, err := openWithEventLog(t, p)
 		require.NoError(t, err)
 		run(func(ctx context.Context, c storage.DBTX) {
 			_, err := c.ExecContext(ctx, "INSERT INTO posts VALUES ($1), (NULL)", at)
@@ -188,7 +188,7 @@ func TestChangeToPortableColumns(t *testing.T) {
 			ALTER TABLE posts ADD COLUMN at timestamptz;
 			UPDATE posts SET at = timestamptz(old);
 			ALTER TABLE posts DROP COLUMN old;`)
-		db, run, err = opened(t, p)
+		db, run, err = openWithEventLog(t, p)
 		require.NoError(t, err)
 		require.Empty(t, db.Problems())
 		run(func(ctx context.Context, c storage.DBTX) {
@@ -206,9 +206,9 @@ func TestProblems(t *testing.T) {
 		CREATE TABLE b (id integer PRIMARY KEY); CREATE TABLE c (id integer, n bigint, PRIMARY KEY (id, n)); CREATE TABLE relays (id text);`
 	named := func(migrations fstest.MapFS) (names []string, log string) {
 		p := params(t.TempDir())
-		logger, text := logged()
+		logger, text := bufferLogger()
 		p.Migrations, p.Log = migrations, logger
-		db, _, err := opened(t, p)
+		db, _, err := openWithEventLog(t, p)
 		require.NoError(t, err)
 		for _, problem := range db.Problems() {
 			names = append(names, problem.Table+"."+problem.Column)
@@ -224,9 +224,9 @@ func TestProblems(t *testing.T) {
 }
 
 func TestTableWithANameOfHolon(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		p.Migrations = fstest.MapFS{"00001_events.sql": migration("CREATE TABLE events (id text);")}
-		_, _, err := opened(t, p)
+		_, _, err := openWithEventLog(t, p)
 		require.ErrorContains(t, err, "table events: holon keeps a table of its own with this name")
 		require.ErrorContains(t, err, "another name than caught_up, deliveries, desk_changes, dropped, ")
 	})
@@ -237,7 +237,7 @@ func TestStoredPortableColumns(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	p.Migrations = fstest.MapFS{"00001_stored.sql": migration(string(mustRead(t, "testdata/portable.sql"))), "00002_asks.sql": portableMigration("")}
-	db, run, err := opened(t, p)
+	db, run, err := openWithEventLog(t, p)
 	require.NoError(t, err)
 	require.Empty(t, db.Problems())
 	want := []any{time.Date(2026, 12, 26, 7, 47, 58, 173707000, time.UTC), time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC), "9.50", []byte("{}")}

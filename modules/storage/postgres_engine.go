@@ -36,14 +36,14 @@ type Server struct {
 	Joining bool
 }
 
-// maxName is how many bytes of a name the server keeps. It cuts off the rest without an error.
-const maxName = 63
+// maxSchemaNameLength is how many bytes of a name the server keeps. It cuts off the rest without an error.
+const maxSchemaNameLength = 63
 
 // Schema returns the name of a module's schema, and an error if the server does not allow it.
 func (p Server) Schema(module string) (string, error) {
 	name := p.Prefix + module
-	if len(name) > maxName {
-		return "", fmt.Errorf("the schema name %s has %d bytes, and PostgreSQL allows %d: use a shorter prefix", name, len(name), maxName)
+	if len(name) > maxSchemaNameLength {
+		return "", fmt.Errorf("the schema name %s has %d bytes, and PostgreSQL allows %d: use a shorter prefix", name, len(name), maxSchemaNameLength)
 	}
 	if strings.HasPrefix(name, "pg_") {
 		return "", fmt.Errorf("the schema name %s begins with pg_, which PostgreSQL reserves: use a prefix that begins otherwise", name)
@@ -51,9 +51,9 @@ func (p Server) Schema(module string) (string, error) {
 	return name, nil
 }
 
-// server is the engine for PostgreSQL: a database on a server, as one module of one node has it. All transactions are in one order,
+// postgresEngine is the engine for PostgreSQL: a database on a server, as one module of one node has it. All transactions are in one order,
 // as if there were one writer; the server refuses what would break it, and then the work is run again.
-type server struct {
+type postgresEngine struct {
 	// These belong to the DB.
 	log      *slog.Logger
 	progress *openProgress
@@ -62,126 +62,126 @@ type server struct {
 	// id names this node in its lease and in the lock for migrations.
 	id, node string
 	schema   *postgresSchema
-	pools    sessions
+	pools    postgresPools
 	setup    postgresSetup
-	lease    lease
+	lease    schemaLease
 	writer   postgresWriter
 	retrier  conflictRetrier
 	// serving says that start has succeeded: from then on errors go to clients.
 	serving atomic.Bool
 }
 
-func newServer(d *DB, p Params) *server {
-	schema := &postgresSchema{where: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, migrations: &d.migrations}
+func newPostgresEngine(d *DB, p Params) *postgresEngine {
+	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, migrations: &d.migrations}
 	if p.Server.Copy {
-		schema.owner += unfinished
+		schema.owner += unfinishedCopySuffix
 	}
-	s := &server{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, id: rand.Text(), node: p.Node, schema: schema}
-	s.setup = postgresSetup{schema: schema, pools: &s.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
-	s.lease = lease{schema: schema, pools: &s.pools, id: s.id, node: p.Node}
-	s.retrier.metric = d.metrics.retries
-	s.writer = postgresWriter{module: p.Module, pools: &s.pools, lease: &s.lease, retrier: &s.retrier, metrics: d.metrics}
-	s.writer.init(p.Server.Writers)
-	return s
+	e := &postgresEngine{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, id: rand.Text(), node: p.Node, schema: schema}
+	e.setup = postgresSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
+	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
+	e.retrier.metric = d.metrics.retries
+	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
+	e.writer.init(p.Server.Writers)
+	return e
 }
 
-// awaitEvery is the pause between two tries to reach a server when a node starts.
-const awaitEvery = time.Second
+// connectRetryDelay is the pause between two tries to reach a server when a node starts.
+const connectRetryDelay = time.Second
 
 // claim takes nothing: other nodes of this data dir may have the module too.
-func (*server) claim() error { return nil }
+func (*postgresEngine) claim() error { return nil }
 
-// vetStart implements DB.Vet.
-func (s *server) vetStart(ctx context.Context) error {
-	known, err := s.setup.store.recall()
+// validate implements DB.Vet.
+func (e *postgresEngine) validate(ctx context.Context) error {
+	record, err := e.setup.store.expectedStore()
 	if err == nil {
-		err = s.await(ctx, func() error {
-			_, err := s.setup.vet(ctx, s.pools.upkeep, known)
+		err = e.retryUntilReachable(ctx, func() error {
+			_, err := e.setup.validate(ctx, e.pools.internal, record)
 			return err
 		})
 	}
-	return errors.Join(s.explain(err), s.release())
+	return errors.Join(e.translateError(err), e.release())
 }
 
 // start makes the schema ready for this binary, and the node one of those that have it open.
-func (s *server) start(ctx context.Context, binds []binding) error {
-	known, err := s.setup.store.recall()
+func (e *postgresEngine) start(ctx context.Context, binds []binding) error {
+	record, err := e.setup.store.expectedStore()
 	if err != nil {
 		return err
 	}
-	err = s.await(ctx, func() error {
-		if err := s.prepare(ctx, known); err != nil {
+	err = e.retryUntilReachable(ctx, func() error {
+		if err := e.prepareSchema(ctx, record); err != nil {
 			return err
 		}
-		if err := s.lease.takeLease(ctx); err != nil {
+		if err := e.lease.acquire(ctx); err != nil {
 			return err
 		}
-		if err := s.bind(ctx, binds); err != nil {
+		if err := e.bind(ctx, binds); err != nil {
 			return err
 		}
-		if err := s.setup.warnOfGrants(ctx, s.pools.upkeep); err != nil {
+		if err := e.setup.warnAboutMissingGrants(ctx, e.pools.internal); err != nil {
 			return err
 		}
-		return s.setup.warnOfFsync(ctx, s.pools.upkeep)
+		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
-	if err == nil && s.setup.undecided == nil { // what the data dir remembers counts as admitted
-		err = s.setup.store.remember()
+	if err == nil && e.setup.pendingAdmission == nil { // what the data dir remembers counts as admitted
+		err = e.setup.store.updateRecord()
 	}
-	s.serving.Store(err == nil)
+	e.serving.Store(err == nil)
 	return err
 }
 
-// prepare makes and migrates the schema, on one connection.
-func (s *server) prepare(ctx context.Context, known *note) error {
-	pool := s.schema.where.Open(s.schema.migrating(), 1)
+// prepareSchema makes and migrates the schema, on one connection.
+func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord) error {
+	pool := e.schema.database.Open(e.schema.migrationRole(), 1)
 	defer func() { _ = pool.Close() }() // its work is done
-	if err := s.setup.identify(ctx, pool, known); err != nil {
+	if err := e.setup.loadIdentity(ctx, pool, record); err != nil {
 		return err
 	}
 	migrator := postgresMigrator{
-		schema: s.schema, pool: pool, log: s.log, progress: s.progress, undecided: s.setup.undecided,
-		lock: migrationLock{table: s.schema.table(lock.DefaultLockTableName), id: s.id, upkeep: s.pools.upkeep, progress: s.progress},
+		schema: e.schema, pool: pool, log: e.log, progress: e.progress, pendingAdmission: e.setup.pendingAdmission,
+		lock: migrationLock{table: e.schema.table(lock.DefaultLockTableName), id: e.id, renewPool: e.pools.internal, progress: e.progress},
 	}
 	return migrator.migrate(ctx)
 }
 
 // bind prepares the module's queries.
-func (s *server) bind(ctx context.Context, binds []binding) error {
-	writers, err := s.writer.connect(ctx)
+func (e *postgresEngine) bind(ctx context.Context, binds []binding) error {
+	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(binds); i++ {
-		err = binds[i].bind(ctx, writers, numbered{s.pools.reading}, numbered{s.pools.loose})
+		err = binds[i].bind(ctx, writers, numberingConn{e.pools.reading}, numberingConn{e.pools.readCommitted})
 	}
 	return err
 }
 
-// await opens the sessions and runs work, and does both again for as long as the server is away, full or busy: after a power cut the
+// retryUntilReachable opens the sessions and runs work, and does both again for as long as the server is away, full or busy: after a power cut the
 // node may be the first to be back. The sessions are open when it returns.
-func (s *server) await(ctx context.Context, work func() error) error {
-	waiting := "waiting for the database server at " + s.schema.where.Where()
-	s.progress.doing(waiting, 0) // a server that is full or silent gives no error for some seconds
-	for said := false; ; {
-		s.pools.open(s.schema, s.node, len(s.writer.slots))
+func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() error) error {
+	waiting := "waiting for the database server at " + e.schema.database.Where()
+	e.progress.setStep(waiting, 0) // a server that is full or silent gives no error for some seconds
+	for logged := false; ; {
+		e.pools.open(e.schema, e.node, len(e.writer.slots))
 		err := work()
 		kind := postgres.KindOf(err)
 		busy := kind == postgres.Busy && sqlState(err) != "57014" // a migration that was cancelled is not to run again
 		if ctx.Err() != nil || kind != postgres.Away && kind != postgres.Again && !busy && !errors.Is(err, errLockLost) {
-			return s.explainStart(s.schema.explainDenied(ctx, s.pools.upkeep, err))
+			return e.explainStartError(e.schema.explainPermissionError(ctx, e.pools.internal, err))
 		}
-		_ = s.release() // its connections are lost, or better left to other nodes
+		_ = e.release() // its connections are lost, or better left to other nodes
 		switch {
 		case kind != postgres.Away:
-			s.log.Info("another session was in the way of the start, trying again", "err", err)
-		case !said && sqlState(err) == "53300":
-			s.log.Warn("the database server has no free connection, waiting for it", "at", s.schema.where.Where(), "err", err,
+			e.log.Info("another session was in the way of the start, trying again", "err", err)
+		case !logged && sqlState(err) == "53300":
+			e.log.Warn("the database server has no free connection, waiting for it", "at", e.schema.database.Where(), "err", err,
 				"hint", "lower database_connections on the other nodes, or raise the server's limit")
-			said = true
-		case !said:
-			s.log.Warn("the database server cannot be reached, waiting for it", "at", s.schema.where.Where(), "err", err)
-			said = true
+			logged = true
+		case !logged:
+			e.log.Warn("the database server cannot be reached, waiting for it", "at", e.schema.database.Where(), "err", err)
+			logged = true
 		}
-		s.progress.doing(waiting, 0)
-		if ended := wake.Sleep(ctx, awaitEvery); ended != nil {
-			return errors.Join(ended, err)
+		e.progress.setStep(waiting, 0)
+		if ctxErr := wake.Sleep(ctx, connectRetryDelay); ctxErr != nil {
+			return errors.Join(ctxErr, err)
 		}
 	}
 }
@@ -190,115 +190,119 @@ func (s *server) await(ctx context.Context, work func() error) error {
 // returns without having needed the server, its statements are committed in a group. After a wrong guess it runs again, without guesses and
 // in a transaction of its own, as all other functions do.
 
-func (s *server) submit(ctx context.Context, r *request) (reusable bool, err error) {
-	return true, s.explain(s.writer.write(ctx, r))
+func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
+	return true, e.translateError(e.writer.write(ctx, r))
 }
 
-// look runs reads, and once more if their connection was lost.
-func (s *server) look(ctx context.Context, work func(context.Context) error) error {
+// read runs reads, and once more if their connection was lost.
+func (e *postgresEngine) read(ctx context.Context, work func(context.Context) error) error {
 	read := func() error {
 		watched, seen := postgres.Watch(ctx)
 		err := work(watched)
-		if saw := seen.Err(); err != nil && postgres.KindOf(saw) != postgres.Other && !errors.Is(err, saw) { // work may have hidden it
-			return saw
+		if driverErr := seen.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) { // work may have hidden it
+			return driverErr
 		}
 		return err
 	}
-	err := s.retrier.again(ctx, read)
+	err := e.retrier.run(ctx, read)
 	if postgres.KindOf(err) == postgres.Away && postgres.WasConnected(err) {
-		err = s.retrier.again(ctx, read)
+		err = e.retrier.run(ctx, read)
 	}
 	return err
 }
 
-func (s *server) check(ctx context.Context) error { return s.explain(s.lease.takesWrites(ctx)) }
-
-func (s *server) stop(context.Context) error { return s.release() }
-
-// release ends the node's use of the schema.
-func (s *server) release() error {
-	if s.lease.end != nil {
-		s.lease.end()
-	}
-	return errors.Join(s.writer.disconnect(), s.pools.close())
+func (e *postgresEngine) check(ctx context.Context) error {
+	return e.translateError(e.lease.checkHealth(ctx))
 }
 
-// serverRetryAfter is when to come back to a server that is away, in seconds.
-const serverRetryAfter = 2
+func (e *postgresEngine) stop(context.Context) error { return e.release() }
 
-// explain gives the server's errors the meaning they have outside this package.
-func (s *server) explain(err error) error {
+// release ends the node's use of the schema.
+func (e *postgresEngine) release() error {
+	if e.lease.release != nil {
+		e.lease.release()
+	}
+	return errors.Join(e.writer.disconnect(), e.pools.close())
+}
+
+// postgresRetryAfter is when to come back to a server that is away, in seconds.
+const postgresRetryAfter = 2
+
+// translateError gives the server's errors the meaning they have outside this package.
+func (e *postgresEngine) translateError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if _, known := errors.AsType[*status.Error](err); known {
+	if _, isStatus := errors.AsType[*status.Error](err); isStatus {
 		return err
 	}
-	module := s.schema.module
-	if _, unknown := errors.AsType[*unknownError](err); unknown {
-		s.lease.doubted.Store(true)
+	module := e.schema.module
+	if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
+		e.lease.serverFailed.Store(true)
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
 			"the database server of module %s did not confirm the commit: the change was made, or it was not", module).WithCause(err)
 	}
 	switch postgres.KindOf(err) {
 	case postgres.Again, postgres.Busy:
-		return unavailable("storage_busy", 1, err, "the storage of module %s is busy with other changes to the same data", module)
+		return unavailableError("storage_busy", 1, err, "the storage of module %s is busy with other changes to the same data", module)
 	case postgres.Away:
-		s.lease.doubted.Store(true)
-		return unavailable("storage_away", serverRetryAfter, err,
+		e.lease.serverFailed.Store(true)
+		return unavailableError("storage_away", postgresRetryAfter, err,
 			"the storage of module %s cannot reach its database server or that server's synchronous standby", module)
 	case postgres.Full:
-		return s.diskFull.full(err)
+		return e.diskFull.fullError(err)
 	default:
 	}
 	switch _, newer := errors.AsType[*NewerStoreError](err); {
-	case !s.serving.Load():
+	case !e.serving.Load():
 	case newer:
-		return unavailable("storage_newer", serverRetryAfter, err, "the storage of module %s was changed by a later release than this node's", module)
+		return unavailableError("storage_newer", postgresRetryAfter, err, "the storage of module %s was changed by a later release than this node's", module)
 	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):
-		return unavailable("storage_away", serverRetryAfter, err, "the storage of module %s is refused by its database server", module)
+		return unavailableError("storage_away", postgresRetryAfter, err, "the storage of module %s is refused by its database server", module)
 	case postgres.IsNotText(err):
 		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").WithCause(err)
 	}
 	return err
 }
 
-// explainStart adds what to do to an error that keeps a node from starting.
-func (s *server) explainStart(err error) error {
+// explainStartError adds what to do to an error that keeps a node from starting.
+func (e *postgresEngine) explainStartError(err error) error {
 	if _, explained := errors.AsType[*GrantError](err); !explained && postgres.KindOf(err) == postgres.Refused {
-		return fmt.Errorf("the database at %s does not let this node in: %w", s.schema.where.Where(), err)
+		return fmt.Errorf("the database at %s does not let this node in: %w", e.schema.database.Where(), err)
 	}
 	return err
 }
 
-// errNotOurs is the error of asking for the disk of a server.
-var errNotOurs = errors.New("the data is on a server, whose disk is not known here")
+// errNoLocalDisk is the error of asking for the disk of a server.
+var errNoLocalDisk = errors.New("the data is on a server, whose disk is not known here")
 
-func (s *server) querier() querier { return s.pools.upkeep }
+func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
 // The server has the files and the cache, and takes writes from all nodes: none of them is the module's home.
 
-func (*server) diskFree() (int64, error) { return 0, errNotOurs }
+func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 
-func (*server) fileFree() int64 { return 0 }
+func (*postgresEngine) reusableBytes() int64 { return 0 }
 
-func (*server) limitCache(int64) {}
+func (*postgresEngine) limitCache(int64) {}
 
-func (*server) transactions() *atomic.Uint64 { return nil }
+func (*postgresEngine) transactionCounter() *atomic.Uint64 { return nil }
 
-func (*server) settle(context.Context, time.Time, string) error { return nil }
+func (*postgresEngine) recordHome(context.Context, time.Time, string) error { return nil }
 
-func (*server) sqlWriter(r *request) sqldriver.Conn { return r.session.conn }
+func (*postgresEngine) sqlWriter(r *writeRequest) sqldriver.Conn { return r.session.conn }
 
-func (s *server) sqlReaders() (sqldriver.Conn, *sql.DB) { return s.pools.reading, s.pools.reading }
-
-func (s *server) uses() (used, limit int) {
-	return len(s.writer.slots) - len(s.writer.free), len(s.writer.slots)
+func (e *postgresEngine) sqlReaders() (sqldriver.Conn, *sql.DB) {
+	return e.pools.reading, e.pools.reading
 }
 
-func (s *server) stats() Stats {
-	busy, writers := s.uses()
-	return Stats{Free: -1, Server: &ServerStats{At: s.schema.where.Where(), Schema: s.schema.name, Writers: writers, Busy: busy, Retries: s.retrier.retries.Load()}}
+func (e *postgresEngine) writeLoad() (used, limit int) {
+	return len(e.writer.slots) - len(e.writer.free), len(e.writer.slots)
+}
+
+func (e *postgresEngine) stats() Stats {
+	busy, writers := e.writeLoad()
+	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
 }
 
 // sqlState returns the code of a server's error, "" for other errors.

@@ -21,39 +21,39 @@ import (
 
 const (
 	defaultWriters = 16
-	// serverReaders is how many reads of a module run or wait for a connection at once. Further ones wait in no order.
-	serverReaders = 256
+	// maxPostgresReaders is how many reads of a module run or wait for a connection at once. Further ones wait in no order.
+	maxPostgresReaders = 256
 )
 
-// sessions are a module's ways to its server. None has a connection of its own: they borrow those of the node's pool.
-type sessions struct {
+// postgresPools are a module's ways to its server. None has a connection of its own: they borrow those of the node's pool.
+type postgresPools struct {
 	// See postgres.Role for what these differ in.
-	writing, reading, loose *sql.DB
-	// upkeep is for this package's own rows. Each statement commits by itself.
-	upkeep *sql.DB
+	writing, reading, readCommitted *sql.DB
+	// internal is for this package's own rows. Each statement commits by itself.
+	internal *sql.DB
 	// grouping is for the groups of writes.
 	grouping *sql.DB
 }
 
-func (s *sessions) open(schema *postgresSchema, node string, writers int) {
+func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 	open := func(r postgres.Role, size int) *sql.DB {
-		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.portable()
-		return schema.where.Open(r, size)
+		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
+		return schema.database.Open(r, size)
 	}
-	s.writing = open(postgres.Role{}, 2*writers) // half of them for findOut
-	s.reading = open(postgres.Role{Reads: true}, serverReaders)
-	s.loose = open(postgres.Role{Reads: true, Loose: true}, serverReaders)
-	s.upkeep = open(postgres.Role{Loose: true}, writers)
-	s.grouping = open(postgres.Role{LockTimeout: groupLockTimeout}, groupsAtOnce)
+	p.writing = open(postgres.Role{}, 2*writers) // half of them for resolveCommit
+	p.reading = open(postgres.Role{Reads: true}, maxPostgresReaders)
+	p.readCommitted = open(postgres.Role{Reads: true, Loose: true}, maxPostgresReaders)
+	p.internal = open(postgres.Role{Loose: true}, writers)
+	p.grouping = open(postgres.Role{LockTimeout: groupLockTimeout}, maxConcurrentGroups)
 }
 
 // close ends all sessions. Nobody uses them any more.
-func (s *sessions) close() error {
-	if s.writing == nil {
+func (p *postgresPools) close() error {
+	if p.writing == nil {
 		return nil
 	}
-	err := errors.Join(s.grouping.Close(), s.reading.Close(), s.loose.Close(), s.upkeep.Close(), s.writing.Close())
-	s.writing, s.reading, s.loose = nil, nil, nil
+	err := errors.Join(p.grouping.Close(), p.reading.Close(), p.readCommitted.Close(), p.internal.Close(), p.writing.Close())
+	p.writing, p.reading, p.readCommitted = nil, nil, nil
 	return err
 }
 
@@ -70,8 +70,8 @@ func withSession(ctx context.Context, pool *sql.DB, work func(*pgdriver.Session)
 	})
 }
 
-// patience is how long work that others have come before is run again, when its caller has no less.
-const patience = 10 * time.Second
+// retryTimeout is how long work that others have come before is run again, when its caller has no less.
+const retryTimeout = 10 * time.Second
 
 // conflictBackoff is the mean delay before a retry after a conflict.
 var conflictBackoff = wake.Backoff{Min: time.Millisecond, Max: 250 * time.Millisecond}
@@ -83,9 +83,9 @@ type conflictRetrier struct {
 	retries atomic.Int64
 }
 
-// again runs work, and once more when the server says that others have come first.
-func (s *conflictRetrier) again(ctx context.Context, work func() error) error {
-	over := patienceOf(ctx)
+// run runs work, and once more when the server says that others have come first.
+func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
+	deadline := retryDeadline(ctx)
 	for attempt := 0; ; attempt++ {
 		err := work()
 		if err == nil {
@@ -93,62 +93,62 @@ func (s *conflictRetrier) again(ctx context.Context, work func() error) error {
 		}
 		pause := conflictBackoff.Delay(attempt)
 		wait := pause/2 + rand.N(pause)
-		if _, unknown := errors.AsType[*unknownError](err); unknown || postgres.KindOf(err) != postgres.Again ||
-			time.Now().Add(wait).After(over) || ctx.Err() != nil {
+		if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown || postgres.KindOf(err) != postgres.Again ||
+			time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
 			return err
 		}
-		s.retried()
+		r.countRetry()
 		if wake.Sleep(ctx, wait) != nil {
 			return err
 		}
 	}
 }
 
-func (s *conflictRetrier) retried() {
-	s.metric.Inc()
-	s.retries.Add(1)
+func (r *conflictRetrier) countRetry() {
+	r.metric.Inc()
+	r.retries.Add(1)
 }
 
-// patienceOf returns until when a caller waits.
-func patienceOf(ctx context.Context) time.Time {
-	over := time.Now().Add(patience)
-	if end, has := ctx.Deadline(); has && end.Before(over) {
+// retryDeadline returns until when a caller waits.
+func retryDeadline(ctx context.Context) time.Time {
+	deadline := time.Now().Add(retryTimeout)
+	if end, ok := ctx.Deadline(); ok && end.Before(deadline) {
 		return end
 	}
-	return over
+	return deadline
 }
 
-// numbered gives parameters that a statement writes as question marks the numbers that a server knows them by.
-type numbered struct{ DBTX }
+// numberingConn gives parameters that a statement writes as question marks the numbers that a server knows them by.
+type numberingConn struct{ DBTX }
 
-func (n numbered) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	return n.DBTX.ExecContext(ctx, number(query, len(args) > 0), args...)
+func (n numberingConn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return n.DBTX.ExecContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-func (n numbered) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	return n.DBTX.PrepareContext(ctx, number(query, true))
+func (n numberingConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+	return n.DBTX.PrepareContext(ctx, numberParameters(query, true))
 }
 
-func (n numbered) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	return n.DBTX.QueryContext(ctx, number(query, len(args) > 0), args...)
+func (n numberingConn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return n.DBTX.QueryContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-func (n numbered) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	return n.DBTX.QueryRowContext(ctx, number(query, len(args) > 0), args...)
+func (n numberingConn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	return n.DBTX.QueryRowContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-// numberedTexts remembers what number has made of statements, of which a program has a fixed number.
-var numberedTexts sync.Map
+// numberedQueries remembers what number has made of statements, of which a program has a fixed number.
+var numberedQueries sync.Map
 
-// number leaves a statement without arguments as it is: a question mark in it can only be an operator.
-func number(query string, hasArgs bool) string {
+// numberParameters leaves a statement without arguments as it is: a question mark in it can only be an operator.
+func numberParameters(query string, hasArgs bool) string {
 	if !hasArgs || !strings.Contains(query, "?") {
 		return query
 	}
-	if known, ok := numberedTexts.Load(query); ok {
-		return known.(string)
+	if cached, ok := numberedQueries.Load(query); ok {
+		return cached.(string)
 	}
 	text := sqlscan.Numbered(query)
-	numberedTexts.Store(query, text)
+	numberedQueries.Store(query, text)
 	return text
 }

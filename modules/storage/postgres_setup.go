@@ -19,8 +19,8 @@ import (
 	"holon/transport/wake"
 )
 
-// serverTables are this package's own, with their columns. Each is made only if it is missing: IF NOT EXISTS needs the right to create.
-var serverTables = [...][2]string{
+// postgresTables are this package's own, with their columns. Each is made only if it is missing: IF NOT EXISTS needs the right to create.
+var postgresTables = [...][2]string{
 	{"holon_store", `id bigint PRIMARY KEY CHECK (id = 1), module text NOT NULL, store_id text NOT NULL, created_at bigint NOT NULL, release text NOT NULL`},
 	{"holon_needs", `part text PRIMARY KEY, version bigint NOT NULL, release text NOT NULL`},
 	{"holon_migrations", migrationsColumns},
@@ -38,41 +38,41 @@ const programsTable = "holon_programs"
 // the schema and holon's own tables if they are missing.
 type postgresSetup struct {
 	schema *postgresSchema
-	pools  *sessions
+	pools  *postgresPools
 	store  *storeTracker
 	log    *slog.Logger
 	// program and joining are those of Server.
 	program string
 	joining bool
-	// undecided is set while Admit has to decide.
-	undecided *OtherProgramError
+	// pendingAdmission is set while Admit has to decide.
+	pendingAdmission *OtherProgramError
 }
 
-// identify makes the schema and this package's tables where they are missing, and reads the identity of the store.
-func (s *postgresSetup) identify(ctx context.Context, db *sql.DB, known *note) error {
-	var f found
-	err := persist(ctx, func() (err error) { // nodes that start at once make the same things at once
-		if f, err = s.vet(ctx, db, known); err != nil || s.complete(f) {
+// loadIdentity makes the schema and this package's tables where they are missing, and reads the identity of the store.
+func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeRecord) error {
+	var info schemaInfo
+	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once make the same things at once
+		if info, err = s.validate(ctx, db, record); err != nil || s.isComplete(info) {
 			return err
 		}
-		if err := withTx(ctx, db, func(tx *sql.Tx) error { return s.furnish(ctx, tx, f) }); err != nil {
+		if err := withTx(ctx, db, func(tx *sql.Tx) error { return s.createMissing(ctx, tx, info) }); err != nil {
 			return fmt.Errorf("make the tables of the store: %w", err)
 		}
-		f, err = s.vet(ctx, db, known)
+		info, err = s.validate(ctx, db, record)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	s.store.identity.Store(&identity{storeID: f.storeID})
-	if s.undecided, _ = errors.AsType[*OtherProgramError](s.stranger(f, known)); s.undecided != nil {
+	s.store.identity.Store(&identity{storeID: info.storeID})
+	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkProgram(info, record)); s.pendingAdmission != nil {
 		return nil
 	}
-	return s.recordBeside(ctx, db, f.programs)
+	return s.recordAdditionalProgram(ctx, db, info.programs)
 }
 
-// persist repeats work that another node has come before.
-func persist(ctx context.Context, do func() error) error {
+// retryOnCreateRace repeats work that another node has come before.
+func retryOnCreateRace(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
 		again := postgres.KindOf(err) == postgres.Again || postgres.IsThere(err) || sqlState(err) == "42P06" // duplicate_schema
@@ -82,44 +82,44 @@ func persist(ctx context.Context, do func() error) error {
 	}
 }
 
-// vet returns what the database has of the module, or why this node must not use that. It changes nothing.
-func (s *postgresSetup) vet(ctx context.Context, db querier, known *note) (found, error) {
-	f, err := find(ctx, db, s.schema.name)
+// validate returns what the database has of the module, or why this node must not use that. It changes nothing.
+func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeRecord) (schemaInfo, error) {
+	info, err := inspectSchema(ctx, db, s.schema.name)
 	if err == nil {
-		err = s.refusal(ctx, db, f, known)
+		err = s.checkSchemaUsable(ctx, db, info, record)
 	}
 	if err == nil {
-		err = s.checkSessions(ctx, f.schema)
+		err = s.checkSessions(ctx, info.exists)
 	}
-	if err == nil && f.has("holon_needs") {
-		err = s.schema.checkNeeds(ctx, db)
+	if err == nil && info.hasTable("holon_needs") {
+		err = s.schema.checkRequirements(ctx, db)
 	}
-	return f, err
+	return info, err
 }
 
-func (s *postgresSetup) refusal(ctx context.Context, db querier, f found, known *note) error {
-	module, where, path := s.schema.module, s.schema.where.Where(), fileIn(s.store.dir, s.schema.module)
-	other := known != nil && known.StoreID != f.storeID
+func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeRecord) error {
+	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
+	isOtherStore := record != nil && record.StoreID != info.storeID
 	switch {
-	case !f.schema && f.replaced != "":
-		return &NoSchemaError{Module: module, Where: where, Replaced: f.replaced}
-	case f.owner == module+unfinished && !s.store.server.Copy:
+	case !info.exists && info.replacedSchema != "":
+		return &NoSchemaError{Module: module, Where: where, Replaced: info.replacedSchema}
+	case info.owner == module+unfinishedCopySuffix && !s.store.server.Copy:
 		return &UnfinishedCopyError{Module: module, Where: where}
-	case f.owner != "" && f.owner != s.schema.owner, f.has(goose.DefaultTablename) && !f.has("holon_store"):
-		return &ForeignError{Path: where, Module: module, Owner: f.owner}
-	case other && sqlitefile.Size(path) > 0:
+	case info.owner != "" && info.owner != s.schema.owner, info.hasTable(goose.DefaultTablename) && !info.hasTable("holon_store"):
+		return &ForeignError{Path: where, Module: module, Owner: info.owner}
+	case isOtherStore && sqlitefile.Size(path) > 0:
 		return &InFileError{Module: module, Path: path, Where: where}
-	case other:
-		return &OtherStoreError{Module: module, Path: where, StoreID: f.storeID, Known: known.StoreID, Since: known.Since}
-	case !f.schema && f.grant != "":
-		return &NoSchemaError{Module: module, Where: where, Grant: f.grant}
-	case f.schema && !f.usable:
+	case isOtherStore:
+		return &OtherStoreError{Module: module, Path: where, StoreID: info.storeID, Known: record.StoreID, Since: record.Since}
+	case !info.exists && info.createGrant != "":
+		return &NoSchemaError{Module: module, Where: where, Grant: info.createGrant}
+	case info.exists && !info.usable:
 		g, err := s.schema.missingGrants(ctx, db)
-		return errors.Join(err, &GrantError{Module: module, Where: where, Grant: g.use})
+		return errors.Join(err, &GrantError{Module: module, Where: where, Grant: g.forRows})
 	case s.joining:
 		return nil
 	}
-	return s.stranger(f, known)
+	return s.checkProgram(info, record)
 }
 
 // checkSessions refuses a server, or a pooler before it, that does not give the module's transactions what they ask for.
@@ -130,33 +130,33 @@ func (s *postgresSetup) checkSessions(ctx context.Context, hasSchema bool) error
 		return fmt.Errorf("check the sessions: %w", err)
 	}
 	if isolation != "serializable" {
-		return s.ignored("the isolation level", "serializable", isolation)
+		return s.droppedSettingError("the isolation level", "serializable", isolation)
 	}
 	if hasSchema && schema != s.schema.name {
-		return s.ignored("the schema", s.schema.name, schema)
+		return s.droppedSettingError("the schema", s.schema.name, schema)
 	}
 	return nil
 }
 
-func (s *postgresSetup) ignored(what, asked, got string) error {
+func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
 	return fmt.Errorf("the database at %s gives this node %s %q instead of %q: a pooler or proxy on the way drops session settings; "+
-		"use the address of the server itself", s.schema.where.Where(), what, got, asked)
+		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// complete reports whether furnish has nothing to do.
-func (s *postgresSetup) complete(f found) bool {
-	return f.storeID != "" && (s.program == "" || len(f.programs) > 0) &&
-		!slices.ContainsFunc(serverTables[:], func(t [2]string) bool { return !f.has(t[0]) })
+// isComplete reports whether furnish has nothing to do.
+func (s *postgresSetup) isComplete(info schemaInfo) bool {
+	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
+		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
 }
 
-// furnish makes what is missing, all of it or nothing.
-func (s *postgresSetup) furnish(ctx context.Context, tx *sql.Tx, f found) error {
+// createMissing makes what is missing, all of it or nothing.
+func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err
 	}
-	if !f.schema {
-		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoted(s.schema.name)); err != nil {
+	if !info.exists {
+		if _, err := tx.ExecContext(ctx, `CREATE SCHEMA IF NOT EXISTS `+quoteName(s.schema.name)); err != nil {
 			return err
 		}
 	}
@@ -165,42 +165,42 @@ func (s *postgresSetup) furnish(ctx context.Context, tx *sql.Tx, f found) error 
 		return err
 	}
 	if current != s.schema.name {
-		return s.ignored("the schema", s.schema.name, current)
+		return s.droppedSettingError("the schema", s.schema.name, current)
 	}
-	for _, t := range serverTables {
-		if f.has(t[0]) {
+	for _, t := range postgresTables {
+		if info.hasTable(t[0]) {
 			continue
 		}
 		if _, err := tx.ExecContext(ctx, `CREATE TABLE `+s.schema.table(t[0])+` (`+t[1]+`)`); err != nil {
 			return err
 		}
-		if f.has("holon_store") {
-			if err := s.schema.grantAsStore(ctx, tx, t[0]); err != nil {
+		if info.hasTable("holon_store") {
+			if err := s.schema.copyGrants(ctx, tx, t[0]); err != nil {
 				return err
 			}
 		}
 	}
-	if f.storeID == "" {
+	if info.storeID == "" {
 		_, err = tx.ExecContext(ctx, `INSERT INTO `+s.schema.table("holon_store")+` (id, module, store_id, created_at, release) VALUES (1, $1, $2, $3, $4)`,
 			s.schema.owner, id.String(), time.Now().UnixMicro(), s.schema.migrations.release)
 	}
-	if err == nil && s.program != "" && len(f.programs) == 0 {
-		err = s.recordFirst(ctx, tx)
+	if err == nil && s.program != "" && len(info.programs) == 0 {
+		err = s.recordFirstProgram(ctx, tx)
 	}
 	return err
 }
 
-// stranger returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data
+// checkProgram returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data
 // dir remembers, which is this store or nil.
-func (s *postgresSetup) stranger(f found, known *note) error {
-	if s.program == "" || len(f.programs) == 0 || slices.Contains(f.programs, s.program) || known != nil || s.store.newStore {
+func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error {
+	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
 	}
-	return &OtherProgramError{Module: s.schema.module, Where: s.schema.where.Where(), Schema: s.schema.name, Program: s.program, Others: f.programs}
+	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}
 }
 
-// recordFirst records this program if the schema has none. Of two programs that start at once, one does.
-func (s *postgresSetup) recordFirst(ctx context.Context, tx *sql.Tx) error {
+// recordFirstProgram records this program if the schema has none. Of two programs that start at once, one does.
+func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) error {
 	table := s.schema.table(programsTable)
 	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
 	if err == nil {
@@ -209,8 +209,8 @@ func (s *postgresSetup) recordFirst(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// recordBeside records this program in a schema that has others, which Params.NewStore removes.
-func (s *postgresSetup) recordBeside(ctx context.Context, db *sql.DB, programs []string) error {
+// recordAdditionalProgram records this program in a schema that has others, which Params.NewStore removes.
+func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {
 	case s.program == "" || len(others) == 0:
@@ -235,29 +235,29 @@ func (s *postgresSetup) recordBeside(ctx context.Context, db *sql.DB, programs [
 
 // admitProgram records that this program shares the schema with the programs that undecided names.
 func (s *postgresSetup) admitProgram(ctx context.Context) error {
-	if err := s.recordBeside(ctx, s.pools.upkeep, s.undecided.Others); err != nil {
+	if err := s.recordAdditionalProgram(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err
 	}
-	s.undecided = nil
-	return s.store.remember()
+	s.pendingAdmission = nil
+	return s.store.updateRecord()
 }
 
-// warnOfGrants names the rights that requests may lack. It does not refuse: an administrator may have withheld them on purpose.
-func (s *postgresSetup) warnOfGrants(ctx context.Context, db querier) error {
+// warnAboutMissingGrants names the rights that requests may lack. It does not refuse: an administrator may have withheld them on purpose.
+func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) error {
 	g, err := s.schema.missingGrants(ctx, db)
-	if g.use != "" {
-		s.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.use)
+	if g.forRows != "" {
+		s.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.forRows)
 	}
 	return err
 }
 
-// warnOfFsync names a setting of the server that no session can make up for.
-func (s *postgresSetup) warnOfFsync(ctx context.Context, db querier) error {
+// warnIfFsyncOff names a setting of the server that no session can make up for.
+func (s *postgresSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
 	var syncs bool
 	err := db.QueryRowContext(ctx, `SELECT current_setting('fsync')::bool`).Scan(&syncs)
 	if err == nil && !syncs {
 		s.log.Warn("the database server runs with fsync=off: a crash of its machine can lose answered writes and corrupt the database",
-			"at", s.schema.where.Where(), "hint", "set fsync=on in its postgresql.conf")
+			"at", s.schema.database.Where(), "hint", "set fsync=on in its postgresql.conf")
 	}
 	return err
 }

@@ -13,33 +13,33 @@ import (
 	"holon/modules/storage"
 )
 
-// asking calls a function when a line with a message is logged.
-type asking struct {
+// logHook calls a function when a line with a message is logged.
+type logHook struct {
 	slog.Handler
 	message string
 	ask     func()
 }
 
-func (a asking) Handle(_ context.Context, r slog.Record) error {
+func (a logHook) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == a.message {
 		a.ask()
 	}
 	return nil
 }
 
-func (a asking) Enabled(context.Context, slog.Level) bool { return true }
+func (a logHook) Enabled(context.Context, slog.Level) bool { return true }
 
 var migrating = regexp.MustCompile(`not open yet: migration 3 of 4 of order(, .* read and .* written)?$`)
 
 func TestProgressOfACheck(t *testing.T) {
 	t.Parallel()
-	p, _ := abandoned(t)
+	p, _ := requestAbandoned(t)
 	var s store
 	var progress string
-	p.Log = slog.New(asking{Handler: slog.DiscardHandler, message: "database checked", ask: func() { progress = s.Progress() }})
+	p.Log = slog.New(logHook{Handler: slog.DiscardHandler, message: "database checked", ask: func() { progress = s.Progress() }})
 	s = newStore(t, p)
 	require.Empty(t, s.Progress())
-	require.NoError(t, storage.CheckUnclean(s.DB, t.Context(), 8<<30))
+	require.NoError(t, storage.CheckAfterCrash(s.DB, t.Context(), 8<<30))
 	require.Regexp(t, `^checking ([\d.]+ [KM]iB of )?8.0 GiB$`, progress)
 }
 

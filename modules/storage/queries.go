@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	_ DBTX = (*pinned)(nil)
+	_ DBTX = (*pinnedConn)(nil)
 	_ DBTX = (*sql.DB)(nil)
 )
 
@@ -26,16 +26,16 @@ type DBTX interface {
 type Queries[Q any] struct {
 	db      *DB
 	prepare func(context.Context, DBTX) (Q, error)
-	// loose has Read look beside the one order that transactions of a server are in.
-	loose bool
-	// repeats says that write functions may run more than once.
-	repeats bool
-	calls   sync.Pool
+	// readCommitted has Read look beside the one order that transactions of a server are in.
+	readCommitted bool
+	// mayRepeat says that write functions may run more than once.
+	mayRepeat bool
+	calls     sync.Pool
 
 	// Set by Open, before the gate opens. There is one of writers for each connection that writes.
-	ready   bool
+	bound   bool
 	writers []Q
-	reads   Q
+	readers Q
 }
 
 // binding is any Queries, as Open sees them.
@@ -48,16 +48,16 @@ type binding interface {
 // whose connections refuse to write. Bind must be called before Open, and not by two goroutines at once.
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
-	q.calls.New = func() any { return newCall(q) }
-	db.binds = append(db.binds, q)
+	q.calls.New = func() any { return newWriteCall(q) }
+	db.bindings = append(db.bindings, q)
 	return q
 }
 
-// BindLoose is Bind for what a part keeps for itself, such as an event log: on a server its reads see what was committed when
+// BindReadCommitted is Bind for what a part keeps for itself, such as an event log: on a server its reads see what was committed when
 // they began, keep no writer from committing, and never have to run again. A module whose rules depend on what it reads uses Bind.
-func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
+func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
-	q.loose = true
+	q.readCommitted = true
 	return q
 }
 
@@ -68,7 +68,7 @@ func BindLoose[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Q
 // On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
 // function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
-	q.repeats = true
+	q.mayRepeat = true
 	return q
 }
 
@@ -85,10 +85,10 @@ func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 // is not open or another program holds it; ErrCorrupt; and Internal for a panic or a failed commit. After any of them, nothing that fn
 // wrote is visible. Only after Internal may it reappear, if the machine crashes.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
-	c := q.calls.Get().(*call[Q])
+	c := q.calls.Get().(*writeCall[Q])
 	c.fn = fn
-	mine, err := q.db.submit(ctx, &c.request)
-	if mine {
+	reusable, err := q.db.submit(ctx, &c.writeRequest)
+	if reusable {
 		c.fn, c.ctx, c.err = nil, nil, nil
 		q.calls.Put(c)
 	}
@@ -108,71 +108,71 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
 	}
 	if !q.db.inFlight.Begin() {
-		return q.db.notOpen()
+		return q.db.notOpenError()
 	}
 	defer q.db.inFlight.End()
-	if !q.ready {
-		return q.unbound()
+	if !q.bound {
+		return q.unboundError()
 	}
-	return read(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.reads) })
+	return runRead(ctx, q.db.engine, func(ctx context.Context) error { return fn(ctx, q.readers) })
 }
 
 // Within returns the queries of the transaction that ctx belongs to, so that independent parts of a module can write together. ctx is the
 // context of a write function, or derived from it. If a query fails, return its error: only the whole write function can be rolled back.
 func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	var none Q
-	r := joined(ctx)
+	r := currentRequest(ctx)
 	if r == nil || r.db != q.db {
-		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errOutside)
+		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errNoTransaction)
 	}
-	if !q.ready {
-		return none, q.unbound()
+	if !q.bound {
+		return none, q.unboundError()
 	}
-	if !q.repeats {
-		r.stopGuessing()
+	if !q.mayRepeat {
+		r.stopSpeculating()
 	}
 	return q.writers[r.slot], nil
 }
 
-func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, on, loose DBTX) (err error) {
+func (q *Queries[Q]) bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) (err error) {
 	q.writers = make([]Q, len(writers))
 	for slot, conn := range writers {
 		if q.writers[slot], err = q.prepare(ctx, conn); err != nil {
 			return fmt.Errorf("prepare queries for the writer: %w", err)
 		}
 	}
-	if q.loose {
-		on = loose
+	if q.readCommitted {
+		readers = readCommitted
 	}
-	if q.reads, err = q.prepare(ctx, on); err != nil {
+	if q.readers, err = q.prepare(ctx, readers); err != nil {
 		return fmt.Errorf("prepare queries for readers: %w", err)
 	}
-	q.ready = true
+	q.bound = true
 	return nil
 }
 
-func (q *Queries[Q]) unbound() error {
-	return fmt.Errorf("storage of %s: queries of type %T were bound after Open", q.db.module, q.reads)
+func (q *Queries[Q]) unboundError() error {
+	return fmt.Errorf("storage of %s: queries of type %T were bound after Open", q.db.module, q.readers)
 }
 
-// call is a request with its typed half. Calls are reused, so that a write allocates none of this.
-type call[Q any] struct {
-	request
+// writeCall is a request with its typed half. Calls are reused, so that a write allocates none of this.
+type writeCall[Q any] struct {
+	writeRequest
 	queries *Queries[Q]
 	fn      func(context.Context, Q) error
 }
 
-func newCall[Q any](q *Queries[Q]) *call[Q] {
-	c := &call[Q]{queries: q}
+func newWriteCall[Q any](q *Queries[Q]) *writeCall[Q] {
+	c := &writeCall[Q]{queries: q}
 	c.done = make(chan struct{}, 1)
 	c.run = c.invoke
-	c.repeats = q.repeats
+	c.mayRepeat = q.mayRepeat
 	return c
 }
 
-func (c *call[Q]) invoke(ctx context.Context) error {
-	if !c.queries.ready {
-		return c.queries.unbound()
+func (c *writeCall[Q]) invoke(ctx context.Context) error {
+	if !c.queries.bound {
+		return c.queries.unboundError()
 	}
 	return c.fn(ctx, c.queries.writers[c.slot])
 }
@@ -180,20 +180,22 @@ func (c *call[Q]) invoke(ctx context.Context) error {
 // Rows runs bound queries through a type R of the module's own, such as the store interface that its core declares.
 type Rows[Q, R any] struct {
 	queries *Queries[Q]
-	as      func(Q) R
+	convert func(Q) R
 }
 
 // As returns Rows that convert the queries with as before each use.
-func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] { return &Rows[Q, R]{queries: q, as: as} }
+func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] {
+	return &Rows[Q, R]{queries: q, convert: as}
+}
 
 // View is [Queries.Read] with an R.
 func (r *Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) error {
-	return r.queries.Read(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.as(q)) })
+	return r.queries.Read(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }
 
 // Update is [Queries.Write] with an R.
 func (r *Rows[Q, R]) Update(ctx context.Context, fn func(context.Context, R) error) error {
-	return r.queries.Write(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.as(q)) })
+	return r.queries.Write(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }
 
 // Join runs fn in the transaction that ctx belongs to.
@@ -202,5 +204,5 @@ func (r *Rows[Q, R]) Join(ctx context.Context, fn func(context.Context, R) error
 	if err != nil {
 		return err
 	}
-	return fn(ctx, r.as(q))
+	return fn(ctx, r.convert(q))
 }

@@ -25,7 +25,7 @@ import (
 	"holon/transport/status"
 )
 
-// runOnce does with a store what a node does for one run of its module. The run leaves a row and a run of its schedule.
+// runWithoutTransaction does with a store what a node does for one run of its module. The run leaves a row and a run of its schedule.
 func runOnce(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB] {
 	t.Helper()
 	ctx, ran := t.Context(), make(chan struct{}, 1)
@@ -37,9 +37,9 @@ func runOnce(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB
 	}}}, p.Log, time.Now)
 	require.NoError(t, err)
 	require.NoError(t, s.Claim(ctx))
-	require.NoError(t, s.Vet(ctx))
+	require.NoError(t, s.Validate(ctx))
 	require.NoError(t, s.Open(ctx))
-	require.NoError(t, s.Settle(ctx, time.Now(), "boot"))
+	require.NoError(t, s.RecordHome(ctx, time.Now(), "boot"))
 	require.LessOrEqual(t, len(s.Tenure().Marks), 1)
 	require.NoError(t, s.Check(ctx))
 	require.NoError(t, s.insert(ctx, row, "x"))
@@ -98,7 +98,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 		require.NoError(t, newStore(t, p).Close(t.Context()), "a store that is never opened")
 		stores = append(stores, runOnce(t, p, strconv.Itoa(i)))
 		closed()
-		for series := range gathered(t, metrics) {
+		for series := range gatherMetrics(t, metrics) {
 			require.NotContains(t, series, "=order")
 		}
 	}
@@ -116,7 +116,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 
 	last := openStore(t, p)
 	require.Len(t, last.all(t, t.Context()), runs+1)
-	require.Contains(t, gathered(t, metrics), "holon_capacity_limit name=order resource=writes")
+	require.Contains(t, gatherMetrics(t, metrics), "holon_capacity_limit name=order resource=writes")
 	require.NoError(t, last.Close(t.Context()))
 	require.NoError(t, neighbour.Close(t.Context()))
 	goleak.VerifyNone(t, goroutines)
@@ -152,13 +152,13 @@ func TestLateCloseLeavesTheMetricsOfTheNextRun(t *testing.T) {
 	first := newStore(t, p)
 	require.NoError(t, first.Close(t.Context()))
 	newStore(t, p)
-	before := gathered(t, metrics)
+	before := gatherMetrics(t, metrics)
 	require.NoError(t, first.Close(t.Context()))
-	require.Equal(t, before, gathered(t, metrics))
+	require.Equal(t, before, gatherMetrics(t, metrics))
 }
 
 func TestCloseDuringChecks(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		var checks, begun sync.WaitGroup
 		for range 4 {

@@ -23,9 +23,9 @@ func (s store) clear(t *testing.T) {
 	}))
 }
 
-// TestSpaceIsGivenBack fills a store and empties it: the module may use again what is free at once, and most of it goes
+// TestFreeSpaceReturnsToTheDisk fills a store and empties it: the module may use again what is free at once, and most of it goes
 // back to the disk though nobody writes any more.
-func TestSpaceIsGivenBack(t *testing.T) {
+func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
@@ -85,7 +85,7 @@ func TestCompactRefuses(t *testing.T) {
 	dir := t.TempDir()
 	_, err := storage.Compact(t.Context(), dir, "order")
 	require.ErrorIs(t, err, os.ErrNotExist)
-	p, path := filled(t)
+	p, path := filledStore(t)
 	whole := mustRead(t, path)
 	require.NoError(t, os.Rename(path, filepath.Join(p.Dir, "user.db")))
 	_, err = storage.Compact(t.Context(), p.Dir, "user")

@@ -70,14 +70,14 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 	return s.handle
 }
 
-// end stops the handle or shuts it down, if there is one.
-func (s *sqlHandle) end(how func(*sqldriver.Handle)) {
+// stop stops the handle or shuts it down, if there is one.
+func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle
 	s.closed = true
 	s.mu.Unlock()
 	if h != nil {
-		how(h)
+		stop(h)
 	}
 }
 
@@ -86,12 +86,12 @@ type sqlStore struct{ db *DB }
 
 func (s sqlStore) Opened() bool { return s.db.sql.opened.Load() }
 
-func (s sqlStore) NotOpen() error { return s.db.notOpen() }
+func (s sqlStore) NotOpen() error { return s.db.notOpenError() }
 
-func (s sqlStore) Explain(err error) error { return s.db.engine.explain(err) }
+func (s sqlStore) Explain(err error) error { return s.db.engine.translateError(err) }
 
 func (s sqlStore) Again(ctx context.Context, work func() error) error {
-	return s.db.engine.(*server).retrier.again(ctx, work)
+	return s.db.engine.(*postgresEngine).retrier.run(ctx, work)
 }
 
 func (s sqlStore) Stream() (done func(), ok bool) {
@@ -103,27 +103,27 @@ func (s sqlStore) Stream() (done func(), ok bool) {
 }
 
 func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
-	m, inside := contract.TransactionOf(ctx).(member)
+	m, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
 		return nil, nil
 	}
-	r := m.r
-	r.ending.Lock()
-	defer r.ending.Unlock()
+	r := m.request
+	r.endMu.Lock()
+	defer r.endMu.Unlock()
 	switch {
-	case m.turn != r.turn.Load():
+	case m.generation != r.generation.Load():
 		return nil, sqldriver.ErrEnded
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
-	case r.sql == nil:
-		r.stopGuessing()
-		r.sql = &sqldriver.Run{Conn: s.db.engine.sqlWriter(r), Mark: r.mark, Interruptible: interruptible.Is(r.ctx)}
+	case r.sqlRun == nil:
+		r.stopSpeculating()
+		r.sqlRun = &sqldriver.Run{Conn: s.db.engine.sqlWriter(r), Mark: r.savepoint, Interruptible: interruptible.Is(r.ctx)}
 	}
-	return r.sql, nil
+	return r.sqlRun, nil
 }
 
 func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context, sqldriver.Conn) error) error {
-	r := &request{done: make(chan struct{}, 1), once: once}
+	r := &writeRequest{done: make(chan struct{}, 1), runOnce: once}
 	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriter(r)) }
 	_, err := s.db.submit(ctx, r)
 	return err
@@ -132,13 +132,13 @@ func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context,
 func (s sqlStore) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
 	return s.db.whileOpen(func() error {
 		readers, _ := s.db.engine.sqlReaders()
-		return read(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
+		return runRead(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
 	})
 }
 
 func (s sqlStore) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
 	return s.db.whileOpen(func() error {
-		if err := s.db.ownership.confirm(ctx); err != nil {
+		if err := s.db.ownership.run(ctx); err != nil {
 			return err
 		}
 		_, pool := s.db.engine.sqlReaders()

@@ -18,16 +18,16 @@ import (
 	"holon/transport/status"
 )
 
-// handled is a store with its handle.
-type handled struct {
+// sqlFixture is a store with its handle.
+type sqlFixture struct {
 	store
 	sql *sql.DB
 }
 
-func openHandled(t testing.TB, p storage.Params) handled {
+func openSQLFixture(t testing.TB, p storage.Params) sqlFixture {
 	t.Helper()
 	s := newStore(t, p)
-	h := handled{s, storage.SQL(s.DB)}
+	h := sqlFixture{s, storage.SQL(s.DB)}
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
 	return h
@@ -50,7 +50,7 @@ func run(t *testing.T, ctx context.Context, on execer, text string) {
 }
 
 // take returns the ids of the committed notes, and deletes the notes.
-func (h handled) take(t *testing.T) (ids []string) {
+func (h sqlFixture) take(t *testing.T) (ids []string) {
 	t.Helper()
 	rows, err := h.sql.QueryContext(t.Context(), `DELETE FROM notes RETURNING id`)
 	require.NoError(t, err)
@@ -64,7 +64,7 @@ func (h handled) take(t *testing.T) (ids []string) {
 	return ids
 }
 
-func (h handled) begin(t *testing.T, ctx context.Context) *sql.Tx {
+func (h sqlFixture) begin(t *testing.T, ctx context.Context) *sql.Tx {
 	t.Helper()
 	tx, err := h.sql.BeginTx(ctx, nil)
 	require.NoError(t, err)
@@ -75,12 +75,12 @@ var errRefused = errors.New("refused")
 
 // TestSQL runs its cases one after the other on one store, and each leaves it empty. Write functions run twice in the file.
 func TestSQL(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		if p.Twice = true; p.Server != nil {
 			p.Server.Database = p.Server.Database.WithConnections(4) // the least that a node takes by itself
 		}
-		h := openHandled(t, p)
-		for name, test := range map[string]func(*testing.T, handled){
+		h := openSQLFixture(t, p)
+		for name, test := range map[string]func(*testing.T, sqlFixture){
 			"statements by themselves": sqlAlone, "joins a write": sqlJoins, "savepoints": sqlSavepoints, "begin": sqlBegin,
 			"read-only": sqlReadOnly, "misuse": sqlMisuse, "cancelled": sqlCancelled, "large results": sqlLarge, "concurrent": sqlConcurrent,
 			"conflicts": sqlConflicts, "replayed arguments": sqlReplayedArguments,
@@ -93,7 +93,7 @@ func TestSQL(t *testing.T) {
 	})
 }
 
-func sqlAlone(t *testing.T, h handled) {
+func sqlAlone(t *testing.T, h sqlFixture) {
 	ctx := t.Context()
 	var id string
 	require.NoError(t, h.sql.QueryRowContext(ctx, `INSERT INTO notes (id, body) VALUES (?, ?) RETURNING id`, "a", "why?").Scan(&id))
@@ -138,7 +138,7 @@ func sqlAlone(t *testing.T, h handled) {
 	require.Equal(t, []string{"a", "b", "c"}, h.take(t))
 }
 
-func sqlJoins(t *testing.T, h handled) {
+func sqlJoins(t *testing.T, h sqlFixture) {
 	for _, verdict := range []error{errRefused, nil} {
 		err := h.Write(t.Context(), func(ctx context.Context, q *notes) error {
 			if err := errors.Join(q.Insert(ctx, "a", ""), add(ctx, h.sql, "b")); err != nil {
@@ -164,7 +164,7 @@ func sqlJoins(t *testing.T, h handled) {
 	require.ErrorContains(t, err, "a bug")
 }
 
-func sqlSavepoints(t *testing.T, h handled) {
+func sqlSavepoints(t *testing.T, h sqlFixture) {
 	var told, tallied []string
 	tally := storage.NewTally(func() *[]string { return new([]string) }, func(ctx context.Context, ids *[]string) error {
 		return storage.AfterCommit(ctx, func() { tallied = append(tallied, *ids...) })
@@ -201,7 +201,7 @@ func sqlSavepoints(t *testing.T, h handled) {
 	}
 }
 
-func sqlBegin(t *testing.T, h handled) {
+func sqlBegin(t *testing.T, h sqlFixture) {
 	ctx := t.Context()
 	var told []string
 	for id, end := range map[string]func(*sql.Tx) error{"kept": (*sql.Tx).Commit, "dropped": (*sql.Tx).Rollback} {
@@ -221,7 +221,7 @@ func sqlBegin(t *testing.T, h handled) {
 	require.Equal(t, []string{"kept", "kept too"}, h.take(t))
 }
 
-func sqlReadOnly(t *testing.T, h handled) {
+func sqlReadOnly(t *testing.T, h sqlFixture) {
 	ctx := t.Context()
 	tx, err := h.sql.BeginTx(ctx, &sql.TxOptions{ReadOnly: true, Isolation: sql.LevelRepeatableRead})
 	require.NoError(t, err)
@@ -237,7 +237,7 @@ func sqlReadOnly(t *testing.T, h handled) {
 	require.Equal(t, []string{"a", "b"}, h.take(t))
 }
 
-func sqlMisuse(t *testing.T, h handled) {
+func sqlMisuse(t *testing.T, h sqlFixture) {
 	ctx := t.Context()
 	var kept context.Context
 	for want, fn := range map[string]func(ctx context.Context) error{
@@ -281,7 +281,7 @@ func sqlMisuse(t *testing.T, h handled) {
 	require.ErrorContains(t, storage.InTx(ctx, tx, func(context.Context) error { return tx.Commit() }), "after storage.InTx has returned")
 }
 
-func sqlCancelled(t *testing.T, h handled) {
+func sqlCancelled(t *testing.T, h sqlFixture) {
 	ctx, cancel := context.WithCancel(t.Context())
 	tx := h.begin(t, ctx)
 	require.NoError(t, add(ctx, tx, "a"))
@@ -305,7 +305,7 @@ const large = `WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n
 var filler = strings.Repeat("x", 100_000)
 
 // sqlLarge keeps more large results open than there are connections.
-func sqlLarge(t *testing.T, h handled) {
+func sqlLarge(t *testing.T, h sqlFixture) {
 	var open []*sql.Rows
 	for range 9 {
 		rows, err := h.sql.QueryContext(t.Context(), large, filler) //nolint:rowserrcheck // below
@@ -328,7 +328,7 @@ func sqlLarge(t *testing.T, h handled) {
 }
 
 // sqlConcurrent adds to one row in all three ways at once. On a server Begin may lose a conflict, and must then say so.
-func sqlConcurrent(t *testing.T, h handled) {
+func sqlConcurrent(t *testing.T, h sqlFixture) {
 	ctx := t.Context()
 	require.NoError(t, add(ctx, h.sql, "a"))
 	grow := func(ctx context.Context, on storage.DBTX) error {
@@ -375,7 +375,7 @@ func sqlConcurrent(t *testing.T, h handled) {
 }
 
 // sqlConflicts has another transaction change a row that a transaction of Begin changes later.
-func sqlConflicts(t *testing.T, h handled) {
+func sqlConflicts(t *testing.T, h sqlFixture) {
 	if !h.Shared() {
 		t.Skip("a file has one writer")
 	}
@@ -414,11 +414,11 @@ func sqlConflicts(t *testing.T, h handled) {
 
 // TestSQLLimits has one write function at a time on the server too, so that a second one has to wait.
 func TestSQLLimits(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		if p.Server != nil {
 			p.Server.Writers = 1
 		}
-		h, ctx := openHandled(t, p), t.Context()
+		h, ctx := openSQLFixture(t, p), t.Context()
 		storage.SetSQLLimits(h.DB, time.Millisecond, time.Hour)
 		err := h.Write(ctx, func(context.Context, *notes) error { return add(ctx, h.sql, "forgotten context") })
 		require.Equal(t, status.Unavailable, status.CodeOf(err))
@@ -435,9 +435,9 @@ func TestSQLLimits(t *testing.T) {
 }
 
 func TestSQLFromConstructorToRestart(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, ctx := newStore(t, p), t.Context()
-		h := handled{s, storage.SQL(s.DB)}
+		h := sqlFixture{s, storage.SQL(s.DB)}
 		require.Same(t, h.sql, storage.SQL(s.DB))
 		require.NoError(t, h.sql.PingContext(ctx))
 		insert, err := h.sql.PrepareContext(ctx, `INSERT INTO notes (id, body) VALUES ($1, '')`)
@@ -464,12 +464,12 @@ func TestSQLFromConstructorToRestart(t *testing.T) {
 		require.Equal(t, "storage_closed", status.From(rows.Err()).Name(), "a result that was cut short says so")
 		require.Error(t, h.sql.PingContext(ctx))
 
-		require.Equal(t, []string{"kept"}, handled{sql: storage.SQL(openStore(t, p).DB)}.take(t), "a handle that is made after Open")
+		require.Equal(t, []string{"kept"}, sqlFixture{sql: storage.SQL(openStore(t, p).DB)}.take(t), "a handle that is made after Open")
 	})
 }
 
 func TestUniqueKey(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		p.Migrations = fstest.MapFS{"00001_people.sql": migration(`
 			CREATE TABLE People (id integer PRIMARY KEY, Email text UNIQUE, a text, "order" text, name text, CONSTRAINT pair UNIQUE (a, "order"));
 			CREATE UNIQUE INDEX people_by_name ON people (lower(name));
@@ -497,7 +497,7 @@ type shout int
 
 func (*shout) MarshalJSON() ([]byte, error) { return []byte(`"HEY"`), nil }
 
-func sqlReplayedArguments(t *testing.T, h handled) {
+func sqlReplayedArguments(t *testing.T, h sqlFixture) {
 	if !h.Shared() {
 		t.Skip("a file has one writer")
 	}

@@ -33,42 +33,42 @@ type sqliteFile struct {
 	progress          *openProgress
 	diskFull          *diskFullState
 
-	// corrupt is set once by the first error that says the file is damaged.
-	corrupt atomic.Pointer[error]
-	// snapshots is how many are open. Each keeps the journal.
-	snapshots atomic.Int32
+	// corruption is set once by the first error that says the file is damaged.
+	corruption atomic.Pointer[error]
+	// openSnapshots is how many are open. Each keeps the journal.
+	openSnapshots atomic.Int32
 }
 
-// explain gives the database's errors the meaning they have outside this package. Errors of others, those that a
+// translateError gives the database's errors the meaning they have outside this package. Errors of others, those that a
 // store has put into the closed set already among them, are returned as they are.
-func (f *sqliteFile) explain(err error) error {
+func (f *sqliteFile) translateError(err error) error {
 	var full bool
 	switch sqlitefile.PrimaryCode(err) {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
-		return cmp.Or(f.denied(), err)
+		return cmp.Or(f.permissionError(), err)
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
 		if errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		return f.spoil(err)
+		return f.markCorrupt(err)
 	case codes.SQLITE_FULL:
 		full = true
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
 		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
 		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
-			return cmp.Or(f.denied(), err)
+			return cmp.Or(f.permissionError(), err)
 		}
 	default:
 		full = disk.IsFullError(err)
 	}
-	if _, known := errors.AsType[*status.Error](err); full && !known {
-		return f.diskFull.full(err)
+	if _, isStatus := errors.AsType[*status.Error](err); full && !isStatus {
+		return f.diskFull.fullError(err)
 	}
 	return err
 }
 
-// denied finds out which of the files this user may not write to, nil for none: the database says only that it could not.
-func (f *sqliteFile) denied() error {
+// permissionError finds out which of the files this user may not write to, nil for none: the database says only that it could not.
+func (f *sqliteFile) permissionError() error {
 	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
 		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
 			return &fs.PathError{Op: "write to", Path: path, Err: err}
@@ -77,18 +77,20 @@ func (f *sqliteFile) denied() error {
 	return nil
 }
 
-// spoil remembers that the file is damaged, so that nothing is written to it any more.
-func (f *sqliteFile) spoil(err error) error { return f.refuse(corrupt(f.module, f.path, err)) }
+// markCorrupt remembers that the file is damaged, so that nothing is written to it any more.
+func (f *sqliteFile) markCorrupt(err error) error {
+	return f.markUnusable(asCorruptError(f.module, f.path, err))
+}
 
-// refuse remembers what is wrong with the file.
-func (f *sqliteFile) refuse(err error) error {
-	f.corrupt.CompareAndSwap(nil, &err)
+// markUnusable remembers what is wrong with the file.
+func (f *sqliteFile) markUnusable(err error) error {
+	f.corruption.CompareAndSwap(nil, &err)
 	return err
 }
 
-// checkRestored refuses a module whose restore did not come to its end. One that had not exchanged a file yet has
+// checkRestoreFinished refuses a module whose restore did not come to its end. One that had not exchanged a file yet has
 // changed nothing. The caller holds the module's lock, so no restore is running.
-func (f *sqliteFile) checkRestored() error {
+func (f *sqliteFile) checkRestoreFinished() error {
 	text, err := os.ReadFile(SwapFile(f.dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -106,43 +108,43 @@ func (f *sqliteFile) checkRestored() error {
 	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
 }
 
-// recognise refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
-func (f *sqliteFile) recognise(known *note, id *identity) error {
+// checkStoreID refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
+func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 	switch {
-	case known == nil:
+	case record == nil:
 		return nil
 	case id == nil:
-		return f.lost(known, "holds no store", false)
-	case id.storeID != known.StoreID:
-		return f.refuse(&OtherStoreError{
-			Module: f.module, Path: f.path, StoreID: id.storeID, Known: known.StoreID, Since: known.Since,
+		return f.markLost(record, "holds no store", false)
+	case id.storeID != record.StoreID:
+		return f.markUnusable(&OtherStoreError{
+			Module: f.module, Path: f.path, StoreID: id.storeID, Known: record.StoreID, Since: record.Since,
 		})
 	}
 	return nil
 }
 
-func (f *sqliteFile) lost(known *note, what string, journal bool) error {
-	return f.refuse(&LostStoreError{
-		Module: f.module, Path: f.path, StoreID: known.StoreID, Since: known.Since, What: what, Journal: journal,
-		Server: known.Server,
+func (f *sqliteFile) markLost(record *storeRecord, condition string, hasJournal bool) error {
+	return f.markUnusable(&LostStoreError{
+		Module: f.module, Path: f.path, StoreID: record.StoreID, Since: record.Since, What: condition, Journal: hasJournal,
+		Server: record.Server,
 	})
 }
 
 const (
-	// largeFile is how many bytes a check reads without a word about it, and longCheck how long it may take: what an
+	// largeFileSize is how many bytes a check reads without a word about it, and longCheckDuration how long it may take: what an
 	// operator sees of it is a start that takes longer than others.
-	largeFile = 64 << 20
-	longCheck = time.Second
+	largeFileSize     = 64 << 20
+	longCheckDuration = time.Second
 )
 
-// checkUnclean looks for damage in a file that the last process did not close: with the power may have gone what the
+// checkAfterCrash looks for damage in a file that the last process did not close: with the power may have gone what the
 // disk had promised, and the first write to a damaged page makes it worse. A journal that is not empty tells, as Close
 // leaves none.
 //
 // It is the quick check: it reads every page and row, but does not compare indexes with their tables, so an index that
 // lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
 // was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
-func (f *sqliteFile) checkUnclean(ctx context.Context, bytes int64) error {
+func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	journal, err := os.Stat(sqlitefile.JournalPath(f.path))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && journal.Size() == 0 {
 		return nil
@@ -151,49 +153,49 @@ func (f *sqliteFile) checkUnclean(ctx context.Context, bytes int64) error {
 		return fmt.Errorf("look at journal: %w", err)
 	}
 	bytes += journal.Size()
-	if bytes > largeFile {
+	if bytes > largeFileSize {
 		f.log.Info("checking the database, which was not closed", "bytes", bytes)
 	}
 	began := time.Now()
-	f.progress.doing("checking", bytes)
+	f.progress.setStep("checking", bytes)
 	err = sqlitefile.WithPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), func(db *sql.DB) error {
 		return sqlitefile.FindDamage(ctx, db, "quick_check")
 	})
 	if sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY {
-		return nil // as in inspectFile
+		return nil // as in checkExistingFile
 	}
-	if took := time.Since(began); err == nil && (bytes > largeFile || took > longCheck) {
-		f.log.Info("database checked", "bytes", bytes, "took", took.String())
+	if elapsed := time.Since(began); err == nil && (bytes > largeFileSize || elapsed > longCheckDuration) {
+		f.log.Info("database checked", "bytes", bytes, "took", elapsed.String())
 	}
 	if _, found := errors.AsType[*sqlitefile.DamageError](err); found {
-		return f.spoil(err)
+		return f.markCorrupt(err)
 	}
 	return err
 }
 
 // checkStopped refuses a file that a node would refuse at its start, whatever the node's release.
 func (f *sqliteFile) checkStopped(ctx context.Context) error {
-	if err := f.checkRestored(); err != nil {
+	if err := f.checkRestoreFinished(); err != nil {
 		return err
 	}
 	if err := f.peek(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
 		return err
 	}
-	return f.checkUnclean(ctx, sqlitefile.Size(f.path))
+	return f.checkAfterCrash(ctx, sqlitefile.Size(f.path))
 }
 
 func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("look at database file: %w", err)
 	}
-	known, err := readNote(f.dir, f.module)
+	record, err := readRecord(f.dir, f.module)
 	if err != nil {
 		return err
 	}
-	return withFile(f.openToLook(), f.path, f.module, func(pool *sql.DB) error {
+	return withFile(f.readOnlyDSN(), f.path, f.module, func(pool *sql.DB) error {
 		id, err := readIdentity(ctx, pool, f.path, f.module)
 		if err == nil {
-			err = f.recognise(known, id)
+			err = f.checkStoreID(record, id)
 		}
 		switch {
 		case err != nil:
@@ -205,23 +207,23 @@ func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB)
 	})
 }
 
-// openToLook opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
+// readOnlyDSN opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
 // one that may be refused.
-func (f *sqliteFile) openToLook() string {
+func (f *sqliteFile) readOnlyDSN() string {
 	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
 		return sqlitefile.ImmutableDSN(f.path)
 	}
 	return sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize)
 }
 
-// takeIn moves into the file what the journal holds, beside the writer and on a connection of its own. While a snapshot
+// checkpointAfterSnapshot moves into the file what the journal holds, beside the writer and on a connection of its own. While a snapshot
 // was open none of it could move, and left alone the next commit would move all of it, for seconds, with every write
 // behind it. What is written meanwhile stays for that commit. The caller is inside the gate, so this is never the last
 // connection, which would remove the journal when it closes.
 //
 // A failure changes nothing but the time of that commit.
-func (f *sqliteFile) takeIn(ctx context.Context) {
-	if f.corrupt.Load() != nil {
+func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
+	if f.corruption.Load() != nil {
 		return
 	}
 	dsn := sqlitefile.DSN(f.path, url.Values{"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"}})
@@ -231,8 +233,8 @@ func (f *sqliteFile) takeIn(ctx context.Context) {
 	}
 }
 
-// spill makes the folder in the data dir and has it used.
-func (f *sqliteFile) spill(ctx context.Context) error {
+// useSpillDir makes the folder in the data dir and has it used.
+func (f *sqliteFile) useSpillDir(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
 	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make a folder for large sorts: %w", err)

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// keptAtClose is how many bytes of unread pages a follower keeps in memory when its store closes.
-	keptAtClose = 64 << 20
-	// pagesAtOnce is how many pages one query reads.
-	pagesAtOnce = 256
-	// followerCache is small, because a follower reads each page once.
-	followerCache sqlitefile.CacheSize = 512 << 10
+	// maxBytesKeptAtClose is how many bytes of unread pages a follower keeps in memory when its store closes.
+	maxBytesKeptAtClose = 64 << 20
+	// pagesPerQuery is how many pages one query reads.
+	pagesPerQuery = 256
+	// followerCacheSize is small, because a follower reads each page once.
+	followerCacheSize sqlitefile.CacheSize = 512 << 10
 )
 
 // ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
@@ -39,61 +39,61 @@ type Follower struct {
 	module   string
 	pageSize int
 	changed  wal.PageSet
-	// awaited is set while the store waits for a read to end, to close or to start again.
-	awaited atomic.Bool
+	// storeWaiting is set while the store waits for a read to end, to close or to start again.
+	storeWaiting atomic.Bool
 
-	// reading is held during a read, and guards the fields below.
-	reading sync.Mutex
-	db      *DB
-	file    *sqliteFile
-	set     *followerSet
-	// own are the queries with which an empty write is made.
-	own *Queries[DBTX]
+	// readMu is held during a read, and guards the fields below.
+	readMu sync.Mutex
+	db     *DB
+	file   *sqliteFile
+	set    *followerSet
+	// internalQueries are the queries with which an empty write is made.
+	internalQueries *Queries[DBTX]
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
-	// closed describes the file of a closed store. last has its unread pages, lastSize its size in pages, and lost why they are missing.
-	closed   string
-	last     map[uint32][]byte
-	lastSize uint32
-	lost     error
+	// closedStamp describes the file of a closed store. last has its unread pages, lastSize its size in pages, and lost why they are missing.
+	closedStamp string
+	lastPages   map[uint32][]byte
+	lastSize    uint32
+	err         error
 }
 
 // Continue goes on with the module's next run, after the store of f has closed. What had changed still counts as changed, and so does
 // every page unless the file is as it was closed. After an error f can only be closed.
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
-	f.awaited.Store(true)
-	f.reading.Lock()
-	closed, over := f.closed, errors.Is(f.lost, errFollowerClosed)
-	f.reading.Unlock()
-	if closed == "" || over || d.module != f.module {
+	f.storeWaiting.Store(true)
+	f.readMu.Lock()
+	closed, followerClosed := f.closedStamp, errors.Is(f.err, errFollowerClosed)
+	f.readMu.Unlock()
+	if closed == "" || followerClosed || d.module != f.module {
 		return fmt.Errorf("follow the storage of %s: the follower is not one of its last run", d.module)
 	}
 	return f.attach(ctx, d, closed)
 }
 
 func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
-	e, ok := d.engine.(*file)
+	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
 		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
 	}
 	if !d.inFlight.Begin() {
-		return d.notOpen()
+		return d.notOpenError()
 	}
 	defer d.inFlight.End()
-	f.reading.Lock()
-	defer f.reading.Unlock()
-	f.db, f.file, f.set, f.own = d, e.file, &e.followers, e.own
-	f.closed, f.last, f.lost = "", nil, nil
-	f.awaited.Store(false)
+	f.readMu.Lock()
+	defer f.readMu.Unlock()
+	f.db, f.file, f.set, f.internalQueries = d, e.file, &e.followers, e.internalQueries
+	f.closedStamp, f.lastPages, f.err = "", nil, nil
+	f.storeWaiting.Store(false)
 	if err := f.start(ctx, closed); err != nil {
-		f.lost = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.explain(err), f.disconnect()))
+		f.err = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.translateError(err), f.disconnect()))
 	}
-	return f.lost
+	return f.err
 }
 
 func (f *Follower) start(ctx context.Context, closed string) (err error) {
-	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCache), 1); err != nil {
+	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
 	}
 	if f.conn, err = f.pool.Conn(ctx); err != nil {
@@ -117,7 +117,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if err := f.set.add(f); err != nil {
 		return err
 	}
-	if closed != stampOf(f.file.path) || closed == unknownStamp {
+	if closed != fileStamp(f.file.path) || closed == unknownStamp {
 		f.changed.AddAll()
 	}
 	return nil
@@ -125,8 +125,8 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 
 const unknownStamp = "unknown"
 
-// stampOf changes when a file is written to or replaced.
-func stampOf(path string) string {
+// fileStamp changes when a file is written to or replaced.
+func fileStamp(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
 		return unknownStamp
@@ -150,9 +150,9 @@ func (f *Follower) Pending() (bytes int64, since time.Time) {
 
 // Close ends the follower. It may come before or after the Close of its store.
 func (f *Follower) Close() error {
-	f.reading.Lock()
-	defer f.reading.Unlock()
-	f.last, f.lost = nil, errFollowerClosed
+	f.readMu.Lock()
+	defer f.readMu.Unlock()
+	f.lastPages, f.err = nil, errFollowerClosed
 	return f.disconnect()
 }
 
@@ -168,8 +168,8 @@ func (f *Follower) disconnect() (err error) {
 	return err
 }
 
-// begin begins a read transaction, and returns the size of the file in pages.
-func (f *Follower) begin(ctx context.Context) (pages uint32, err error) {
+// beginRead begins a read transaction, and returns the size of the file in pages.
+func (f *Follower) beginRead(ctx context.Context) (pages uint32, err error) {
 	if _, err := f.conn.ExecContext(ctx, "BEGIN"); err != nil {
 		return 0, err
 	}
@@ -177,7 +177,7 @@ func (f *Follower) begin(ctx context.Context) (pages uint32, err error) {
 	return pages, err
 }
 
-func (f *Follower) end(ctx context.Context) {
+func (f *Follower) endRead(ctx context.Context) {
 	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // it fails where none has begun
 }
 
@@ -185,7 +185,7 @@ func (f *Follower) end(ctx context.Context) {
 func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
 	if f.conn == nil {
 		for _, n := range numbers {
-			if err := each(n, f.last[n]); err != nil {
+			if err := each(n, f.lastPages[n]); err != nil {
 				return err
 			}
 		}
@@ -198,13 +198,13 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	list[len(list)-1] = ']'
 	rows, err := f.conn.QueryContext(ctx, "SELECT data FROM json_each(?) AS wanted CROSS JOIN sqlite_dbpage ON pgno = wanted.value", string(list))
 	if err != nil {
-		return f.file.explain(err)
+		return f.file.translateError(err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	var page sql.RawBytes
 	for _, n := range numbers {
 		if !rows.Next() {
-			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.module, errors.Join(f.file.explain(rows.Err()), sql.ErrNoRows))
+			return fmt.Errorf("page %d of module %s cannot be read: %w", n, f.module, errors.Join(f.file.translateError(rows.Err()), sql.ErrNoRows))
 		}
 		if err := rows.Scan(&page); err != nil {
 			return err
@@ -216,30 +216,30 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	return nil
 }
 
-// keepLast reads the pages that are left when the store closes. The caller holds reading.
-func (f *Follower) keepLast(ctx context.Context) {
-	f.awaited.Store(false)
+// keepLastPages reads the pages that are left when the store closes. The caller holds reading.
+func (f *Follower) keepLastPages(ctx context.Context) {
+	f.storeWaiting.Store(false)
 	if f.conn == nil {
 		return
 	}
-	if err := errors.Join(f.readLast(ctx), f.disconnect()); err != nil {
-		f.last, f.lost = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.module, err)
+	if err := errors.Join(f.readLastPages(ctx), f.disconnect()); err != nil {
+		f.lastPages, f.err = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.module, err)
 	}
 }
 
-func (f *Follower) readLast(ctx context.Context) (err error) {
-	if bytes, _ := f.Pending(); bytes > keptAtClose {
-		return fmt.Errorf("they have %d MiB, and %d are kept at most", bytes>>20, keptAtClose>>20)
+func (f *Follower) readLastPages(ctx context.Context) (err error) {
+	if bytes, _ := f.Pending(); bytes > maxBytesKeptAtClose {
+		return fmt.Errorf("they have %d MiB, and %d are kept at most", bytes>>20, maxBytesKeptAtClose>>20)
 	}
-	defer f.end(ctx)
-	if f.lastSize, err = f.begin(ctx); err != nil {
+	defer f.endRead(ctx)
+	if f.lastSize, err = f.beginRead(ctx); err != nil {
 		return err
 	}
 	numbers, _, _ := f.changed.Take(f.lastSize, 0)
 	defer f.changed.Finish(false)
-	f.last = make(map[uint32][]byte, len(numbers))
-	for some := range slices.Chunk(numbers, pagesAtOnce) {
-		if err := f.readPages(ctx, some, func(n uint32, page []byte) error { f.last[n] = slices.Clone(page); return nil }); err != nil {
+	f.lastPages = make(map[uint32][]byte, len(numbers))
+	for chunk := range slices.Chunk(numbers, pagesPerQuery) {
+		if err := f.readPages(ctx, chunk, func(n uint32, page []byte) error { f.lastPages[n] = slices.Clone(page); return nil }); err != nil {
 			return err
 		}
 	}
@@ -269,23 +269,23 @@ func (s *followerSet) remove(f *Follower) {
 	s.tail.Remove(&f.changed)
 }
 
-// end is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
-func (s *followerSet) end(ctx context.Context, checkpoint func(context.Context)) {
+// closeStore is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
+func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
 	s.tail.End()
 	followers := slices.Clone(s.followers)
 	s.tail.Unlock()
 	for _, f := range followers {
-		f.awaited.Store(true)
+		f.storeWaiting.Store(true)
 	}
 	for _, f := range followers {
-		f.reading.Lock()
-		defer f.reading.Unlock()
-		f.keepLast(context.WithoutCancel(ctx))
+		f.readMu.Lock()
+		defer f.readMu.Unlock()
+		f.keepLastPages(context.WithoutCancel(ctx))
 	}
 	checkpoint(ctx)
 	for _, f := range followers {
-		f.closed = stampOf(f.file.path)
+		f.closedStamp = fileStamp(f.file.path)
 	}
 }
 
@@ -307,11 +307,11 @@ type Changes struct {
 func (c Changes) Each(fn func(number uint32, page []byte) error) error { return c.each(fn) }
 
 const (
-	// lockOffset is where the page begins that SQLite uses only for locks.
-	lockOffset = 1 << 30
-	// otherCommit is how long the commits of one file wait at first for a commit of another to end. Then they go on, and the instant is tried
+	// lockPageOffset is where the page begins that SQLite uses only for locks.
+	lockPageOffset = 1 << 30
+	// initialCommitWait is how long the commits of one file wait at first for a commit of another to end. Then they go on, and the instant is tried
 	// again with twice the wait: on a slow disk, busy files would never be between commits together.
-	otherCommit = 20 * time.Millisecond
+	initialCommitWait = 20 * time.Millisecond
 )
 
 // ReadChanges calls read with the changes of each follower, in their order, all as of one instant. If read returns an error, the pages
@@ -322,17 +322,17 @@ const (
 // Errors: ErrChangesLost, Unavailable when a store closes or starts again during a large read, ErrCorrupt, read's and ctx's.
 func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
-	r := reading{followers: followers, limit: limit}
+	r := changesRead{followers: followers, limit: limit}
 	for _, f := range sorted {
-		f.reading.Lock()
-		defer f.reading.Unlock()
-		if f.lost != nil {
-			return f.lost
+		f.readMu.Lock()
+		defer f.readMu.Unlock()
+		if f.err != nil {
+			return f.err
 		}
 		if f.conn != nil {
 			r.open = append(r.open, f)
-			f.file.snapshots.Add(1)
-			defer f.file.snapshots.Add(-1)
+			f.file.openSnapshots.Add(1)
+			defer f.file.openSnapshots.Add(-1)
 		}
 	}
 	defer r.end(ctx)
@@ -346,8 +346,8 @@ func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read f
 	return err
 }
 
-// reading is one call of ReadChanges.
-type reading struct {
+// changesRead is one call of ReadChanges.
+type changesRead struct {
 	followers []*Follower
 	// open are the followers whose store is open.
 	open    []*Follower
@@ -356,34 +356,34 @@ type reading struct {
 }
 
 // begin fixes the instant.
-func (r *reading) begin(ctx context.Context) error {
+func (r *changesRead) begin(ctx context.Context) error {
 	for {
-		if err := r.stopCommits(ctx); err != nil {
+		if err := r.blockCommits(ctx); err != nil {
 			return err
 		}
-		behind, err := r.take(ctx)
+		stale, err := r.takePages(ctx)
 		for _, f := range r.open {
 			f.set.tail.Unlock()
 		}
-		if behind == nil || err != nil {
+		if stale == nil || err != nil {
 			return err
 		}
 		// Only a transaction of the writer can tell for sure what another program has committed.
 		r.end(ctx)
-		if err := behind.own.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
+		if err := stale.internalQueries.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
 		}
 	}
 }
 
-// stopCommits takes the turn of every tail. A transaction that is under way holds up nobody, but a slow commit would.
-func (r *reading) stopCommits(ctx context.Context) error {
-	for held, patience := 0, otherCommit; held < len(r.open); {
-		wait, cancel := ctx, func() {}
+// blockCommits takes the turn of every tail. A transaction that is under way holds up nobody, but a slow commit would.
+func (r *changesRead) blockCommits(ctx context.Context) error {
+	for held, timeout := 0, initialCommitWait; held < len(r.open); {
+		waitCtx, cancel := ctx, func() {}
 		if held > 0 {
-			wait, cancel = context.WithTimeout(ctx, patience)
+			waitCtx, cancel = context.WithTimeout(ctx, timeout)
 		}
-		err := r.open[held].set.tail.LockContext(wait)
+		err := r.open[held].set.tail.LockContext(waitCtx)
 		cancel()
 		if err == nil {
 			held++
@@ -396,21 +396,21 @@ func (r *reading) stopCommits(ctx context.Context) error {
 			return ctx.Err()
 		}
 		r.open[0], r.open[held], held = r.open[held], r.open[0], 0 // the slow one first
-		patience *= 2
+		timeout *= 2
 	}
 	return nil
 }
 
-// take begins the transactions and takes the changed pages, unless it returns a file that another program has written to.
-func (r *reading) take(ctx context.Context) (behind *Follower, err error) {
-	quick := context.WithoutCancel(ctx) // a context that can end costs a goroutine for each statement
+// takePages begins the transactions and takes the changed pages, unless it returns a file that another program has written to.
+func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error) {
+	noCancel := context.WithoutCancel(ctx) // a context that can end costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
 	for i, f := range r.followers {
 		if sizes[i] = f.lastSize; f.conn == nil {
 			continue
 		}
-		if sizes[i], err = f.begin(quick); err != nil {
-			return nil, f.file.explain(err)
+		if sizes[i], err = f.beginRead(noCancel); err != nil {
+			return nil, f.file.translateError(err)
 		}
 		if f.set.tail.HasUnreadCommit() {
 			return f, nil
@@ -418,30 +418,30 @@ func (r *reading) take(ctx context.Context) (behind *Follower, err error) {
 	}
 	at := time.Now().UTC()
 	for i, f := range r.followers {
-		r.changes = append(r.changes, r.changesOf(ctx, f, at, sizes[i]))
+		r.changes = append(r.changes, r.takeChanges(ctx, f, at, sizes[i]))
 	}
 	return nil, nil
 }
 
-func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
+func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
 		limit = int(max(r.limit/int64(f.pageSize), 1))
 	}
 	numbers, since, left := f.changed.Take(pages, limit)
 	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages}
-	if i, found := slices.BinarySearch(numbers, uint32(lockOffset/f.pageSize+1)); found {
+	if i, found := slices.BinarySearch(numbers, uint32(lockPageOffset/f.pageSize+1)); found {
 		numbers = slices.Concat(numbers[:i], numbers[i+1:])
 	}
 	if c.Count = len(numbers); left == 0 {
-		c.Closed = f.closed
+		c.Closed = f.closedStamp
 	}
 	c.each = func(fn func(uint32, []byte) error) error {
-		for some := range slices.Chunk(numbers, pagesAtOnce) {
-			if err := errors.Join(ctx.Err(), r.yield(len(numbers)*f.pageSize)); err != nil {
+		for chunk := range slices.Chunk(numbers, pagesPerQuery) {
+			if err := errors.Join(ctx.Err(), r.abortIfStoreWaits(len(numbers)*f.pageSize)); err != nil {
 				return err
 			}
-			if err := f.readPages(context.WithoutCancel(ctx), some, fn); err != nil {
+			if err := f.readPages(context.WithoutCancel(ctx), chunk, fn); err != nil {
 				return err
 			}
 		}
@@ -450,18 +450,18 @@ func (r *reading) changesOf(ctx context.Context, f *Follower, at time.Time, page
 	return c
 }
 
-// yield ends a read of so many bytes if it is a large one and a store waits for it.
-func (r *reading) yield(bytes int) error {
+// abortIfStoreWaits ends a read of so many bytes if it is a large one and a store waits for it.
+func (r *changesRead) abortIfStoreWaits(bytes int) error {
 	for _, f := range r.followers {
-		if bytes > keptAtClose/4 && f.awaited.Load() {
-			return f.db.notOpen()
+		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {
+			return f.db.notOpenError()
 		}
 	}
 	return nil
 }
 
-func (r *reading) end(ctx context.Context) {
+func (r *changesRead) end(ctx context.Context) {
 	for _, f := range r.open {
-		f.end(context.WithoutCancel(ctx))
+		f.endRead(context.WithoutCancel(ctx))
 	}
 }

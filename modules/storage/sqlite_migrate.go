@@ -30,31 +30,31 @@ type sqliteMigrator struct {
 // migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
 // accepted: releases first add and only later remove, so the one before can still work on it. Where it cannot, the file says so
 // (see needs.go) and was refused before.
-func (f *sqliteMigrator) migrate(ctx context.Context) error {
-	histories, err := f.histories()
+func (m *sqliteMigrator) migrate(ctx context.Context) error {
+	histories, err := m.histories()
 	if err != nil {
 		return err
 	}
 	for _, h := range histories {
-		if err := f.apply(ctx, h); err != nil {
+		if err := m.apply(ctx, h); err != nil {
 			return fmt.Errorf("migrate %s: %w", h.name, err)
 		}
 	}
-	if err := f.checkReferences(ctx); err != nil {
+	if err := m.checkReferences(ctx); err != nil {
 		return err
 	}
 	for _, h := range histories {
-		has, knows, err := h.provider.GetVersions(ctx)
+		dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 		if err != nil {
 			return fmt.Errorf("read schema version of %s: %w", h.name, err)
 		}
-		if has > knows {
-			f.file.log.Warn("database is newer than this binary", "database_version", has, "binary_version", knows, "of", h.name)
+		if dbVersion > binaryVersion {
+			m.file.log.Warn("database is newer than this binary", "database_version", dbVersion, "binary_version", binaryVersion, "of", h.name)
 		}
-		if _, err := f.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
+		if _, err := m.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
 			return fmt.Errorf("make the table of migrations: %w", err)
 		}
-		if err := f.migrations.warnEdited(ctx, f.pool, h.name, h.migrations, h.provider); err != nil {
+		if err := m.migrations.warnAboutEdits(ctx, m.pool, h.name, h.migrations, h.provider); err != nil {
 			return err
 		}
 	}
@@ -62,15 +62,15 @@ func (f *sqliteMigrator) migrate(ctx context.Context) error {
 }
 
 // histories returns those of the parts and then the module's.
-func (f *sqliteMigrator) histories() (all []history, err error) {
+func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
-	for _, p := range f.migrations.partsAndModule() {
-		isModule := p.name == f.migrations.module
-		if !isModule && (!snakeCase.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table]) {
+	for _, p := range m.migrations.partsAndModule() {
+		isModule := p.name == m.migrations.module
+		if !isModule && (!snakeCasePattern.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table]) {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
 		tables[p.table] = true
-		switch h, err := f.history(p); {
+		switch h, err := m.newHistory(p); {
 		case err == nil:
 			all = append(all, h)
 		case !isModule || !errors.Is(err, goose.ErrNoMigrations): // a module that only listens keeps no tables but those of its parts
@@ -80,59 +80,59 @@ func (f *sqliteMigrator) histories() (all []history, err error) {
 	return all, nil
 }
 
-func (f *sqliteMigrator) history(p part) (history, error) {
+func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, p.table)
 	if err != nil {
-		return history{}, fmt.Errorf("note the migrations of %s: %w", p.name, err)
+		return migrationHistory{}, fmt.Errorf("note the migrations of %s: %w", p.name, err)
 	}
-	h := history{name: p.name, migrations: p.migrations, versions: versions, outOfOrder: func(m *goose.Source) bool {
+	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
 		// A rebuild that comes late would drop the columns that the migrations after it have added.
-		text, err := fs.ReadFile(p.migrations, m.Path)
-		return err == nil && hasServerFolder(p.migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
+		text, err := fs.ReadFile(p.migrations, source.Path)
+		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
 	}}
-	h.provider, err = newProvider(f.pool, portable.ForFile(p.migrations), versions)
+	h.provider, err = newProvider(m.pool, portable.ForFile(p.migrations), versions)
 	if err != nil {
-		return history{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
+		return migrationHistory{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
 	}
 	return h, nil
 }
 
-func (f *sqliteMigrator) apply(ctx context.Context, h history) error {
-	pending, _, err := h.pending(ctx, f.pool)
+func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
+	pending, _, err := h.pending(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
-		err = f.setUnchecked(ctx, true)
+		err = m.setUnchecked(ctx, true)
 	}
 	if err == nil { // before the migrations, so that no older binary finds a store that is migrated and does not say so
-		err = f.migrations.demandFor(ctx, f.pool, f.migrations.module, h, len(pending) > 0)
+		err = m.migrations.updateRequirement(ctx, m.pool, m.migrations.module, h, len(pending) > 0)
 	}
 	if err != nil || len(pending) == 0 {
 		return err
 	}
-	all := inOrder(h.migrations)
-	err = h.runPending(ctx, f.pool, f.file.log, func(m *goose.Source, _ string) error {
-		f.file.progress.doing(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, m.Path)+1, len(all), h.name), 0)
-		if _, err := h.versions.GetMigration(ctx, f.pool, m.Version); !errors.Is(err, database.ErrVersionNotFound) {
-			return err // nil if runUntilWhole has run it
+	all := sortedMigrations(h.migrations)
+	err = h.runPending(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
+		m.file.progress.setStep(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, source.Path)+1, len(all), h.name), 0)
+		if _, err := h.versions.GetMigration(ctx, m.pool, source.Version); !errors.Is(err, database.ErrVersionNotFound) {
+			return err // nil if runUntilRepaired has run it
 		}
-		return f.runMigration(ctx, h, m, pending, true)
+		return m.runMigration(ctx, h, source, pending, true)
 	})
 	if err != nil { // also when ctx has ended: nothing breaking was done
-		err = errors.Join(err, f.migrations.demandFor(context.WithoutCancel(ctx), f.pool, f.migrations.module, h, false))
+		err = errors.Join(err, m.migrations.updateRequirement(context.WithoutCancel(ctx), m.pool, m.migrations.module, h, false))
 	}
 	return err
 }
 
 // runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
 // A migration that violates a foreign key is tried again with foreign keys off, because only the state at its end has to be consistent.
-func (f *sqliteMigrator) runMigration(ctx context.Context, h history, m *goose.Source, pending []*goose.Source, enforce bool) error {
+func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforce bool) error {
 	files := portable.ForFile(h.migrations)
-	text, err := fs.ReadFile(files, m.Path)
+	text, err := fs.ReadFile(files, source.Path)
 	if err != nil {
 		return err
 	}
 	up, atomic, versions := portable.Up(string(text)), !portable.NoTransaction.Match(text), h.versions
 	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
-		guard, err := foreignkeys.NewGuard(ctx, f.pool, up, atomic)
+		guard, err := foreignkeys.NewGuard(ctx, m.pool, up, atomic)
 		if err != nil {
 			return err
 		}
@@ -140,67 +140,67 @@ func (f *sqliteMigrator) runMigration(ctx context.Context, h history, m *goose.S
 			versions = guardedVersions{versions, guard, files, pending, &up}
 		}
 	}
-	provider, err := newProvider(f.pool, files, versions)
+	provider, err := newProvider(m.pool, files, versions)
 	if err == nil {
-		_, err = f.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
+		_, err = m.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
 	}
 	if err == nil {
-		_, err = provider.ApplyVersion(ctx, m.Version, true)
+		_, err = provider.ApplyVersion(ctx, source.Version, true)
 	}
-	if err != nil || changesConnection.MatchString(up) { // a commit that has failed leaves its transaction open
-		err = cmp.Or(err, f.reconnect(ctx))
+	if err != nil || connectionStatePattern.MatchString(up) { // a commit that has failed leaves its transaction open
+		err = cmp.Or(err, m.reconnect(ctx))
 	}
-	if err != nil && enforce && atomic && ofForeignKeys.MatchString(err.Error()) {
-		return f.runMigration(ctx, h, m, pending, false)
+	if err != nil && enforce && atomic && foreignKeyErrorPattern.MatchString(err.Error()) {
+		return m.runMigration(ctx, h, source, pending, false)
 	}
 	return err
 }
 
 // reconnect closes the writer's connection, so that the next statement gets a new one with the settings of sqlitefile.WriterDSN.
-func (f *sqliteMigrator) reconnect(ctx context.Context) error {
-	_, err := f.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
-	f.pool.SetMaxIdleConns(0)
-	f.pool.SetMaxIdleConns(1)
+func (m *sqliteMigrator) reconnect(ctx context.Context) error {
+	_, err := m.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
+	m.pool.SetMaxIdleConns(0)
+	m.pool.SetMaxIdleConns(1)
 	return err
 }
 
 // checkReferences looks for what migrations may have left behind, if they could not be rolled back or an earlier release ran them.
 // It looks again at every start until all is well, and then not before the next migration, because it reads every row that refers.
-func (f *sqliteMigrator) checkReferences(ctx context.Context) error {
-	f.file.progress.doing("checking references", 0)
+func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
+	m.file.progress.setStep("checking references", 0)
 	var unchecked bool
-	if err := f.pool.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
+	if err := m.pool.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
 		return fmt.Errorf("check references: %w", err)
 	}
 	if !unchecked {
 		return nil
 	}
-	err := foreignkeys.Guard{}.Check(ctx, f.pool)
+	err := foreignkeys.Guard{}.Check(ctx, m.pool)
 	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
-		all := append([]string{"none"}, inOrder(f.migrations.own)...)
+		all := append([]string{"none"}, sortedMigrations(m.migrations.moduleFiles)...)
 		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
 			"Add a migration with the next number, or run its SQL with sqlite3 on %s while the node is stopped. "+
 			"To keep the rows, insert what they refer to or update their keys. If what they refer to was meant to be deleted, run: %s",
-			err, all[len(all)-1], f.file.path, orphans.Repair)
+			err, all[len(all)-1], m.file.path, orphans.Repair)
 	}
 	if err != nil {
 		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
 	}
-	return f.setUnchecked(ctx, false)
+	return m.setUnchecked(ctx, false)
 }
 
-func (f *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
-	if _, err := f.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
+func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
+	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("note the state of references: %w", err)
 	}
 	return nil
 }
 
 var (
-	// changesConnection matches each migration that may leave something on its connection, and some that do not.
-	changesConnection = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
-	// ofForeignKeys matches the errors that SQLite gives only with foreign keys on.
-	ofForeignKeys = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
+	// connectionStatePattern matches each migration that may leave something on its connection, and some that do not.
+	connectionStatePattern = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
+	// foreignKeyErrorPattern matches the errors that SQLite gives only with foreign keys on.
+	foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
 )
 
 // guardedVersions checks the references when it records a migration, which is the last step in the migration's transaction.
@@ -209,31 +209,31 @@ type guardedVersions struct {
 	guard   foreignkeys.Guard
 	files   fs.FS
 	pending []*goose.Source
-	// ran is the SQL that has run in the transaction.
-	ran *string
+	// executedSQL is the SQL that has run in the transaction.
+	executedSQL *string
 }
 
 func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
 	if err := v.Store.Insert(ctx, db, r); err != nil {
 		return err
 	}
-	if err := v.guard.Check(ctx, db); err != nil && !v.runUntilWhole(ctx, db, r.Version) {
+	if err := v.guard.Check(ctx, db); err != nil && !v.runUntilRepaired(ctx, db, r.Version) {
 		return fmt.Errorf("rolled back, because it leaves %w; %s", err, foreignkeys.Remedy)
 	}
 	return nil
 }
 
-// runUntilWhole runs the migrations after one that has broken references, in the same transaction, and reports whether one of them has
+// runUntilRepaired runs the migrations after one that has broken references, in the same transaction, and reports whether one of them has
 // repaired the references. Release 0.3 checked only after the last migration, so existing folders may rely on that.
-func (v guardedVersions) runUntilWhole(ctx context.Context, db database.DBTxConn, after int64) bool {
+func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, after int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == after })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)
 		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these
 			return false
 		}
 		up := portable.Up(string(text))
-		*v.ran += "\n;" + up
-		if _, err = foreignkeys.NewGuard(ctx, db, *v.ran, true); err == nil {
+		*v.executedSQL += "\n;" + up
+		if _, err = foreignkeys.NewGuard(ctx, db, *v.executedSQL, true); err == nil {
 			_, err = db.ExecContext(ctx, up)
 		}
 		if err != nil || v.Store.Insert(ctx, db, database.InsertRequest{Version: m.Version}) != nil {

@@ -17,10 +17,10 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// unopened returns a DB for a module's file that is never opened, and its engine.
-func unopened(dataDir, module string) (*DB, *file) {
+// newOfflineDB returns a DB for a module's file that is never opened, and its engine.
+func newOfflineDB(dataDir, module string) (*DB, *sqliteEngine) {
 	d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
-	return d, d.engine.(*file)
+	return d, d.engine.(*sqliteEngine)
 }
 
 // Peek runs fn on the file of a module in a data dir, with all that was committed to it. A node may have the file open, or may have
@@ -28,14 +28,14 @@ func unopened(dataDir, module string) (*DB, *file) {
 //
 // Errors: fs.ErrNotExist when the module has no file there, *ForeignError, *OtherStoreError, *CorruptError, fn's and ctx's.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	_, e := unopened(dataDir, module)
+	_, e := newOfflineDB(dataDir, module)
 	return e.file.peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-// Look runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
-func Look(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
-	_, e := unopened(dataDir, module)
-	return withFile(e.file.openToLook(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
+// ViewLocked runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
+func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
+	_, e := newOfflineDB(dataDir, module)
+	return withFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
 // View runs fn on a file as Examine takes it; fn cannot write.
@@ -78,7 +78,7 @@ func Edit(ctx context.Context, path, module string, fn func(context.Context, DBT
 // Fill has fn write the data of another store to a new file of a module that nobody has open, and gives it that store's id. References
 // between rows are not looked at: Examine does so afterwards. The file is on disk when Fill returns nil; else it is of no more use.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
-	path := fileIn(dataDir, module)
+	path := databasePath(dataDir, module)
 	dsn := sqlitefile.DSN(path, url.Values{
 		"mode": {"rw"}, "_txlock": {"immediate"}, "_foreign_keys": {"0"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"},
 		"_pragma": {"cache_size(-65536)"}, // of which each index takes a part
@@ -102,14 +102,14 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Renew makes a copy of a store another store: it gets an id of its own and was never a home. It returns the id.
-func Renew(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
-	was, err := requireIdentity(ctx, tx, path, module)
+// AssignNewID makes a copy of a store another store: it gets an id of its own and was never a home. It returns the id.
+func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
+	old, err := requireIdentity(ctx, tx, path, module)
 	switch {
 	case err != nil:
 		return "", err
-	case was.early:
-		_, err = tx.ExecContext(ctx, marksTable)
+	case old.lacksMarks:
+		_, err = tx.ExecContext(ctx, createMarksTable)
 	default:
 		_, err = tx.ExecContext(ctx, `DELETE FROM holon_marks`)
 	}
@@ -135,11 +135,11 @@ type Compacted struct {
 // Errors: *LockedError when a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError,
 // StorageFull, ctx's, and those of the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
-	_, e := unopened(dataDir, module)
+	_, e := newOfflineDB(dataDir, module)
 	f := e.file
 	defer func() {
 		if err = errors.Join(err, e.release()); err != nil {
-			err = fmt.Errorf("compact the storage of %s: %w", module, f.explain(err))
+			err = fmt.Errorf("compact the storage of %s: %w", module, f.translateError(err))
 		}
 	}()
 	if _, err := os.Stat(f.path); err != nil {
@@ -150,18 +150,18 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	}
 	// Rewriting the file would hide that it is damaged or belongs to another store.
 	findDamage := func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") }
-	if err := errors.Join(f.checkRestored(), f.peek(ctx, findDamage)); err != nil {
+	if err := errors.Join(f.checkRestoreFinished(), f.peek(ctx, findDamage)); err != nil {
 		return c, err
 	}
 	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
-	if err := f.spill(ctx); err != nil {
+	if err := f.useSpillDir(ctx); err != nil {
 		return c, err
 	}
-	if e.write, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
+	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
 		return c, err
 	}
 	for _, statement := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"} {
-		if _, err := e.write.ExecContext(ctx, statement); err != nil {
+		if _, err := e.writePool.ExecContext(ctx, statement); err != nil {
 			return c, fmt.Errorf("%s: %w", statement, err)
 		}
 	}
@@ -177,7 +177,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 // use's, ctx's, and those of the file system.
 func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
 	c := &Cut{}
-	var files []*file
+	var files []*sqliteEngine
 	defer func() {
 		err = errors.Join(err, c.Close(ctx))
 		for _, f := range files {
@@ -185,7 +185,7 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 		}
 	}()
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
-		d, f := unopened(dataDir, module)
+		d, f := newOfflineDB(dataDir, module)
 		if err := f.claim(); err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	c.At = time.Now().UTC()
 	for i, f := range files {
 		if err := f.file.checkStopped(ctx); err != nil {
-			return f.explain(err)
+			return f.translateError(err)
 		}
 		c.dbs[i].inFlight.Open()
 		s, err := newSnapshot(ctx, c.dbs[i])
@@ -209,9 +209,9 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-// moduleHistory is what the name of the table begins with that notes the migrations of the module, as "<part>" does for
+// moduleVersionPrefix is what the name of the table begins with that notes the migrations of the module, as "<part>" does for
 // those of a part.
-const moduleHistory = "goose_db"
+const moduleVersionPrefix = "goose_db"
 
 // Contents is what a file says of itself, enough to tell a copy from its original.
 type Contents struct {
@@ -238,7 +238,7 @@ func readContents(ctx context.Context, db DBTX, path, module string) (Contents, 
 	}
 	for _, name := range tables {
 		var n int64
-		if err := db.QueryRowContext(ctx, `SELECT count(*) FROM `+quoted(name)).Scan(&n); err != nil {
+		if err := db.QueryRowContext(ctx, `SELECT count(*) FROM `+quoteName(name)).Scan(&n); err != nil {
 			return Contents{}, fmt.Errorf("count rows of %s: %w", name, err)
 		}
 		c.Rows[name] = n
@@ -251,7 +251,7 @@ func readContents(ctx context.Context, db DBTX, path, module string) (Contents, 
 
 // readVersion notes the version that a table of goose's holds, and passes over other tables.
 func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module string) error {
-	of, ok := strings.CutSuffix(table, versionSuffix)
+	part, ok := strings.CutSuffix(table, versionSuffix)
 	if !ok {
 		return nil
 	}
@@ -261,18 +261,18 @@ func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module strin
 	if err != nil || columns != 2 {
 		return err
 	}
-	if of == moduleHistory {
-		of = module
+	if part == moduleVersionPrefix {
+		part = module
 	}
 	var version int64
-	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoted(table)).Scan(&version); err != nil {
+	if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoteName(table)).Scan(&version); err != nil {
 		return err
 	}
-	c.Schema[of] = version
+	c.Schema[part] = version
 	return nil
 }
 
 // withFile runs fn with one connection to a module's file at path. It returns a *CorruptError if fn finds the file damaged.
 func withFile(dsn, path, module string, fn func(*sql.DB) error) error {
-	return corrupt(module, path, sqlitefile.WithPool(dsn, fn))
+	return asCorruptError(module, path, sqlitefile.WithPool(dsn, fn))
 }

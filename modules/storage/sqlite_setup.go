@@ -17,9 +17,9 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// identityTable holds one row. Times are microseconds since 1970. unchecked is 1 from before a migration until the
+// createIdentityTable holds one row. Times are microseconds since 1970. unchecked is 1 from before a migration until the
 // references between rows were found whole.
-const identityTable = `CREATE TABLE holon_store (
+const createIdentityTable = `CREATE TABLE holon_store (
 	id         INTEGER PRIMARY KEY CHECK (id = 1),
 	module     TEXT NOT NULL,
 	store_id   TEXT NOT NULL,
@@ -29,8 +29,8 @@ const identityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// marksTable holds what the store was marked with. Early files lack it.
-const marksTable = `CREATE TABLE holon_marks (
+// createMarksTable holds what the store was marked with. Early files lack it.
+const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
 ) STRICT`
@@ -41,45 +41,45 @@ type sqliteSetup struct {
 	file       *sqliteFile
 	migrations *migrationSet
 	store      *storeTracker
-	// known is the data dir's record of the store, or nil if any store is accepted.
-	known *note
+	// expected is the data dir's record of the store, or nil if any store is accepted.
+	expected *storeRecord
 }
 
-// inspect looks at the file before anything may write to it, and makes it when it is not there and never was. It
+// checkOrCreateFile looks at the file before anything may write to it, and makes it when it is not there and never was. It
 // refuses a damaged file, another module's and another store than the one that is known.
-func (s *sqliteSetup) inspect(ctx context.Context) error {
+func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("look at database file: %w", err)
 	}
 	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
-		if err := s.inspectFile(ctx); err != nil {
+		if err := s.checkExistingFile(ctx); err != nil {
 			return err
 		}
-		return s.file.checkUnclean(ctx, info.Size())
+		return s.file.checkAfterCrash(ctx, info.Size())
 	}
-	what := "is missing"
+	condition := "is missing"
 	if err == nil {
-		what = "is empty"
+		condition = "is empty"
 	}
 	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
-	journal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
+	hasJournal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
 	switch {
-	case s.known != nil:
-		return s.file.lost(s.known, what, journal)
-	case journal:
-		return s.file.refuse(&CorruptError{Module: s.file.module, Path: s.file.path,
-			Err: errors.New("it " + what + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
+	case s.expected != nil:
+		return s.file.markLost(s.expected, condition, hasJournal)
+	case hasJournal:
+		return s.file.markUnusable(&CorruptError{Module: s.file.module, Path: s.file.path,
+			Err: errors.New("it " + condition + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
 	}
-	made, err := os.OpenFile(s.file.path, os.O_RDWR|os.O_CREATE, 0o600)
+	created, err := os.OpenFile(s.file.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(made.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
+	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
 }
 
-func (s *sqliteSetup) inspectFile(ctx context.Context) error {
-	return sqlitefile.WithPool(s.file.openToLook(), func(db *sql.DB) error {
+func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
+	return sqlitefile.WithPool(s.file.readOnlyDSN(), func(db *sql.DB) error {
 		id, err := readIdentity(ctx, db, s.file.path, s.file.module)
 		switch {
 		case sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY:
@@ -93,15 +93,15 @@ func (s *sqliteSetup) inspectFile(ctx context.Context) error {
 
 // validate rejects an unexpected store, and a store that requires a later release. id is nil for an unused file.
 func (s *sqliteSetup) validate(id *identity) error {
-	err := s.file.recognise(s.known, id)
+	err := s.file.checkStoreID(s.expected, id)
 	if id == nil {
 		return err
 	}
-	return errors.Join(err, s.migrations.checkNeeds(id.needs))
+	return errors.Join(err, s.migrations.checkRequirements(id.requirements))
 }
 
-// identify gives a new file its identity, or reads that of a file that has one.
-func (s *sqliteSetup) identify(ctx context.Context, pool *sql.DB) error {
+// loadIdentity gives a new file its identity, or reads that of a file that has one.
+func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("open database file: %w", err)
@@ -114,17 +114,17 @@ func (s *sqliteSetup) identify(ctx context.Context, pool *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	whole := id != nil && !id.early && !id.unasking
+	complete := id != nil && !id.lacksMarks && !id.lacksRequirements
 	if id == nil {
 		id, err = s.writeIdentity(ctx, tx)
 	}
-	if err == nil && id.early {
-		_, err = tx.ExecContext(ctx, marksTable)
+	if err == nil && id.lacksMarks {
+		_, err = tx.ExecContext(ctx, createMarksTable)
 	}
-	if err == nil && id.unasking {
-		err = s.writeNeeds(ctx, tx)
+	if err == nil && id.lacksRequirements {
+		err = s.writeFormat(ctx, tx)
 	}
-	if err == nil && !whole {
+	if err == nil && !complete {
 		err = tx.Commit()
 	}
 	if err != nil {
@@ -139,57 +139,57 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity,
 	if err != nil {
 		return nil, err
 	}
-	if _, err := tx.ExecContext(ctx, identityTable); err != nil {
+	if _, err := tx.ExecContext(ctx, createIdentityTable); err != nil {
 		return nil, err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
 		s.file.module, id.String(), time.Now().UnixMicro())
-	return &identity{storeID: id.String(), early: true, unasking: true}, err
+	return &identity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeNeeds gives a file its format.
-func (s *sqliteSetup) writeNeeds(ctx context.Context, tx *sql.Tx) error {
-	if _, err := tx.ExecContext(ctx, needsTable); err != nil {
+// writeFormat gives a file its format.
+func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
+	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, layout, Format, s.migrations.release)
+	_, err := tx.ExecContext(ctx, `INSERT INTO holon_needs (part, version, release) VALUES ($1, $2, $3)`, formatPart, Format, s.migrations.release)
 	return err
 }
 
 // readIdentity returns nil for a file that nobody has used yet, and a *ForeignError for one that is not the module's.
 func readIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
-	var tables, ours, marks, needs int
+	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),
 		count(*) FILTER (WHERE name = 'holon_marks'), count(*) FILTER (WHERE name = 'holon_needs')
-		FROM sqlite_schema`).Scan(&tables, &ours, &marks, &needs)
+		FROM sqlite_schema`).Scan(&tables, &identityTables, &marksTables, &requirementsTables)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read schema: %w", err)
 	case tables == 0:
 		return nil, nil
-	case ours == 0:
+	case identityTables == 0:
 		return nil, &ForeignError{Path: path, Module: module}
 	}
 	var owner string
 	var id identity
-	var settled sql.NullInt64
-	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settled)
-	if id.early = marks == 0; err == nil && !id.early {
+	var settledAt sql.NullInt64
+	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settledAt)
+	if id.lacksMarks = marksTables == 0; err == nil && !id.lacksMarks {
 		var mark string
 		err = forEachRow(ctx, db, `SELECT mark FROM holon_marks ORDER BY id`, nil, []any{&mark}, func() { id.tenure.Marks = append(id.tenure.Marks, mark) })
 	}
-	if id.unasking = needs == 0; err == nil && !id.unasking {
-		id.needs, err = readNeeds(ctx, db, "holon_needs", path, module)
+	if id.lacksRequirements = requirementsTables == 0; err == nil && !id.lacksRequirements {
+		id.requirements, err = readRequirements(ctx, db, "holon_needs", path, module)
 	}
-	owner, _, _ = strings.Cut(owner, ofRelease)
+	owner, _, _ = strings.Cut(owner, releaseSeparator)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read identity: %w", err)
 	case owner != module:
 		return nil, &ForeignError{Path: path, Module: module, Owner: owner}
 	}
-	if settled.Valid {
-		id.tenure.Since = time.UnixMicro(settled.Int64).UTC()
+	if settledAt.Valid {
+		id.tenure.Since = time.UnixMicro(settledAt.Int64).UTC()
 	}
 	return &id, nil
 }

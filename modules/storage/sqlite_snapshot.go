@@ -15,9 +15,9 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// pauseLimit is how long a cut waits until all writers stand still. Those that do wait with it, so it is well below what
+// pauseTimeout is how long a cut waits until all writers stand still. Those that do wait with it, so it is well below what
 // callers wait for their writes; a transaction takes some milliseconds.
-const pauseLimit = 2 * time.Second
+const pauseTimeout = 2 * time.Second
 
 // Cut is several databases as they all were at one instant: what one holds because of what another had committed is
 // never there without it.
@@ -52,7 +52,7 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 		s.cut = c
 		c.Snapshots, c.dbs = append(c.Snapshots, s), append(c.dbs, d)
 	}
-	if err := c.hold(ctx); err != nil {
+	if err := c.beginSnapshots(ctx); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -67,13 +67,13 @@ func (c *Cut) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// hold asks all writers at once and waits for one after the other: none waits for another, so there is no order in
+// beginSnapshots asks all writers at once and waits for one after the other: none waits for another, so there is no order in
 // which they could wait for each other for ever.
-func (c *Cut) hold(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, pauseLimit)
+func (c *Cut) beginSnapshots(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
 	began := time.Now()
-	pauses := make([]*pause, 0, len(c.Snapshots))
+	pauses := make([]*pauseRequest, 0, len(c.Snapshots))
 	defer func() {
 		for i, p := range pauses {
 			c.Snapshots[i].queue.endPause(p)
@@ -81,17 +81,17 @@ func (c *Cut) hold(ctx context.Context) error {
 		c.Held = time.Since(began)
 	}()
 	for _, s := range c.Snapshots {
-		p := &pause{begun: make(chan struct{}), over: make(chan struct{})}
-		if !s.queue.askPause(p) {
-			return s.unpaused(errors.New("another backup is being taken"))
+		p := &pauseRequest{paused: make(chan struct{}), resume: make(chan struct{})}
+		if !s.queue.requestPause(p) {
+			return s.busyError(errors.New("another backup is being taken"))
 		}
 		pauses = append(pauses, p)
 	}
 	for i, p := range pauses {
 		select {
-		case <-p.begun:
+		case <-p.paused:
 		case <-ctx.Done():
-			return c.Snapshots[i].unpaused(fmt.Errorf("wait for its writer: %w", ctx.Err()))
+			return c.Snapshots[i].busyError(fmt.Errorf("wait for its writer: %w", ctx.Err()))
 		}
 	}
 	c.At = time.Now().UTC()
@@ -115,19 +115,19 @@ type Snapshot struct {
 
 // connect lets the snapshot into the gate and prepares its connection.
 func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
-	e, ok := d.engine.(*file)
+	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
 		return nil, fmt.Errorf("a database server keeps the data of module %s: back it up there, with pg_dump", d.module)
 	}
 	if !d.inFlight.Begin() {
-		return nil, d.notOpen()
+		return nil, d.notOpenError()
 	}
 	f := e.file
-	f.snapshots.Add(1)
+	f.openSnapshots.Add(1)
 	s := &Snapshot{db: d, file: f, queue: &e.queue}
 	defer func() {
 		if err != nil {
-			err = errors.Join(f.explain(err), s.Close(ctx))
+			err = errors.Join(f.translateError(err), s.Close(ctx))
 		}
 	}()
 	if s.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), 1); err != nil {
@@ -137,7 +137,7 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
 	}
 	// Reads the schema, which would take time later.
-	if err := s.touch(ctx); err != nil {
+	if err := s.readSchema(ctx); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -146,19 +146,19 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 // begin begins the transaction. It is the first read and not BEGIN that fixes what is seen.
 func (s *Snapshot) begin(ctx context.Context) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN"); err != nil {
-		return s.file.explain(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
+		return s.file.translateError(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
 	}
-	return s.touch(ctx)
+	return s.readSchema(ctx)
 }
 
-func (s *Snapshot) unpaused(cause error) error {
-	return unavailable("storage_busy", 1, cause, "the storage of module %s cannot be copied just now", s.db.module)
+func (s *Snapshot) busyError(cause error) error {
+	return unavailableError("storage_busy", 1, cause, "the storage of module %s cannot be copied just now", s.db.module)
 }
 
-func (s *Snapshot) touch(ctx context.Context) error {
+func (s *Snapshot) readSchema(ctx context.Context) error {
 	var n int
 	if err := s.conn.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&n); err != nil {
-		return s.file.explain(fmt.Errorf("read the schema of %s: %w", s.db.module, err))
+		return s.file.translateError(fmt.Errorf("read the schema of %s: %w", s.db.module, err))
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (s *Snapshot) Size(ctx context.Context) (bytes int64, err error) {
 
 // Read runs fn with a connection that sees the snapshot and cannot write.
 func (s *Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) error) error {
-	return s.file.explain(fn(ctx, s.conn))
+	return s.file.translateError(fn(ctx, s.conn))
 }
 
 // Close ends the snapshot, and has what the journal has gathered because of it moved into the file, also when ctx has
@@ -195,19 +195,19 @@ func (s *Snapshot) Close(ctx context.Context) error {
 	if s.pool != nil {
 		errs = append(errs, s.pool.Close()) // and with the connection its transaction
 	}
-	s.file.snapshots.Add(-1)
-	s.file.takeIn(context.WithoutCancel(ctx))
+	s.file.openSnapshots.Add(-1)
+	s.file.checkpointAfterSnapshot(context.WithoutCancel(ctx))
 	s.db.inFlight.End()
 	s.db = nil
 	return errors.Join(errs...)
 }
 
 const (
-	// copyStep is how many pages are copied between two looks at the context: 1 MiB.
-	copyStep = 256
-	// copySync is how many steps are between two syncs of the copy. One sync of all of it at the end could keep the
+	// pagesPerCopyStep is how many pages are copied between two looks at the context: 1 MiB.
+	pagesPerCopyStep = 256
+	// stepsPerCopySync is how many steps are between two syncs of the copy. One sync of all of it at the end could keep the
 	// disk from the commits of the others for seconds.
-	copySync = 32
+	stepsPerCopySync = 32
 )
 
 // Copy writes the snapshot to a new file at path, which becomes whole by itself, without a journal, and is on disk
@@ -224,28 +224,28 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	var total int64
 	if total, err = s.Size(ctx); err == nil {
 		err = s.conn.Raw(func(driver any) error {
-			return s.copyTo(ctx, driver, f, func(done, of int) error {
-				if progress == nil || of == 0 {
+			return s.copyTo(ctx, driver, f, func(done, totalPages int) error {
+				if progress == nil || totalPages == 0 {
 					return nil
 				}
-				return progress(total/int64(of)*int64(done), total)
+				return progress(total/int64(totalPages)*int64(done), total)
 			})
 		})
 	}
 	if err == nil {
-		_, err = f.WriteAt(detached, versionsAt)
+		_, err = f.WriteAt(rollbackJournalVersions, formatVersionsOffset)
 	}
 	if err == nil {
 		err = f.Sync()
 	}
 	// Closed last: it would take the database's locks along.
 	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("copy the storage of %s: %w", s.db.module, corrupt(s.db.module, s.file.path, err))
+		return fmt.Errorf("copy the storage of %s: %w", s.db.module, asCorruptError(s.db.module, s.file.path, err))
 	}
 	return nil
 }
 
-func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress func(pages, of int) error) (err error) {
+func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress func(pages, totalPages int) error) (err error) {
 	source, ok := driver.(interface {
 		NewBackup(uri string) (*sqlite.Backup, error)
 	})
@@ -262,16 +262,16 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 			return err
 		}
 		if i := slices.IndexFunc(s.cut.dbs, func(d *DB) bool { return d.inFlight.Closed() }); i >= 0 {
-			return s.cut.dbs[i].notOpen()
+			return s.cut.dbs[i].notOpenError()
 		}
-		more, err := b.Step(copyStep)
+		more, err := b.Step(pagesPerCopyStep)
 		if err != nil {
 			return err
 		}
 		if err := progress(b.PageCount()-b.Remaining(), b.PageCount()); err != nil || !more {
 			return err
 		}
-		if step%copySync == 0 {
+		if step%stepsPerCopySync == 0 {
 			if err := f.Sync(); err != nil {
 				return err
 			}
@@ -279,8 +279,8 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 	}
 }
 
-// A file says at versionsAt how it is to be written and read. The source's header says that it has a journal, which the
+// A file says at formatVersionsOffset how it is to be written and read. The source's header says that it has a journal, which the
 // copy does without.
-const versionsAt = 18
+const formatVersionsOffset = 18
 
-var detached = []byte{1, 1}
+var rollbackJournalVersions = []byte{1, 1}

@@ -9,73 +9,73 @@ import (
 	"time"
 )
 
-// errExited is the error of the members of a transaction whose last function called runtime.Goexit, which a failed
+// errGoexit is the error of the members of a transaction whose last function called runtime.Goexit, which a failed
 // assertion does in a test.
-var errExited = errors.New("a write function ended its goroutine")
+var errGoexit = errors.New("a write function ended its goroutine")
 
-// writer is the one goroutine that writes to a database.
-type writer struct {
-	queue    *writeQueue
-	tx       *transaction
-	journal  *checkpointer
-	space    *freeSpaceWatcher
-	vacuumer *vacuumer
-	// transactions counts those that have ended.
-	transactions *atomic.Uint64
+// sqliteWriter is the one goroutine that writes to a database.
+type sqliteWriter struct {
+	queue        *writeQueue
+	tx           *sqliteTransaction
+	checkpointer *checkpointer
+	space        *freeSpaceWatcher
+	vacuumer     *vacuumer
+	// endedTransactions counts those that have ended.
+	endedTransactions *atomic.Uint64
 
-	// gathered[next:] wait for their turn; members are in the present transaction.
-	gathered, members []*request
-	next              int
-	// careful is how many transactions still get savepoints because one without had to be repeated.
-	careful int
-	began   time.Time
-	ended   bool
-	stopped chan struct{} // closed when the queue is closed and all its writes are settled
+	// gathered[nextCheck:] wait for their turn; members are in the present transaction.
+	batch, running []*writeRequest
+	next           int
+	// savepointsLeft is how many transactions still get savepoints because one without had to be repeated.
+	savepointsLeft int
+	beganAt        time.Time
+	drained        bool
+	stopped        chan struct{} // closed when the queue is closed and all its writes are settled
 }
 
 // loop runs transactions until the queue is closed and empty. ctx must not end before.
-func (w *writer) loop(ctx context.Context) {
+func (w *sqliteWriter) loop(ctx context.Context) {
 	defer func() {
-		if w.ended {
-			w.vacuumer.look.Stop()
+		if w.drained {
+			w.vacuumer.timer.Stop()
 			close(w.stopped)
 			return
 		}
 		// This goroutine is being ended by the function it ran; another takes over.
-		w.conclude(ctx, errExited)
+		w.finishTransaction(ctx, errGoexit)
 		go w.loop(ctx)
 	}()
-	for w.gather(ctx) {
-		w.queue.standStill()
-		w.transact(ctx)
-		w.journal.boundJournal(ctx, w.began)
-		if near, checked := w.space.watchRoom(ctx, w.began); checked {
-			w.journal.moveSooner(ctx, near)
+	for w.collectBatch(ctx) {
+		w.queue.pauseIfRequested()
+		w.runBatch(ctx)
+		w.checkpointer.limitJournal(ctx, w.beganAt)
+		if nearFull, checked := w.space.checkIfDue(ctx, w.beganAt); checked {
+			w.checkpointer.setNearFull(ctx, nearFull)
 		}
 	}
-	w.ended = true
+	w.drained = true
 }
 
-// gather waits for a request, takes all others that are there, and reports false at the end of the queue. It never
+// collectBatch waits for a request, takes all others that are there, and reports false at the end of the queue. It never
 // waits for a second, but lets those that were just settled run first: most come back with their next write, and at
 // 16 callers that makes the transactions twice as large.
-func (w *writer) gather(ctx context.Context) bool {
-	if w.next < len(w.gathered) {
+func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
+	if w.next < len(w.batch) {
 		return true
 	}
 	runtime.Gosched()
-	first, ok := w.await(ctx)
+	first, ok := w.nextRequest(ctx)
 	if !ok {
 		return false
 	}
-	w.gathered, w.next = append(w.gathered[:0], first), 0
-	for len(w.gathered) < w.queue.batch {
+	w.batch, w.next = append(w.batch[:0], first), 0
+	for len(w.batch) < w.queue.batchSize {
 		select {
 		case r, ok := <-w.queue.requests:
 			if !ok {
 				return true
 			}
-			w.add(r)
+			w.addToBatch(r)
 		default:
 			return true
 		}
@@ -83,139 +83,139 @@ func (w *writer) gather(ctx context.Context) bool {
 	return true
 }
 
-// add gathers a request: last, or if it is early, behind the other early ones.
-func (w *writer) add(r *request) {
-	at := len(w.gathered)
-	for r.early && at > 0 && !w.gathered[at-1].early {
+// addToBatch gathers a request: last, or if it is early, behind the other early ones.
+func (w *sqliteWriter) addToBatch(r *writeRequest) {
+	at := len(w.batch)
+	for r.runFirst && at > 0 && !w.batch[at-1].runFirst {
 		at--
 	}
-	w.gathered = slices.Insert(w.gathered, at, r)
+	w.batch = slices.Insert(w.batch, at, r)
 }
 
-// await returns the next request, and reports false at the end of the queue. It looks after the file meanwhile.
-func (w *writer) await(ctx context.Context) (*request, bool) {
+// nextRequest returns the next request, and reports false at the end of the queue. It looks after the file meanwhile.
+func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 	for {
 		select {
 		case r, ok := <-w.queue.requests:
 			w.vacuumer.idle = false
 			return r, ok
-		case <-w.vacuumer.look.C:
-			w.vacuumer.giveBack(ctx)
+		case <-w.vacuumer.timer.C:
+			w.vacuumer.step(ctx)
 		}
 	}
 }
 
-// transact runs the gathered requests in one transaction. Those it did not come to, because the transaction was lost
+// runBatch runs the gathered requests in one transaction. Those it did not come to, because the transaction was lost
 // before, are left for the next.
-func (w *writer) transact(ctx context.Context) {
-	r := w.enrol()
+func (w *sqliteWriter) runBatch(ctx context.Context) {
+	r := w.claimNext()
 	if r == nil {
 		return
 	}
 	// A single member is undone with the whole transaction and needs no savepoint.
-	alone := w.next == len(w.gathered)
-	bold := !alone && w.mayRepeat(r)
-	w.began = time.Now()
+	alone := w.next == len(w.batch)
+	skipSavepoints := !alone && w.canSkipSavepoints(r)
+	w.beganAt = time.Now()
 	fatal := w.tx.beginChecked(ctx)
 	if fatal != nil {
-		for w.enrol() != nil { // what keeps one from beginning keeps all
+		for w.claimNext() != nil { // what keeps one from beginning keeps all
 		}
 	}
 	for fatal == nil && r != nil {
-		r.err, fatal = w.tx.member(ctx, r, alone || bold)
-		if bold && r.err != nil && fatal == nil {
-			bold, w.careful = false, carefulFor
-			fatal = w.repeat(ctx)
+		r.err, fatal = w.tx.runWrite(ctx, r, alone || skipSavepoints)
+		if skipSavepoints && r.err != nil && fatal == nil {
+			skipSavepoints, w.savepointsLeft = false, transactionsWithSavepoints
+			fatal = w.rerunWithSavepoints(ctx)
 		}
 		if fatal == nil {
-			r = w.enrol()
+			r = w.claimNext()
 		}
 	}
-	w.conclude(ctx, fatal)
+	w.finishTransaction(ctx, fatal)
 }
 
-// carefulFor is how many transactions get savepoints after one member had failed where there were none.
-const carefulFor = 64
+// transactionsWithSavepoints is how many transactions get savepoints after one member had failed where there were none.
+const transactionsWithSavepoints = 64
 
-// mayRepeat reports whether a transaction can do without savepoints, for which the database copies each page that a write changes: when one
+// canSkipSavepoints reports whether a transaction can do without savepoints, for which the database copies each page that a write changes: when one
 // member fails, all are undone and run again. first is the one that is a member already.
-func (w *writer) mayRepeat(first *request) bool {
-	if w.careful > 0 {
-		w.careful--
+func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
+	if w.savepointsLeft > 0 {
+		w.savepointsLeft--
 		return false
 	}
-	return !w.tx.twice && first.repeats && !slices.ContainsFunc(w.gathered[w.next:], func(r *request) bool { return !r.repeats })
+	return !w.tx.runTwice && first.mayRepeat && !slices.ContainsFunc(w.batch[w.next:], func(r *writeRequest) bool { return !r.mayRepeat })
 }
 
-// repeat undoes what the members have written and runs them again, each with a savepoint.
-func (w *writer) repeat(ctx context.Context) (fatal error) {
+// rerunWithSavepoints undoes what the members have written and runs them again, each with a savepoint.
+func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	w.tx.rollback(ctx)
 	fatal = w.tx.begin(ctx)
-	for i := 0; fatal == nil && i < len(w.members); i++ {
-		r := w.members[i]
-		r.again()
-		r.err, fatal = w.tx.member(ctx, r, false)
+	for i := 0; fatal == nil && i < len(w.running); i++ {
+		r := w.running[i]
+		r.resetForRerun()
+		r.err, fatal = w.tx.runWrite(ctx, r, false)
 	}
 	return fatal
 }
 
-// enrol makes the next request whose caller still waits a member, and returns nil when there is none.
-func (w *writer) enrol() *request {
-	for w.next < len(w.gathered) {
-		r := w.gathered[w.next]
-		w.gathered[w.next] = nil
+// claimNext makes the next request whose caller still waits a member, and returns nil when there is none.
+func (w *sqliteWriter) claimNext() *writeRequest {
+	for w.next < len(w.batch) {
+		r := w.batch[w.next]
+		w.batch[w.next] = nil
 		w.next++
 		if r.claim() {
-			w.members = append(w.members, r)
+			w.running = append(w.running, r)
 			return r
 		}
 	}
 	return nil
 }
 
-// conclude ends the transaction and tells its members. With a fatal error, or when no member succeeded, it is rolled
+// finishTransaction ends the transaction and tells its members. With a fatal error, or when no member succeeded, it is rolled
 // back; members without an error of their own share the error of the transaction.
-func (w *writer) conclude(ctx context.Context, fatal error) {
-	good := 0
-	for _, r := range w.members {
+func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
+	succeeded := 0
+	for _, r := range w.running {
 		if r.err == nil {
-			good++
+			succeeded++
 		}
 	}
 	m, err := w.queue.metrics, fatal
-	if err == nil && good > 0 {
+	if err == nil && succeeded > 0 {
 		err = w.tx.commit(ctx)
 	} else {
 		w.tx.rollback(ctx)
 	}
-	w.transactions.Add(1)
+	w.endedTransactions.Add(1)
 	if err == nil {
 		// This process may have stood still meanwhile. What was written or found then is of no use to anybody.
-		if err = w.tx.ownership.confirm(ctx); err != nil {
-			for _, r := range w.members {
+		if err = w.tx.ownership.run(ctx); err != nil {
+			for _, r := range w.running {
 				r.err = err
 			}
 		}
 	}
 	switch {
 	case err != nil:
-		m.lost.Add(float64(good))
-	case good > 0:
-		w.space.hasRoom()
+		m.lost.Add(float64(succeeded))
+	case succeeded > 0:
+		w.space.recordCommit()
 		m.commits.Inc()
-		m.committed.Add(float64(good))
+		m.committed.Add(float64(succeeded))
 	}
-	m.failed.Add(float64(len(w.members) - good))
-	m.batch.Observe(float64(len(w.members)))
-	m.commit.Observe(time.Since(w.began).Seconds())
-	for i, r := range w.members {
+	m.failed.Add(float64(len(w.running) - succeeded))
+	m.batchSize.Observe(float64(len(w.running)))
+	m.commitDuration.Observe(time.Since(w.beganAt).Seconds())
+	for i, r := range w.running {
 		if r.err == nil {
 			r.err = err
 		}
-		r.committed()
-		r.begun = w.began
-		w.members[i] = nil
-		r.settle()
+		r.runAfterCommit()
+		r.begunAt = w.beganAt
+		w.running[i] = nil
+		r.signalDone()
 	}
-	w.members = w.members[:0]
+	w.running = w.running[:0]
 }

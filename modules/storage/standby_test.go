@@ -23,11 +23,11 @@ func TestStandbyThatIsAway(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	pair := postgrestest.StartPair(t)
-	p := onServer(t, pair.Database)
+	p := postgresParams(t, pair.Database)
 	p.Server.Writers = 1
 	first := openStore(t, p)
 	require.NoError(t, first.insert(t.Context(), "before", "1"))
-	require.Equal(t, "0", ask(t, p, "SELECT xmax::text FROM holon_store"), "a write that changes rows needs no second commit")
+	require.Equal(t, "0", queryValue(t, p, "SELECT xmax::text FROM holon_store"), "a write that changes rows needs no second commit")
 
 	const insert = `INSERT INTO notes (id, body) VALUES ($1, '1')`
 	errDone := errors.New("done before")
@@ -109,7 +109,7 @@ func TestCommitsAreSynchronous(t *testing.T) {
 	}
 	t.Parallel()
 	url := postgrestest.Database(t)
-	p := onServer(t, url)
+	p := postgresParams(t, url)
 	admin := p.Server.Database.Open(postgres.Role{Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, admin.Close()) }()
 	var name string

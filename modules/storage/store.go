@@ -14,10 +14,10 @@ import (
 type identity struct {
 	storeID string
 	tenure  Tenure
-	// needs are what a binary must know to write here.
-	needs []need
-	// early is a file from before stores had marks, unasking one from before they had needs.
-	early, unasking bool
+	// requirements are what a binary must know to write here.
+	requirements []requirement
+	// lacksMarks is a file from before stores had marks, unasking one from before they had needs.
+	lacksMarks, lacksRequirements bool
 }
 
 // storeTracker holds the identity of the open store, and keeps the data dir's record of that store up to date.
@@ -33,25 +33,25 @@ type storeTracker struct {
 	placed   atomic.Bool
 }
 
-// recall returns what the data dir remembers and Open has to find, nil when anything will do.
-func (t *storeTracker) recall() (*note, error) {
+// expectedStore returns what the data dir remembers and Open has to find, nil when anything will do.
+func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	if t.newStore {
 		return nil, nil
 	}
-	return readNote(t.dir, t.module)
+	return readRecord(t.dir, t.module)
 }
 
-// remember notes which store this is when the data dir does not know. A disk without room for that keeps no node from
+// updateRecord notes which store this is when the data dir does not know. A disk without room for that keeps no node from
 // starting, unless another store is noted: then the next Open would refuse what this one takes.
-func (t *storeTracker) remember() error {
-	known, unreadable := readNote(t.dir, t.module)
-	same := known != nil && known.StoreID == t.current().storeID
-	t.placed.Store(t.newStore || same && known.Placed)
-	if same && known.Server == t.serverAddress() {
+func (t *storeTracker) updateRecord() error {
+	record, readErr := readRecord(t.dir, t.module)
+	same := record != nil && record.StoreID == t.current().storeID
+	t.placed.Store(t.newStore || same && record.Placed)
+	if same && record.Server == t.serverAddress() {
 		return nil
 	}
-	err := t.write(t.placed.Load())
-	if err != nil && (same || known == nil && unreadable == nil) {
+	err := t.writeRecord(t.placed.Load())
+	if err != nil && (same || record == nil && readErr == nil) {
 		t.log.Warn("if the database file vanishes the next start will not notice", "err", err)
 		return nil
 	}
@@ -75,11 +75,13 @@ func (t *storeTracker) serverAddress() string {
 }
 
 // location returns the address of the PostgreSQL database or the path of the SQLite file, for error messages.
-func (t *storeTracker) location() string { return cmp.Or(t.serverAddress(), fileIn(t.dir, t.module)) }
+func (t *storeTracker) location() string {
+	return cmp.Or(t.serverAddress(), databasePath(t.dir, t.module))
+}
 
-// write replaces the data dir's record with one for the open store.
-func (t *storeTracker) write(placed bool) error {
-	return remember(t.dir, note{
+// writeRecord replaces the data dir's record with one for the open store.
+func (t *storeTracker) writeRecord(placed bool) error {
+	return saveRecord(t.dir, storeRecord{
 		Mark: formats.Mark{Release: t.release}, Module: t.module, StoreID: t.current().storeID, Placed: placed, Server: t.serverAddress(),
 	})
 }

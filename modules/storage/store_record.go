@@ -12,9 +12,9 @@ import (
 	"holon/transport/formats"
 )
 
-// note is what a data dir remembers of the store of a module, in a file of its own: a database that vanished cannot
+// storeRecord is what a data dir remembers of the store of a module, in a file of its own: a database that vanished cannot
 // say that it was there.
-type note struct {
+type storeRecord struct {
 	formats.Mark
 	Module  string `json:"module"`
 	StoreID string `json:"store_id"`
@@ -27,54 +27,54 @@ type note struct {
 	Server string `json:"server,omitempty"`
 }
 
-// noteFormat is the newest format of notes that is read, and the one written.
-const noteFormat = 1
+// recordFormat is the newest format of notes that is read, and the one written.
+const recordFormat = 1
 
-// unwrittenNote is what the name of a note ends in until all of it is on disk.
-const unwrittenNote = ".new"
+// tempRecordSuffix is what the name of a note ends in until all of it is on disk.
+const tempRecordSuffix = ".new"
 
-// NoteOf returns the name of the file in the data dir that remembers the module's store.
-func NoteOf(module string) string { return module + ".store" }
+// RecordFileOf returns the name of the file in the data dir that remembers the module's store.
+func RecordFileOf(module string) string { return module + ".store" }
 
-// Remember notes that the module's file in the data dir is the store with this id, put there on purpose in the place of any
+// RecordStore notes that the module's file in the data dir is the store with this id, put there on purpose in the place of any
 // other, on disk when it returns. The file itself is on disk by then: a note without one would keep the module from opening. The
 // caller holds the module's lock.
-func Remember(dataDir, module, storeID string) error {
-	return remember(dataDir, note{Module: module, StoreID: storeID, Placed: true})
+func RecordStore(dataDir, module, storeID string) error {
+	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Placed: true})
 }
 
-// RememberServer notes that a database server has the module's store, which was a file in the data dir until now. The caller holds the
+// RecordServerStore notes that a database server has the module's store, which was a file in the data dir until now. The caller holds the
 // module's lock.
-func RememberServer(dataDir, module, storeID, server string) error {
-	return remember(dataDir, note{Module: module, StoreID: storeID, Server: server})
+func RecordServerStore(dataDir, module, storeID, server string) error {
+	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Server: server})
 }
 
-// Remembered returns the id of the store that a data dir holds of a module, or has held last, "" for none.
-func Remembered(dataDir, module string) (storeID string, err error) {
-	storeID, _, err = RememberedAt(dataDir, module)
+// RecordedStoreID returns the id of the store that a data dir holds of a module, or has held last, "" for none.
+func RecordedStoreID(dataDir, module string) (storeID string, err error) {
+	storeID, _, err = RecordedStore(dataDir, module)
 	return storeID, err
 }
 
-// RememberedAt is Remembered, and also returns the database server that has the store, "" for a file.
-func RememberedAt(dataDir, module string) (storeID, server string, err error) {
-	known, err := readNote(dataDir, module)
-	if known == nil || err != nil {
+// RecordedStore is Remembered, and also returns the database server that has the store, "" for a file.
+func RecordedStore(dataDir, module string) (storeID, server string, err error) {
+	record, err := readRecord(dataDir, module)
+	if record == nil || err != nil {
 		return "", "", err
 	}
-	return known.StoreID, known.Server, nil
+	return record.StoreID, record.Server, nil
 }
 
-func remember(dataDir string, n note) error {
+func saveRecord(dataDir string, n storeRecord) error {
 	module := n.Module
-	n.Format = noteFormat
+	n.Format = recordFormat
 	n.Since = time.Now().UTC().Truncate(time.Second)
-	path := filepath.Join(dataDir, NoteOf(module))
+	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := json.Marshal(n)
 	if err == nil {
-		err = writeNote(path+unwrittenNote, append(text, '\n'))
+		err = writeRecordFile(path+tempRecordSuffix, append(text, '\n'))
 	}
 	if err == nil {
-		err = os.Rename(path+unwrittenNote, path)
+		err = os.Rename(path+tempRecordSuffix, path)
 	}
 	if err == nil {
 		err = SyncDir(dataDir)
@@ -85,9 +85,9 @@ func remember(dataDir string, n note) error {
 	return nil
 }
 
-// writeNote makes a file that only the data dir's owner reads. What a crash left of one goes first; through a link of
+// writeRecordFile makes a file that only the data dir's owner reads. What a crash left of one goes first; through a link of
 // that name root would write to what anybody chose.
-func writeNote(path string, text []byte) error {
+func writeRecordFile(path string, text []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -97,9 +97,9 @@ func writeNote(path string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	if err == nil {
-		var heir FileOwner
-		if heir, err = FileOwnerOf(filepath.Dir(path)); err == nil {
-			err = heir.Give(f)
+		var owner FileOwner
+		if owner, err = FileOwnerOf(filepath.Dir(path)); err == nil {
+			err = owner.Give(f)
 		}
 	}
 	if err == nil {
@@ -111,16 +111,16 @@ func writeNote(path string, text []byte) error {
 	return nil
 }
 
-// readNote returns nil when nothing is remembered.
-func readNote(dataDir, module string) (*note, error) {
-	path := filepath.Join(dataDir, NoteOf(module))
+// readRecord returns nil when nothing is remembered.
+func readRecord(dataDir, module string) (*storeRecord, error) {
+	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	n := &note{}
+	n := &storeRecord{}
 	if err == nil {
-		err = formats.Decode(path, text, noteFormat, n)
+		err = formats.Decode(path, text, recordFormat, n)
 	}
 	newer, isNewer := errors.AsType[*formats.NewerError](err)
 	switch {

@@ -17,25 +17,25 @@ func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error)
 	return &Tally[T]{begin, write}
 }
 
-// tallied is a tally of one write function.
-type tallied struct {
-	of, value any
-	write     func(context.Context) error
+// tallyEntry is a tally of one write function.
+type tallyEntry struct {
+	tally, value any
+	write        func(context.Context) error
 }
 
 // Within returns the tally of the write function that ctx belongs to.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
-	r := joined(ctx)
+	r := currentRequest(ctx)
 	if r == nil {
-		return none, fmt.Errorf("add up for the end of a write: %w", errOutside)
+		return none, fmt.Errorf("add up for the end of a write: %w", errNoTransaction)
 	}
-	for i := r.sealed; i < len(r.tallies); i++ {
-		if r.tallies[i].of == t {
+	for i := r.sealedTallies; i < len(r.tallies); i++ {
+		if r.tallies[i].tally == t {
 			return r.tallies[i].value.(T), nil
 		}
 	}
 	value := t.begin()
-	r.tallies = append(r.tallies, tallied{of: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
+	r.tallies = append(r.tallies, tallyEntry{tally: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
 	return value, nil
 }

@@ -25,7 +25,7 @@ func newTags(g tagger) (tally *storage.Tally[map[string]string], written *int) {
 }
 
 func TestTallyIsWrittenAtTheEnd(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, g := openTagged(t, p)
 		tally, written := newTags(g)
 		write := func(tags map[string]string, end error) error {

@@ -18,7 +18,7 @@ import (
 var errOwn = errors.New("a reason of its own")
 
 func TestReadSeesWhatWriteReturned(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		for i := range 100 {
 			id := strconv.Itoa(i)
@@ -38,7 +38,7 @@ func TestNeighboursKeepTheirOutcomes(t *testing.T) {
 	p.Metrics = metrics
 	s := openStore(t, p)
 
-	told := s.together(t,
+	told := s.writeTogether(t,
 		inserting("a", "1"),
 		func(ctx context.Context, q *notes) error {
 			require.NoError(t, q.Insert(ctx, "b", "2"))
@@ -63,7 +63,7 @@ func TestNeighboursKeepTheirOutcomes(t *testing.T) {
 }
 
 func TestFailureAloneIsUndone(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
 			require.NoError(t, q.Insert(ctx, "a", "1"))
@@ -77,7 +77,7 @@ func TestFailureAloneIsUndone(t *testing.T) {
 func TestFunctionMayGoOnAfterAFailedStatement(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	told := s.together(t, inserting("a", "1"), func(ctx context.Context, q *notes) error {
+	told := s.writeTogether(t, inserting("a", "1"), func(ctx context.Context, q *notes) error {
 		require.NoError(t, q.Insert(ctx, "b", "2"))
 		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
 		return q.Insert(ctx, "c", "2")
@@ -89,7 +89,7 @@ func TestFunctionMayGoOnAfterAFailedStatement(t *testing.T) {
 func TestFunctionThatEndsItsGoroutine(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
-	told := s.together(t,
+	told := s.writeTogether(t,
 		inserting("a", "1"),
 		func(context.Context, *notes) error { runtime.Goexit(); return nil },
 		inserting("b", "2"),
@@ -106,7 +106,7 @@ func TestFunctionCannotEndTheTransaction(t *testing.T) {
 		t.Run(verb, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t, params(t.TempDir()))
-			told := s.together(t,
+			told := s.writeTogether(t,
 				inserting("a", "1"),
 				func(ctx context.Context, q *notes) error {
 					_, _ = q.db.ExecContext(ctx, verb)
@@ -139,7 +139,7 @@ func TestTransactionsDoNotNest(t *testing.T) {
 }
 
 func TestContextOfAWriteFunction(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ann"})
 		require.NoError(t, s.Write(ctx, func(ctx context.Context, _ *notes) error {
@@ -152,7 +152,7 @@ func TestContextOfAWriteFunction(t *testing.T) {
 }
 
 func TestReadersCannotWrite(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		err := s.Read(t.Context(), func(ctx context.Context, q *notes) error { return q.Insert(ctx, "a", "1") })
 		require.Regexp(t, "read-?only", err)
@@ -160,7 +160,7 @@ func TestReadersCannotWrite(t *testing.T) {
 }
 
 func TestForeignKeysHold(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
 			_, err := q.insertTag.ExecContext(ctx, "nobody", "tag")
@@ -172,7 +172,7 @@ func TestForeignKeysHold(t *testing.T) {
 }
 
 func TestBoundAfterOpen(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s := openStore(t, p)
 		late := storage.Bind(s.DB, prepareNotes)
 		nothing := func(context.Context, *notes) error { return nil }

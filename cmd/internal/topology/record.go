@@ -51,7 +51,7 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	files, err := os.ReadDir(dataDir)
 	for _, f := range files {
 		if module, isNote := strings.CutSuffix(f.Name(), storage.NoteOf("")); isNote && storage.IsModule(module) {
-			id, server, noteErr := storage.RememberedAt(dataDir, module)
+			id, server, noteErr := storage.RecordedStore(dataDir, module)
 			if err = errors.Join(err, noteErr); id != "" {
 				r.Stores[module] = Store{ID: id, Server: server}
 			}

@@ -50,8 +50,8 @@ func (e *LockedError) Error() string {
 	return fmt.Sprintf("%s is locked by %s", e.Path, who)
 }
 
-// maxOwner bounds what is read of a lock file, in bytes.
-const maxOwner = 4096
+// maxLockFileSize bounds what is read of a lock file, in bytes.
+const maxLockFileSize = 4096
 
 // Lock is a file held by this process until Release or until the process ends in whatever way.
 type Lock struct {
@@ -64,7 +64,7 @@ type Lock struct {
 // makes belongs to the owner of its folder, whose node has to take it next.
 func Acquire(path string, o Owner) (*Lock, error) {
 	for {
-		l, err := acquire(path, o)
+		l, err := tryAcquire(path, o)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +78,7 @@ func Acquire(path string, o Owner) (*Lock, error) {
 	}
 }
 
-func acquire(path string, o Owner) (*Lock, error) {
+func tryAcquire(path string, o Owner) (*Lock, error) {
 	f, err := openLock(path)
 	if err != nil {
 		return nil, fmt.Errorf("open lock file: %w", err)
@@ -106,8 +106,8 @@ func openLock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if heir, err := FileOwnerOf(filepath.Dir(path)); err == nil {
-		_ = heir.Give(f) // the lock is as good for whoever has it now
+	if owner, err := FileOwnerOf(filepath.Dir(path)); err == nil {
+		_ = owner.Give(f) // the lock is as good for whoever has it now
 	}
 	return f, nil
 }
@@ -115,8 +115,8 @@ func openLock(path string) (*os.File, error) {
 // isAt reports whether the lock is the file of that name.
 func (l *Lock) isAt(path string) bool {
 	own, err := l.f.Stat()
-	there, gone := os.Lstat(path)
-	return err == nil && gone == nil && os.SameFile(own, there)
+	atPath, pathErr := os.Lstat(path)
+	return err == nil && pathErr == nil && os.SameFile(own, atPath)
 }
 
 // Release gives the lock back. Releasing twice does nothing.
@@ -135,7 +135,7 @@ func (l *Lock) Release() error {
 
 func readOwner(r io.Reader) Owner {
 	var o Owner
-	if err := json.NewDecoder(io.LimitReader(r, maxOwner)).Decode(&o); err != nil {
+	if err := json.NewDecoder(io.LimitReader(r, maxLockFileSize)).Decode(&o); err != nil {
 		return Owner{}
 	}
 	return o

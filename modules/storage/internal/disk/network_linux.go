@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// networks are the file systems of other machines, by the numbers of statfs(2).
-var networks = map[uint32]string{
+// networkFileSystems are the file systems of other machines, by the numbers of statfs(2).
+var networkFileSystems = map[uint32]string{
 	0x6969:     "NFS",
 	0x517b:     "SMB",
 	0xff534d42: "CIFS",
@@ -34,6 +34,6 @@ func NetworkOf(dir string) string {
 		if err != nil {
 			return "" // opening the data will tell
 		}
-		return networks[uint32(s.Type)] //nolint:gosec // some systems keep the number as a signed one
+		return networkFileSystems[uint32(s.Type)] //nolint:gosec // some systems keep the number as a signed one
 	}
 }

@@ -11,7 +11,7 @@ import (
 // FileOwner is to whom files belong that are made in a data dir. When root restores for a node that runs as somebody else,
 // the node has to open them. The zero Heir leaves all as it is.
 type FileOwner struct {
-	given    bool
+	isSet    bool
 	uid, gid int
 }
 
@@ -25,30 +25,30 @@ func FileOwnerOf(dir string) (FileOwner, error) {
 	if os.Geteuid() != 0 || s.Uid == 0 {
 		return FileOwner{}, nil
 	}
-	return FileOwner{given: true, uid: int(s.Uid), gid: int(s.Gid)}, nil
+	return FileOwner{isSet: true, uid: int(s.Uid), gid: int(s.Gid)}, nil
 }
 
 // Give gives a file that this process has made.
-func (h FileOwner) Give(f *os.File) error {
-	if !h.given {
+func (o FileOwner) Give(f *os.File) error {
+	if !o.isSet {
 		return nil
 	}
-	if err := f.Chown(h.uid, h.gid); err != nil {
+	if err := f.Chown(o.uid, o.gid); err != nil {
 		return fmt.Errorf("give %s to the owner of its folder: %w", f.Name(), err)
 	}
 	return nil
 }
 
 // GiveDir gives a folder that this process has made. It goes through no link that was put there since.
-func (h FileOwner) GiveDir(dir string) error {
-	if !h.given {
+func (o FileOwner) GiveDir(dir string) error {
+	if !o.isSet {
 		return nil
 	}
 	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return fmt.Errorf("give %s to the owner of its folder: %w", dir, err)
 	}
-	return errors.Join(h.Give(f), f.Close())
+	return errors.Join(o.Give(f), f.Close())
 }
 
 // MkdirForOwner creates dir, readable only by its owner. If this process runs as root, dir gets the owner of its parent.

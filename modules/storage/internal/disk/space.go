@@ -17,8 +17,8 @@ func Space(dir string) (free, size int64, err error) {
 	return freeBytes(s), int64(s.Blocks) * int64(s.Bsize), err //nolint:unconvert // the types differ between systems
 }
 
-// roomLimit is the free space, in bytes, under which an unexplained error is taken for a full disk.
-const roomLimit = 1 << 20
+// fullThreshold is the free space, in bytes, under which an unexplained error is taken for a full disk.
+const fullThreshold = 1 << 20
 
 // IsFull reports whether the disk that holds dir has no more space or no more inodes for this user. The free space does not show a
 // quota, so IsFull also writes a temporary file, whose name begins with tempPrefix.
@@ -27,15 +27,15 @@ func IsFull(dir, tempPrefix string) bool {
 	if err != nil {
 		return false
 	}
-	if freeBytes(s) < roomLimit || s.Files > 0 && s.Ffree == 0 {
+	if freeBytes(s) < fullThreshold || s.Files > 0 && s.Ffree == 0 {
 		return true
 	}
 	trial, err := os.CreateTemp(dir, tempPrefix+"*")
 	if err == nil {
 		err = os.Remove(trial.Name()) // first: so nothing is left of it in whatever way this ends
-		_, written := trial.Write(make([]byte, roomLimit))
+		_, writeErr := trial.Write(make([]byte, fullThreshold))
 		// Shares say so late: when it is synced, or closed.
-		err = errors.Join(err, written, trial.Sync(), trial.Close())
+		err = errors.Join(err, writeErr, trial.Sync(), trial.Close())
 	}
 	return IsFullError(err)
 }

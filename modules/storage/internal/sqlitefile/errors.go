@@ -21,9 +21,9 @@ func Code(err error) int {
 func PrimaryCode(err error) int { return Code(err) & 0xff }
 
 // DamageError is what the database's own check found wrong with a file.
-type DamageError struct{ found string }
+type DamageError struct{ message string }
 
-func (e *DamageError) Error() string { return e.found }
+func (e *DamageError) Error() string { return e.message }
 
 // FindDamage runs one of the database's own checks, which reads all of the file. What it finds is a *damage.
 func FindDamage(ctx context.Context, db *sql.DB, check string) error {

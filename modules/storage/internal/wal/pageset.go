@@ -8,9 +8,9 @@ import (
 
 // PageSet has the numbers of the pages that a follower has still to read: one bit for each page of the file.
 type PageSet struct {
-	mu    sync.Mutex
-	words []uint64
-	count int
+	mu     sync.Mutex
+	bitmap []uint64
+	count  int
 	// pages is the size of the file, and next the page at which a partial take goes on.
 	pages, next uint32
 	// since is the time of the oldest change in the set that matters.
@@ -21,22 +21,22 @@ type PageSet struct {
 }
 
 // Init makes it the empty set of a file with so many pages.
-func (s *PageSet) Init(pages uint32) { s.pages, s.words = pages, make([]uint64, pages/64+1) }
+func (s *PageSet) Init(pages uint32) { s.pages, s.bitmap = pages, make([]uint64, pages/64+1) }
 
 // add notes a commit that has left the file with so many pages.
-func (s *PageSet) add(numbers []uint32, pages uint32, matters bool) {
+func (s *PageSet) add(numbers []uint32, pages uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
 	for _, n := range numbers {
 		s.set(n)
 	}
-	if matters {
-		s.touch()
+	if countsAsChange {
+		s.recordChangeTime()
 	}
 }
 
-func (s *PageSet) touch() {
+func (s *PageSet) recordChangeTime() {
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
@@ -48,7 +48,7 @@ func (s *PageSet) AddAll() {
 	for n := range s.pages {
 		s.set(n + 1)
 	}
-	s.touch()
+	s.recordChangeTime()
 }
 
 // resize counts new pages as changed: a free page is added to the file without being written.
@@ -58,32 +58,32 @@ func (s *PageSet) resize(pages uint32) {
 	}
 	before := s.pages
 	s.pages = pages
-	s.words = append(s.words, make([]uint64, max(int(pages/64)+1-len(s.words), 0))...)
+	s.bitmap = append(s.bitmap, make([]uint64, max(int(pages/64)+1-len(s.bitmap), 0))...)
 	for n := before; n < pages; n++ {
 		s.set(n + 1)
 	}
 }
 
 func (s *PageSet) set(n uint32) {
-	if n == 0 || n > s.pages || s.words[n/64]&(1<<(n%64)) != 0 {
+	if n == 0 || n > s.pages || s.bitmap[n/64]&(1<<(n%64)) != 0 {
 		return
 	}
-	s.words[n/64] |= 1 << (n % 64)
+	s.bitmap[n/64] |= 1 << (n % 64)
 	s.count++
 }
 
 func (s *PageSet) clear(n uint32) {
-	if s.words[n/64]&(1<<(n%64)) != 0 {
-		s.words[n/64] &^= 1 << (n % 64)
+	if s.bitmap[n/64]&(1<<(n%64)) != 0 {
+		s.bitmap[n/64] &^= 1 << (n % 64)
 		s.count--
 	}
 }
 
-// first returns the first page of the set from n on, 0 for none.
-func (s *PageSet) first(n uint32) uint32 {
-	for ; int(n/64) < len(s.words); n = (n/64 + 1) * 64 {
-		if word := s.words[n/64] >> (n % 64); word != 0 {
-			return n + uint32(bits.TrailingZeros64(word))
+// nextFrom returns the first page of the set from n on, 0 for none.
+func (s *PageSet) nextFrom(n uint32) uint32 {
+	for ; int(n/64) < len(s.bitmap); n = (n/64 + 1) * 64 {
+		if bitsFromN := s.bitmap[n/64] >> (n % 64); bitsFromN != 0 {
+			return n + uint32(bits.TrailingZeros64(bitsFromN))
 		}
 	}
 	return 0
@@ -95,11 +95,11 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
-	if limit <= 0 || s.count <= limit || s.first(s.next) == 0 {
+	if limit <= 0 || s.count <= limit || s.nextFrom(s.next) == 0 {
 		s.next = 0
 	}
 	s.taken, s.takenSince = nil, s.since
-	for n := s.first(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.first(n) {
+	for n := s.nextFrom(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.nextFrom(n) {
 		s.clear(n)
 		s.taken, s.next = append(s.taken, n), n+1
 	}
@@ -110,11 +110,11 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 }
 
 // Finish ends a take.
-func (s *PageSet) Finish(read bool) {
+func (s *PageSet) Finish(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !read && len(s.taken) > 0 {
-		s.since = s.oldest()
+	if !succeeded && len(s.taken) > 0 {
+		s.since = s.oldestChange()
 		for _, n := range s.taken {
 			s.set(n)
 		}
@@ -125,11 +125,11 @@ func (s *PageSet) Finish(read bool) {
 func (s *PageSet) Pending() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.count + len(s.taken), s.oldest()
+	return s.count + len(s.taken), s.oldestChange()
 }
 
-// oldest includes the pages that are being read.
-func (s *PageSet) oldest() time.Time {
+// oldestChange includes the pages that are being read.
+func (s *PageSet) oldestChange() time.Time {
 	if s.takenSince.IsZero() {
 		return s.since
 	}

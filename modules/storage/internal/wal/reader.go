@@ -8,10 +8,10 @@ import (
 
 // The format of SQLite's journal: a header, and then frames, each a header and a page. https://sqlite.org/fileformat2.html#the_write_ahead_log
 const (
-	journalHeader = 32
-	frameHeader   = 24
-	// framesAtOnce is how many frames one read takes. Most commits have fewer.
-	framesAtOnce = 16
+	journalHeaderSize = 32
+	frameHeaderSize   = 24
+	// framesPerRead is how many frames one read takes. Most commits have fewer.
+	framesPerRead = 16
 )
 
 // Reader reads the commits in a journal, and remembers how far it has come. It is a value, so a copy can look ahead.
@@ -21,82 +21,82 @@ type Reader struct {
 	// salt changes whenever the journal starts over. It is 0 for an empty one.
 	salt uint64
 	// end is the offset behind the last commit that was read, and sum the checksum there.
-	end int64
-	sum frameSum
+	end    int64
+	endSum frameSum
 	// begin and beginSum are the same before that commit.
 	begin    int64
 	beginSum frameSum
-	// doubtful says that a commit has failed.
-	doubtful bool
+	// commitFailed says that a commit has failed.
+	commitFailed bool
 
-	buffer  []byte
-	numbers []uint32
+	buffer      []byte
+	pageNumbers []uint32
 }
 
 func NewReader(journal io.ReaderAt, pageSize int) Reader {
-	return Reader{journal: journal, pageSize: pageSize, buffer: make([]byte, framesAtOnce*(frameHeader+pageSize))}
+	return Reader{journal: journal, pageSize: pageSize, buffer: make([]byte, framesPerRead*(frameHeaderSize+pageSize))}
 }
 
 // Read calls commit for each commit since the last call, with the pages that it wrote and the size of the file after it, in pages. It
 // reports whether the journal has started over.
 //
 // The checksums say where the commits end. A transaction that was undone leaves frames behind that look right without them.
-func (f *Reader) Read(commit func(numbers []uint32, pages uint32)) (startedOver bool, err error) {
-	var header [journalHeader]byte
-	if _, err := f.readAt(header[:], 0); err != nil {
+func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bool, err error) {
+	var header [journalHeaderSize]byte
+	if _, err := r.readAt(header[:], 0); err != nil {
 		return false, err
 	}
 	salt := binary.BigEndian.Uint64(header[16:])
-	startedOver = salt != f.salt
-	if same, err := f.endsAsBefore(); err != nil {
+	restarted = salt != r.salt
+	if same, err := r.lastFrameUnchanged(); err != nil {
 		return false, err
-	} else if startedOver || !same {
-		f.salt, f.end, f.sum = salt, journalHeader, sumAt(header[24:])
-		f.begin, f.beginSum = f.end, f.sum
+	} else if restarted || !same {
+		r.salt, r.end, r.endSum = salt, journalHeaderSize, decodeSum(header[24:])
+		r.begin, r.beginSum = r.end, r.endSum
 	}
-	return startedOver, f.readFrames(header[3]&1 == 1, commit)
+	return restarted, r.readFrames(header[3]&1 == 1, commit)
 }
 
 // TransactionEnded is called after each transaction of the writer, before read. A commit whose sync has failed looks whole in the journal, and a
 // shorter one may replace it and leave its last frame in place. So after a failure, read tells the last commit again.
-func (f *Reader) TransactionEnded(failed bool) {
-	if f.doubtful {
-		f.end, f.sum = f.begin, f.beginSum
+func (r *Reader) TransactionEnded(failed bool) {
+	if r.commitFailed {
+		r.end, r.endSum = r.begin, r.beginSum
 	}
-	f.doubtful = f.doubtful || failed
+	r.commitFailed = r.commitFailed || failed
 }
 
-// endsAsBefore reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
-func (f *Reader) endsAsBefore() (bool, error) {
-	if f.end <= journalHeader {
+// lastFrameUnchanged reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
+func (r *Reader) lastFrameUnchanged() (bool, error) {
+	if r.end <= journalHeaderSize {
 		return false, nil
 	}
-	var last [frameHeader]byte
-	_, err := f.readAt(last[:], f.end-int64(frameHeader+f.pageSize))
-	return sumAt(last[16:]) == f.sum, err
+	var last [frameHeaderSize]byte
+	_, err := r.readAt(last[:], r.end-int64(frameHeaderSize+r.pageSize))
+	return decodeSum(last[16:]) == r.endSum, err
 }
 
-func (f *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
-	size, at, sum := frameHeader+f.pageSize, f.end, f.sum
-	f.numbers = f.numbers[:0]
+func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
+	size, at, sum := frameHeaderSize+r.pageSize, r.end, r.endSum
+	r.pageNumbers = r.pageNumbers[:0]
 	// One frame first: often there is none.
-	for buffer := f.buffer[:size]; ; buffer = f.buffer {
-		n, err := f.readAt(buffer, at)
+	for buffer := r.buffer[:size]; ; buffer = r.buffer {
+		n, err := r.readAt(buffer, at)
 		if err != nil {
 			return err
 		}
-		for rest := buffer[:n]; len(rest) >= size; rest = rest[size:] {
-			if binary.BigEndian.Uint64(rest[8:]) != f.salt {
+		for remaining := buffer[:n]; len(remaining) >= size; remaining = remaining[size:] {
+			if binary.BigEndian.Uint64(remaining[8:]) != r.salt {
 				return nil
 			}
-			if sum = sum.add(rest[:8], bigEndian).add(rest[frameHeader:size], bigEndian); sum != sumAt(rest[16:]) {
+			if sum = sum.add(remaining[:8], bigEndian).add(remaining[frameHeaderSize:size], bigEndian); sum != decodeSum(remaining[16:]) {
 				return nil
 			}
-			at, f.numbers = at+int64(size), append(f.numbers, binary.BigEndian.Uint32(rest))
-			if pages := binary.BigEndian.Uint32(rest[4:]); pages != 0 {
-				commit(f.numbers, pages)
-				f.begin, f.beginSum = f.end, f.sum
-				f.end, f.sum, f.numbers = at, sum, f.numbers[:0]
+			at, r.pageNumbers = at+int64(size), append(r.pageNumbers, binary.BigEndian.Uint32(remaining))
+			if pages := binary.BigEndian.Uint32(remaining[4:]); pages != 0 {
+				commit(r.pageNumbers, pages)
+				r.begin, r.beginSum = r.end, r.endSum
+				r.end, r.endSum, r.pageNumbers = at, sum, r.pageNumbers[:0]
 			}
 		}
 		if n < len(buffer) {
@@ -106,8 +106,8 @@ func (f *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 }
 
 // readAt takes the end of the journal for no error.
-func (f *Reader) readAt(into []byte, at int64) (int, error) {
-	n, err := f.journal.ReadAt(into, at)
+func (r *Reader) readAt(into []byte, at int64) (int, error) {
+	n, err := r.journal.ReadAt(into, at)
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
@@ -117,7 +117,7 @@ func (f *Reader) readAt(into []byte, at int64) (int, error) {
 // frameSum is the checksum of a frame and all before it.
 type frameSum [2]uint32
 
-func sumAt(b []byte) frameSum {
+func decodeSum(b []byte) frameSum {
 	return frameSum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
 }
 

@@ -16,28 +16,28 @@ import (
 // Tail tells the followers of a file which pages its commits write. The journal starts over only with a write, so reading it after each
 // transaction misses nothing, whoever moves it into the file. Without followers it reads nothing.
 type Tail struct {
-	// turn is held, as a token, during a commit, and by whoever needs a moment without one. It guards the other fields.
-	turn chan struct{}
+	// lock is held, as a token, during a commit, and by whoever needs a moment without one. It guards the other fields.
+	lock chan struct{}
 	// writing says that the writer has a transaction, so that no other program can commit.
 	writing bool
 	ended   bool
 	sets    []*PageSet
 	journal *os.File
-	frames  Reader
+	reader  Reader
 
 	// The writer counts the members of its transaction, and notes whether the probe of Check is one. It needs no turn for that.
 	Writes   int
 	HasProbe bool
 }
 
-func NewTail() *Tail { return &Tail{turn: make(chan struct{}, 1)} }
+func NewTail() *Tail { return &Tail{lock: make(chan struct{}, 1)} }
 
-func (t *Tail) Lock()   { t.turn <- struct{}{} }
-func (t *Tail) Unlock() { <-t.turn }
+func (t *Tail) Lock()   { t.lock <- struct{}{} }
+func (t *Tail) Unlock() { <-t.lock }
 
 func (t *Tail) LockContext(ctx context.Context) error {
 	select {
-	case t.turn <- struct{}{}:
+	case t.lock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -48,7 +48,7 @@ func (t *Tail) LockContext(ctx context.Context) error {
 func (t *Tail) Began() {
 	t.Lock()
 	defer t.Unlock()
-	t.read(false)
+	t.readCommits(false)
 	t.writing, t.Writes, t.HasProbe = true, 0, false
 }
 
@@ -57,23 +57,23 @@ func (t *Tail) Finish(end func() error) error {
 	t.Lock()
 	defer t.Unlock()
 	err := end()
-	t.frames.TransactionEnded(err != nil)
-	t.read(t.HasProbe && t.Writes == 1)
+	t.reader.TransactionEnded(err != nil)
+	t.readCommits(t.HasProbe && t.Writes == 1)
 	t.writing = false
 	return err
 }
 
-// read notes the new commits. Those of a probe hold nothing that anybody would miss.
-func (t *Tail) read(probe bool) {
+// readCommits notes the new commits. Those of a probe hold nothing that anybody would miss.
+func (t *Tail) readCommits(onlyProbe bool) {
 	if len(t.sets) == 0 {
 		return
 	}
-	startedOver, err := t.frames.Read(func(numbers []uint32, pages uint32) {
+	restarted, err := t.reader.Read(func(numbers []uint32, pages uint32) {
 		for _, set := range t.sets {
-			set.add(numbers, pages, !probe)
+			set.add(numbers, pages, !onlyProbe)
 		}
 	})
-	if err != nil || startedOver && !t.writing { // what is not known may have changed
+	if err != nil || restarted && !t.writing { // what is not known may have changed
 		for _, set := range t.sets {
 			set.AddAll()
 		}
@@ -85,9 +85,9 @@ func (t *Tail) HasUnreadCommit() bool {
 	if t.writing || t.ended {
 		return false
 	}
-	ahead, found := t.frames, false
-	startedOver, _ := ahead.Read(func([]uint32, uint32) { found = true }) // the writer meets an error too, and deals with it
-	return found || startedOver
+	ahead, found := t.reader, false
+	restarted, _ := ahead.Read(func([]uint32, uint32) { found = true }) // the writer meets an error too, and deals with it
+	return found || restarted
 }
 
 // Add gives a follower the pages of all commits in the journal, and of each later one. The caller has the turn.
@@ -101,8 +101,8 @@ func (t *Tail) Add(set *PageSet, journalPath string, pageSize int) (err error) {
 	all := NewReader(t.journal, pageSize)
 	_, err = all.Read(func(numbers []uint32, pages uint32) { set.add(numbers, pages, true) })
 	if len(t.sets) == 0 {
-		all.doubtful = t.frames.doubtful
-		t.frames = all
+		all.commitFailed = t.reader.commitFailed
+		t.reader = all
 	}
 	t.sets = append(t.sets, set)
 	return err
@@ -112,12 +112,12 @@ func (t *Tail) Remove(set *PageSet) {
 	t.sets = slices.DeleteFunc(t.sets, func(other *PageSet) bool { return other == set })
 	if len(t.sets) == 0 && t.journal != nil {
 		_ = t.journal.Close() // it was only read
-		t.journal, t.frames = nil, Reader{doubtful: t.frames.doubtful}
+		t.journal, t.reader = nil, Reader{commitFailed: t.reader.commitFailed}
 	}
 }
 
 // End reads the journal for the last time, after the writer's last transaction. The caller holds the lock.
 func (t *Tail) End() {
-	t.read(false)
+	t.readCommits(false)
 	t.ended = true
 }

@@ -15,7 +15,7 @@ import (
 func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := openStore(t, onServer(t, postgrestest.Database(t)))
+	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	for _, c := range []struct {
 		query, want string
 		args        []any

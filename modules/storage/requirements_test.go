@@ -93,11 +93,11 @@ func openAndClose(t *testing.T, p storage.Params) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// TestLaterNotes beside a store are refused as they are.
-func TestLaterNotes(t *testing.T) {
+// TestRecordsOfALaterFormat beside a store are refused as they are.
+func TestRecordsOfALaterFormat(t *testing.T) {
 	t.Parallel()
 	for name, file := range map[string]func(storage.Params) string{
-		"store": func(p storage.Params) string { return filepath.Join(p.Dir, storage.NoteOf(p.Module)) },
+		"store": func(p storage.Params) string { return filepath.Join(p.Dir, storage.RecordFileOf(p.Module)) },
 		"swap":  func(p storage.Params) string { return storage.SwapFile(p.Dir) },
 	} {
 		t.Run(name, func(t *testing.T) {

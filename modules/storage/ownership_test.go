@@ -12,15 +12,15 @@ import (
 	"holon/transport/status"
 )
 
-// TestStoreThatDoesNotCountAnyMore tells nobody anything, whenever that is found out, and writes nothing from then on.
-func TestStoreThatDoesNotCountAnyMore(t *testing.T) {
+// TestStoreThatLostOwnership tells nobody anything, whenever that is found out, and writes nothing from then on.
+func TestStoreThatLostOwnership(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	s := openStore(t, p)
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
 	replaced := errors.New("replaced")
 	var left atomic.Int32 // how often it is still confirmed
-	s.Confirm(func(context.Context) error {
+	s.SetOwnershipCheck(func(context.Context) error {
 		if left.Add(-1) < 0 {
 			return replaced
 		}

@@ -15,8 +15,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// holding runs a statement in a transaction that stays open until end is called, or the test ends.
-func holding(t *testing.T, address, statement string) (end func()) {
+// holdTransaction runs a statement in a transaction that stays open until end is called, or the test ends.
+func holdTransaction(t *testing.T, address, statement string) (end func()) {
 	t.Helper()
 	db := serverAt(t, address).Database.Open(postgres.Role{Schema: "order", Name: "report", Loose: true, Patient: true}, 1)
 	var tx *sql.Tx
@@ -32,7 +32,7 @@ func holding(t *testing.T, address, statement string) (end func()) {
 	return end
 }
 
-func soon(t *testing.T, what string, holds func() bool) {
+func requireEventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	require.Eventually(t, holds, 30*time.Second, 5*time.Millisecond, what)
 }
@@ -62,12 +62,12 @@ func TestMigrationBehindALongReader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			address := postgrestest.Database(t)
-			p := onServer(t, address)
+			p := postgresParams(t, address)
 			running := openStore(t, p)
-			end := holding(t, address, "LOCK TABLE notes IN ACCESS SHARE MODE")
+			end := holdTransaction(t, address, "LOCK TABLE notes IN ACCESS SHARE MODE")
 			p = next(t, p)
 			log := logOf(&p)
-			_, opened := opening(t, p)
+			_, opened := openInBackground(t, p)
 			for i := 0; !strings.Contains(log.String(), "(report) on notes"); i++ {
 				require.NoError(t, running.insert(t.Context(), time.Duration(i).String(), ""))
 				require.Empty(t, opened)
@@ -75,7 +75,7 @@ func TestMigrationBehindALongReader(t *testing.T) {
 			require.NoError(t, running.insert(t.Context(), "last", ""))
 			end()
 			require.NoError(t, <-opened)
-			require.Equal(t, "0", ask(t, p, "SELECT count(colour) FROM notes"))
+			require.Equal(t, "0", queryValue(t, p, "SELECT count(colour) FROM notes"))
 		})
 	}
 }
@@ -84,15 +84,15 @@ func TestMigrationBehindALongReader(t *testing.T) {
 func TestIndexThatWasInterrupted(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	s := openStore(t, p)
 	require.NoError(t, s.insert(t.Context(), "a", "same"))
 	require.NoError(t, s.insert(t.Context(), "b", "same"))
 	next := withoutTransaction(t, p, "CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS by_body ON notes (body);")
 	require.ErrorContains(t, newStore(t, next).Open(t.Context()), "by_body")
-	ask(t, p, "DELETE FROM notes WHERE id = 'b' RETURNING id")
+	queryValue(t, p, "DELETE FROM notes WHERE id = 'b' RETURNING id")
 	openAndClose(t, next)
-	require.Equal(t, "true", ask(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
+	require.Equal(t, "true", queryValue(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
 }
 
 // TestMigrationThatLosesItsLock commits nothing: one that ends at once is refused, and a long one is cancelled.
@@ -102,24 +102,24 @@ func TestMigrationThatLosesItsLock(t *testing.T) {
 	for name, late := range map[string]bool{"short": false, "long": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := onServer(t, postgrestest.Database(t))
+			p := postgresParams(t, postgrestest.Database(t))
 			openAndClose(t, p)
-			open := func() { ask(t, p, "INSERT INTO notes VALUES ('gate', '') RETURNING id") }
+			open := func() { queryValue(t, p, "INSERT INTO notes VALUES ('gate', '') RETURNING id") }
 			next := serverRelease(t, p, "0.2.0", `INSERT INTO notes VALUES ('migrated', '');
 				DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM notes WHERE id = 'gate') LOOP PERFORM pg_sleep(0.01); END LOOP; END $$`)
-			s, opened := opening(t, next)
+			s, opened := openInBackground(t, next)
 			const sleepers = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
-			soon(t, "the migration runs", func() bool { return ask(t, p, sleepers) == "1" })
-			ask(t, p, "UPDATE goose_lock SET locked_by = 'another node' RETURNING 1")
+			requireEventually(t, "the migration runs", func() bool { return queryValue(t, p, sleepers) == "1" })
+			queryValue(t, p, "UPDATE goose_lock SET locked_by = 'another node' RETURNING 1")
 			if !late {
 				open()
 			}
-			soon(t, "the node waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "another node") })
-			require.Equal(t, "0", ask(t, p, "SELECT count(*) FROM notes WHERE id = 'migrated'"))
+			requireEventually(t, "the node waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "another node") })
+			require.Equal(t, "0", queryValue(t, p, "SELECT count(*) FROM notes WHERE id = 'migrated'"))
 			if late {
 				open()
 			}
-			ask(t, p, "UPDATE goose_lock SET lease_expires_at = now() RETURNING 1")
+			queryValue(t, p, "UPDATE goose_lock SET lease_expires_at = now() RETURNING 1")
 			require.NoError(t, <-opened)
 			require.Contains(t, s.all(t, t.Context()), "migrated")
 		})

@@ -29,7 +29,7 @@ func TestBytewiseColumns(t *testing.T) {
 	}
 	var log strings.Builder
 	collatedAfterStart := func(address string) string {
-		p := onServer(t, address)
+		p := postgresParams(t, address)
 		p.Migrations.(fstest.MapFS)["bytewise.txt"] = &fstest.MapFile{Data: []byte("# notes.body\nnotes.id\ntags # all of it\nnotes.gone\n")}
 		p.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s := newStore(t, p)

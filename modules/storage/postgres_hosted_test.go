@@ -46,7 +46,7 @@ func directAndPooled(t *testing.T, test func(t *testing.T, address string, admin
 func TestExtensionsInPublic(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, address string, admin func(string)) {
 		admin("CREATE EXTENSION citext; CREATE EXTENSION pg_trgm")
-		p := onServer(t, address)
+		p := postgresParams(t, address)
 		p.Migrations = withMigration(`ALTER TABLE tags DROP CONSTRAINT tags_note_fkey; ALTER TABLE notes ALTER id TYPE citext;
 			CREATE INDEX ON notes USING gin (body gin_trgm_ops);`)
 		s := openStore(t, p)
@@ -77,7 +77,7 @@ func TestMigrationOutlastsTheRolesTimeout(t *testing.T) {
 		u, err := url.Parse(address)
 		require.NoError(t, err)
 		admin("ALTER ROLE CURRENT_USER IN DATABASE " + u.Path[1:] + " SET statement_timeout = '2s'")
-		p := onServer(t, address)
+		p := postgresParams(t, address)
 		p.Migrations = withMigration("SELECT pg_sleep(3);")
 		openStore(t, p)
 	})
@@ -86,7 +86,7 @@ func TestMigrationOutlastsTheRolesTimeout(t *testing.T) {
 // TestColumnChangesItsType does so under a running node, whose connections have prepared statements that return the column.
 func TestColumnChangesItsType(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, address string, admin func(string)) {
-		s := openStore(t, onServer(t, address))
+		s := openStore(t, postgresParams(t, address))
 		list := func(ctx context.Context, q *notes) error {
 			_, err := q.All(ctx)
 			return err

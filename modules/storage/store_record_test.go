@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage"
 )
 
-// remembered returns the id of the store that the data dir remembers, "" when it remembers none.
-func remembered(t *testing.T, dir string) string {
+// recordedID returns the id of the store that the data dir remembers, "" when it remembers none.
+func recordedID(t *testing.T, dir string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "order.store"))
 	if os.IsNotExist(err) {
@@ -56,11 +56,11 @@ func contents(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-func TestStoreIsRemembered(t *testing.T) {
+func TestStoreIsRecorded(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	id := closedStore(t, p)
-	require.Equal(t, id, remembered(t, p.Dir))
+	require.Equal(t, id, recordedID(t, p.Dir))
 	before := contents(t, p.Dir)
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
@@ -73,7 +73,7 @@ func TestStoreIsRemembered(t *testing.T) {
 }
 
 // What a crash amid the writing left is replaced, and nothing is written through a link of that name.
-func TestLeftoverOfANote(t *testing.T) {
+func TestLeftoverOfARecord(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(t *testing.T, path, other string){
 		"torn":   func(t *testing.T, path, _ string) { require.NoError(t, os.WriteFile(path, []byte(`{"mod`), 0o600)) },
@@ -86,7 +86,7 @@ func TestLeftoverOfANote(t *testing.T) {
 			require.NoError(t, os.WriteFile(other, []byte("dear"), 0o600))
 			leave(t, filepath.Join(p.Dir, "order.store.new"), other)
 			id := closedStore(t, p)
-			require.Equal(t, id, remembered(t, p.Dir))
+			require.Equal(t, id, recordedID(t, p.Dir))
 			require.NoFileExists(t, filepath.Join(p.Dir, "order.store.new"))
 			require.Equal(t, "dear", string(mustRead(t, other)))
 		})
@@ -94,18 +94,18 @@ func TestLeftoverOfANote(t *testing.T) {
 }
 
 // A store is remembered when it was opened to the end: one that failed at its first start may be made anew.
-func TestFailedOpenRemembersNothing(t *testing.T) {
+func TestFailedOpenRecordsNothing(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	broken := p
 	broken.Migrations = fstest.MapFS{"00001_bad.sql": migration("CREATE TABEL notes (id TEXT)")}
 	require.Error(t, newStore(t, broken).Open(t.Context()))
-	require.Empty(t, remembered(t, p.Dir))
+	require.Empty(t, recordedID(t, p.Dir))
 	require.NoError(t, os.Remove(filepath.Join(p.Dir, "order.db")))
 	closedStore(t, p)
 }
 
-func TestUnreadableNote(t *testing.T) {
+func TestUnreadableRecord(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"empty": "", "torn": `{"module":"order","sto`, "no JSON of ours": `[]`,
@@ -125,18 +125,18 @@ func TestUnreadableNote(t *testing.T) {
 			require.Equal(t, before, contents(t, p.Dir))
 
 			require.NoError(t, os.Remove(path))
-			require.Equal(t, id, closedOnly(t, p))
-			require.Equal(t, id, remembered(t, p.Dir))
+			require.Equal(t, id, reopenAndClose(t, p))
+			require.Equal(t, id, recordedID(t, p.Dir))
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 			p.NewStore = true
-			require.Equal(t, id, closedOnly(t, p))
-			require.Equal(t, id, remembered(t, p.Dir))
+			require.Equal(t, id, reopenAndClose(t, p))
+			require.Equal(t, id, recordedID(t, p.Dir))
 		})
 	}
 }
 
-// closedOnly opens and closes a store that is there, and returns its id.
-func closedOnly(t *testing.T, p storage.Params) string {
+// reopenAndClose opens and closes a store that is there, and returns its id.
+func reopenAndClose(t *testing.T, p storage.Params) string {
 	t.Helper()
 	s := newStore(t, p)
 	require.NoError(t, s.Open(t.Context()))
@@ -145,21 +145,21 @@ func closedOnly(t *testing.T, p storage.Params) string {
 }
 
 // A data dir that cannot be noted in still works, unless its note is of another store.
-func TestNoteThatCannotBeWritten(t *testing.T) {
+func TestRecordThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
-	log, text := logged()
+	log, text := bufferLogger()
 	p.Log = log
 	inTheWay := filepath.Join(p.Dir, "order.store.new", "x")
 	require.NoError(t, os.MkdirAll(inTheWay, 0o700))
 	id := closedStore(t, p)
 	require.Contains(t, text.String(), "the next start will not notice")
-	require.Empty(t, remembered(t, p.Dir))
+	require.Empty(t, recordedID(t, p.Dir))
 
 	require.NoError(t, os.WriteFile(filepath.Join(p.Dir, "order.store"), []byte(`{"module":"order","store_id":"other"}`), 0o600))
 	p.NewStore = true
 	require.ErrorContains(t, newStore(t, p).Open(t.Context()), "note the store of module order")
 	require.NoError(t, os.RemoveAll(filepath.Dir(inTheWay)))
-	require.Equal(t, id, closedOnly(t, p))
-	require.Equal(t, id, remembered(t, p.Dir))
+	require.Equal(t, id, reopenAndClose(t, p))
+	require.Equal(t, id, recordedID(t, p.Dir))
 }

@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// rewriting returns the address of a proxy that replaces a text in what clients send by another of the same length.
-func rewriting(t *testing.T, address, from, to string) string {
+// rewritingProxy returns the address of a proxy that replaces a text in what clients send by another of the same length.
+func rewritingProxy(t *testing.T, address, from, to string) string {
 	t.Helper()
 	u, err := url.Parse(address)
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestProxyThatDropsSettings(t *testing.T) {
 	address := postgrestest.Database(t)
 	refused := func(from, to, want string) {
 		t.Helper()
-		require.ErrorContains(t, newStore(t, nodeAt(t, rewriting(t, address, from, to))).Open(t.Context()), want)
+		require.ErrorContains(t, newStore(t, nodeAt(t, rewritingProxy(t, address, from, to))).Open(t.Context()), want)
 	}
 	const path, other, public = "set_config('search_path'", "set_config('holon.other'", `the schema "public" instead of "order"`
 	const isolation = "ISOLATION LEVEL SERIALIZABLE"

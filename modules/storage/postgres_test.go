@@ -20,8 +20,8 @@ import (
 	"holon/transport/status"
 )
 
-// onServer are parameters for a new database on a server.
-func onServer(t testing.TB, url string) storage.Params {
+// postgresParams are parameters for a new database on a server.
+func postgresParams(t testing.TB, url string) storage.Params {
 	t.Helper()
 	p := params(t.TempDir())
 	p.Migrations = maps.Clone(schema)
@@ -33,8 +33,8 @@ func onServer(t testing.TB, url string) storage.Params {
 	return p
 }
 
-// onBoth runs a test with a file and with a server.
-func onBoth(t *testing.T, test func(*testing.T, storage.Params)) {
+// onBothEngines runs a test with a file and with a server.
+func onBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
@@ -44,7 +44,7 @@ func onBoth(t *testing.T, test func(*testing.T, storage.Params)) {
 	t.Run("server", func(t *testing.T) {
 		testenv.SkipIfShort(t)
 		t.Parallel()
-		test(t, onServer(t, postgrestest.Database(t)))
+		test(t, postgresParams(t, postgrestest.Database(t)))
 	})
 }
 
@@ -52,7 +52,7 @@ func onBoth(t *testing.T, test func(*testing.T, storage.Params)) {
 func TestNodesShareAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	nodes := make([]store, 4)
 	var starts sync.WaitGroup
 	for i := range nodes {
@@ -103,7 +103,7 @@ func TestNodesShareAServer(t *testing.T) {
 func TestAnErrorThatIsSwallowed(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := openStore(t, onServer(t, postgrestest.Database(t)))
+	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
 	err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
 		require.NoError(t, q.Insert(ctx, "b", "2"))
@@ -119,7 +119,7 @@ func TestServerThatDies(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
-	s := openStore(t, onServer(t, server.Database(t)))
+	s := openStore(t, postgresParams(t, server.Database(t)))
 	want := map[string]string{}
 	for round := range 3 {
 		id := fmt.Sprint(round)
@@ -143,7 +143,7 @@ func TestServerThatGoesSilent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
-	s := openStore(t, onServer(t, link.Address))
+	s := openStore(t, postgresParams(t, link.Address))
 	end := link.Silence()
 	defer end()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -166,7 +166,7 @@ func TestServerThatIsLate(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
-	p := onServer(t, server.Database(t))
+	p := postgresParams(t, server.Database(t))
 	require.NoError(t, server.Kill())
 	s := newStore(t, p)
 	opened := make(chan error, 1)
@@ -182,10 +182,10 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	url := postgrestest.Database(t)
-	p := onServer(t, url)
+	p := postgresParams(t, url)
 	closedStore(t, p)
 
-	other := onServer(t, postgrestest.Database(t))
+	other := postgresParams(t, postgrestest.Database(t))
 	other.Dir = p.Dir
 	var another *storage.OtherStoreError
 	require.ErrorAs(t, newStore(t, other).Open(t.Context()), &another, "the data dir remembers the first one")
@@ -195,7 +195,7 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	p.Server.Writers = 1
 	s := openStore(t, p)
 	var ended sync.WaitGroup
@@ -215,7 +215,7 @@ func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	p.Server.Writers = 1
 	s := openStore(t, p)
 	var pid int
@@ -242,7 +242,7 @@ func TestConnectionThatTakesNoWrites(t *testing.T) {
 		t.Skip("it changes a session, which a pooler would keep")
 	}
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	p.Server.Writers = 1
 	s := openStore(t, p)
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {

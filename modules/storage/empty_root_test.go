@@ -159,8 +159,8 @@ func runBare(t *testing.T, part, root string) {
 	require.Empty(t, left)
 }
 
-// playBare gives up everything but root, once the parent has limited the memory.
-func playBare(play func(context.Context) error, root string) int {
+// runBareChild gives up everything but root, once the parent has limited the memory.
+func runBareChild(play func(context.Context) error, root string) int {
 	_, err := bufio.NewReader(os.Stdin).ReadByte()
 	for _, step := range []func() error{
 		func() error { return syscall.Chroot(root) },

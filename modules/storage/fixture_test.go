@@ -118,9 +118,9 @@ func (s store) all(t require.TestingT, ctx context.Context) (all map[string]stri
 	return all
 }
 
-// hold keeps the writer busy until the returned function is called, so that what is queued meanwhile shares the next
+// blockWriter keeps the writer busy until the returned function is called, so that what is queued meanwhile shares the next
 // transaction.
-func (s store) hold(t testing.TB) (release func()) {
+func (s store) blockWriter(t testing.TB) (release func()) {
 	t.Helper()
 	busy, let, done := make(chan struct{}), make(chan struct{}), make(chan error)
 	go func() {
@@ -139,11 +139,11 @@ func (s store) hold(t testing.TB) (release func()) {
 	}
 }
 
-// together queues the given write functions in their order behind a busy writer, lets it go, and returns what each
+// writeTogether queues the given write functions in their order behind a busy writer, lets it go, and returns what each
 // was told.
-func (s store) together(t testing.TB, fns ...func(context.Context, *notes) error) []error {
+func (s store) writeTogether(t testing.TB, fns ...func(context.Context, *notes) error) []error {
 	t.Helper()
-	release := s.hold(t)
+	release := s.blockWriter(t)
 	told := make([]error, len(fns))
 	var wg sync.WaitGroup
 	for i, fn := range fns {

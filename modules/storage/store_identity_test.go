@@ -84,11 +84,11 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 		require.NoError(t, err)
 		all := s.all(t, t.Context())
 		require.NoError(t, s.Close(t.Context()))
-		require.Equal(t, s.StoreID(), remembered(t, p.Dir))
+		require.Equal(t, s.StoreID(), recordedID(t, p.Dir))
 		require.Equal(t, want == opens, s.StoreID() == id)
 		require.Equal(t, want != anew, len(all) > 0)
 		p.NewStore = false
-		require.Equal(t, s.StoreID(), closedOnly(t, p), "from now on it is the one that is known")
+		require.Equal(t, s.StoreID(), reopenAndClose(t, p), "from now on it is the one that is known")
 		return
 	case isLost:
 		require.ErrorAs(t, err, &lost)
@@ -111,7 +111,7 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 // The journal of a store that vanished holds what was committed last: no new store is made beside it by any means.
 func TestLostStoreWithItsJournal(t *testing.T) {
 	t.Parallel()
-	p, path := abandoned(t)
+	p, path := requestAbandoned(t)
 	openStore(t, p).Close(t.Context())
 	whole := mustRead(t, path)
 	require.NoError(t, os.Rename(path, path+".aside"))
@@ -137,7 +137,7 @@ func TestLostStoreWithItsJournal(t *testing.T) {
 func TestLostStoreBehindALink(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "order.db")
-	p := linked(t, path)
+	p := linkedStore(t, path)
 	closedStore(t, p)
 	require.NoError(t, os.Rename(path, path+".aside"))
 	var lost *storage.LostStoreError
@@ -153,7 +153,7 @@ func TestOtherStoreThatWasNotClosed(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	closedStore(t, p)
-	from, _ := abandoned(t)
+	from, _ := requestAbandoned(t)
 	for _, name := range []string{"order.db", "order.db-wal"} {
 		require.NoError(t, os.Rename(filepath.Join(from.Dir, name), filepath.Join(p.Dir, name)))
 	}
@@ -170,7 +170,7 @@ func TestOtherStoreThatWasNotClosed(t *testing.T) {
 // A rollback journal hides the identity until a writer has played it back, and the writer looks again.
 func TestOtherStoreBehindARollbackJournal(t *testing.T) {
 	t.Parallel()
-	_, path := filled(t)
+	_, path := filledStore(t)
 	makeFile(t, path, "PRAGMA journal_mode = DELETE")
 	p := params(t.TempDir())
 	closedStore(t, p)
@@ -203,7 +203,7 @@ func TestFirstStartThatIsKilled(t *testing.T) {
 			require.NoError(t, os.Remove(filepath.Join(p.Dir, "order.store")))
 			leave(t, p.Dir)
 			s := openStore(t, p)
-			require.Equal(t, s.StoreID(), remembered(t, p.Dir))
+			require.Equal(t, s.StoreID(), recordedID(t, p.Dir))
 		})
 	}
 }

@@ -84,8 +84,8 @@ func (l *sharedLog) String() string {
 	return l.text.String()
 }
 
-// opening opens a store in the background, and closes it at the end of the test.
-func opening(t *testing.T, p storage.Params) (store, <-chan error) {
+// openInBackground opens a store in the background, and closes it at the end of the test.
+func openInBackground(t *testing.T, p storage.Params) (store, <-chan error) {
 	t.Helper()
 	s, opened := newStore(t, p), make(chan error, 1)
 	go func() { opened <- s.Open(t.Context()) }()
@@ -109,7 +109,7 @@ func TestNodesMakeTheirSchema(t *testing.T) {
 	for _, prefix := range []string{"", "", "", "shop_"} {
 		p := nodeAt(t, address)
 		p.Server.Prefix = prefix
-		s, opened := opening(t, p)
+		s, opened := openInBackground(t, p)
 		nodes, results = append(nodes, s), append(results, opened)
 	}
 	for _, opened := range results {
@@ -140,11 +140,11 @@ func TestRefusalLeavesNoSchema(t *testing.T) {
 	require.ErrorAs(t, newStore(t, inFile).Open(t.Context()), new(*storage.InFileError))
 
 	p := nodeAt(t, address)
-	require.NoError(t, newStore(t, p).Vet(t.Context()))
+	require.NoError(t, newStore(t, p).Validate(t.Context()))
 	require.Equal(t, "public", asAdmin(t, address, allSchemas))
 	openAndClose(t, p)
 	p.Server.Prefix = "shop_"
-	require.ErrorAs(t, newStore(t, p).Vet(t.Context()), new(*storage.OtherStoreError))
+	require.ErrorAs(t, newStore(t, p).Validate(t.Context()), new(*storage.OtherStoreError))
 	require.ErrorAs(t, newStore(t, p).Open(t.Context()), new(*storage.OtherStoreError))
 
 	asAdmin(t, address, `ALTER SCHEMA "order" RENAME TO order_replaced_1`, `CREATE SCHEMA auth CREATE TABLE goose_db_version (id int)`, "SELECT 1")
@@ -266,7 +266,7 @@ func TestConnectionLostDuringTheStart(t *testing.T) {
 		link.CutIf(func([]byte) bool { return left.Add(-1) == 0 })
 		p := nodeAt(t, link.Address)
 		p.Server.Prefix = string(rune('a'+i)) + "_"
-		_, opened := opening(t, p)
+		_, opened := openInBackground(t, p)
 		results = append(results, opened)
 	}
 	for i, opened := range results {

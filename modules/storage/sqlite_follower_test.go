@@ -19,7 +19,7 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 		var writers sync.WaitGroup
 		defer writers.Wait()
 		defer stop()
-		var r reading
+		var r changesRead
 		for range 3 { // each is always in a commit, and no two commits end together
 			tail := wal.NewTail()
 			r.open = append(r.open, &Follower{set: &followerSet{tail: tail}})
@@ -30,7 +30,7 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 			})
 			<-time.After(67 * time.Millisecond)
 		}
-		require.NoError(t, r.stopCommits(ctx))
+		require.NoError(t, r.blockCommits(ctx))
 		for _, f := range r.open {
 			f.set.tail.Unlock()
 		}

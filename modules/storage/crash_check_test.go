@@ -18,11 +18,11 @@ import (
 
 const pageSize = 4096
 
-// abandoned returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
+// requestAbandoned returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
 // more in the journal.
-func abandoned(t *testing.T) (storage.Params, string) {
+func requestAbandoned(t *testing.T) (storage.Params, string) {
 	t.Helper()
-	p, path := filled(t)
+	p, path := filledStore(t)
 	s := openStore(t, p)
 	require.NoError(t, s.insert(t.Context(), "journalled", "1"))
 	left := params(t.TempDir())
@@ -47,7 +47,7 @@ func rootPage(t *testing.T, p storage.Params, name string) (page int) {
 func TestDamageAfterAnUncleanStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	tree, _ := filled(t)
+	tree, _ := filledStore(t)
 	table, index := rootPage(t, tree, "notes"), rootPage(t, tree, "sqlite_autoindex_notes_1")
 	overwrite := func(page int, with byte) func([]byte) []byte {
 		return func(b []byte) []byte {
@@ -77,7 +77,7 @@ func TestDamageAfterAnUncleanStop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, path := abandoned(t)
+			p, path := requestAbandoned(t)
 			bad, journal := spoil(mustRead(t, path)), mustRead(t, path+"-wal")
 			require.NoError(t, os.WriteFile(path, bad, 0o600))
 			s := newStore(t, p)
@@ -106,7 +106,7 @@ func TestTornJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, path := abandoned(t)
+			p, path := requestAbandoned(t)
 			require.NoError(t, os.WriteFile(path+"-wal", test.spoil(mustRead(t, path+"-wal")), 0o600))
 			all := openStore(t, p).all(t, t.Context())
 			if test.kept {
@@ -120,8 +120,8 @@ func TestTornJournal(t *testing.T) {
 
 func TestCheckAfterAnUncleanStop(t *testing.T) {
 	t.Parallel()
-	p, _ := abandoned(t)
-	log, text := logged()
+	p, _ := requestAbandoned(t)
+	log, text := bufferLogger()
 	p.Log = log
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -156,6 +156,6 @@ func BenchmarkOpenUnclean(b *testing.B) {
 	}
 	b.SetBytes(int64(size))
 	for b.Loop() {
-		require.NoError(b, storage.CheckUnclean(newStore(b, left).DB, b.Context(), 1))
+		require.NoError(b, storage.CheckAfterCrash(newStore(b, left).DB, b.Context(), 1))
 	}
 }

@@ -17,7 +17,7 @@ func TestModuleWithTheNameOfAPart(t *testing.T) {
 	run := func(t *testing.T, p storage.Params) {
 		t.Helper()
 		use := func(part fstest.MapFS) (string, error) {
-			log, text := logged()
+			log, text := bufferLogger()
 			p.Log = log
 			s, err := openWith(t, p, p.Module, part)
 			if err == nil {

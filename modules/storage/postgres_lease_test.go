@@ -21,14 +21,14 @@ func TestMigrationsBehindAPooler(t *testing.T) {
 	p := nodeAt(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size=2"))
 	old := openStore(t, serverRelease(t, p, "0.1.0"))
 	next := withoutTransaction(t, p, breaking+"CREATE INDEX CONCURRENTLY by_body ON notes (body);")
-	s, opened := opening(t, next)
-	soon(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "node-0.1.0") })
+	s, opened := openInBackground(t, next)
+	requireEventually(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "node-0.1.0") })
 	require.NoError(t, old.insert(t.Context(), "a", "1"))
 	require.Empty(t, opened)
 	require.NoError(t, old.Close(t.Context()))
-	require.Equal(t, "0", ask(t, p, "SELECT count(*) FROM holon_nodes WHERE node = 'node-0.1.0'"))
+	require.Equal(t, "0", queryValue(t, p, "SELECT count(*) FROM holon_nodes WHERE node = 'node-0.1.0'"))
 	require.NoError(t, <-opened)
-	require.Equal(t, "true", ask(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
+	require.Equal(t, "true", queryValue(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
 }
 
 // TestBreakingMigrationWaitsForANodeWithoutALease knows it by the name that earlier releases give their sessions.
@@ -36,11 +36,11 @@ func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	p := onServer(t, address)
+	p := postgresParams(t, address)
 	openAndClose(t, p)
-	end := holding(t, address, "SET application_name = 'holon order early'")
-	s, opened := opening(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE IF EXISTS nothing"))
-	soon(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "to stop: early") })
+	end := holdTransaction(t, address, "SET application_name = 'holon order early'")
+	s, opened := openInBackground(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE IF EXISTS nothing"))
+	requireEventually(t, "the migration waits", func() bool { return len(opened) > 0 || strings.Contains(s.Progress(), "to stop: early") })
 	require.Empty(t, opened)
 	end()
 	require.NoError(t, <-opened)
@@ -55,11 +55,11 @@ func TestNodeWhoseWritesAllWait(t *testing.T) {
 	admin := p
 	p.Server = &storage.Server{Database: p.Server.Database.WithConnections(2)}
 	s := openStore(t, p)
-	end := holding(t, address, "LOCK TABLE notes IN SHARE MODE")
+	end := holdTransaction(t, address, "LOCK TABLE notes IN SHARE MODE")
 	var writes sync.WaitGroup
 	writes.Go(func() { _ = s.insert(t.Context(), "waits", "") }) // on a slow machine it runs out of time
-	soon(t, "the write waits", func() bool {
-		return ask(t, admin, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'notes'::regclass") != "0"
+	requireEventually(t, "the write waits", func() bool {
+		return queryValue(t, admin, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'notes'::regclass") != "0"
 	})
 	storage.AgeLease(s.DB)
 	require.NoError(t, s.Check(t.Context()))
@@ -76,7 +76,7 @@ func TestServerThatIsMadeReadOnly(t *testing.T) {
 	s := openStore(t, nodeAt(t, address))
 	for _, readOnly := range []bool{true, false} {
 		asAdmin(t, address, "ALTER SYSTEM SET default_transaction_read_only = "+strconv.FormatBool(readOnly), "SELECT pg_reload_conf()")
-		soon(t, "the check follows", func() bool {
+		requireEventually(t, "the check follows", func() bool {
 			storage.AgeLease(s.DB)
 			return (s.Check(t.Context()) != nil) == readOnly
 		})

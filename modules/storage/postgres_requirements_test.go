@@ -30,8 +30,8 @@ func serverRelease(t *testing.T, p storage.Params, version string, more ...strin
 	return p
 }
 
-// ask runs a statement with one value as its result in the module's schema.
-func ask(t *testing.T, p storage.Params, statement string) (value string) {
+// queryValue runs a statement with one value as its result in the module's schema.
+func queryValue(t *testing.T, p storage.Params, statement string) (value string) {
 	t.Helper()
 	db := p.Server.Database.Open(postgres.Role{Schema: p.Module, Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
@@ -43,7 +43,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	url := postgrestest.Database(t)
-	p := onServer(t, url)
+	p := postgresParams(t, url)
 	const colour, owner = "ALTER TABLE notes ADD COLUMN colour text", "SELECT module FROM holon_store"
 	first := serverRelease(t, p, "0.1.0")
 	link, linked := postgrestest.StartLink(t, url, 0), first
@@ -66,7 +66,7 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	require.Error(t, old.insert(t.Context(), "lost", "0"))
 	require.Empty(t, opened, "it has no connection, and still its lease")
 	storage.AgeLease(old.DB)
-	ask(t, p, `WITH aged AS (UPDATE holon_nodes SET until = now()) SELECT 1`)
+	queryValue(t, p, `WITH aged AS (UPDATE holon_nodes SET until = now()) SELECT 1`)
 	require.NoError(t, <-opened)
 	link.CutIf(nil)
 	require.Eventually(t, func() bool { return status.From(old.insert(t.Context(), "c", "3")).Reason == "storage_newer" }, 30*time.Second, time.Millisecond)
@@ -74,28 +74,28 @@ func TestOlderReleaseMustNotWriteToAServer(t *testing.T) {
 	err := old.insert(t.Context(), "c", "3")
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "%v", err)
 	require.ErrorContains(t, old.Check(t.Context()), "release 0.3.0 changed")
-	require.Equal(t, "a red, b red", ask(t, p, `SELECT string_agg(id || ' ' || coalesce(colour, 'none'), ', ' ORDER BY id) FROM notes`))
+	require.Equal(t, "a red, b red", queryValue(t, p, `SELECT string_agg(id || ' ' || coalesce(colour, 'none'), ', ' ORDER BY id) FROM notes`))
 
 	var newer *storage.NewerStoreError
 	require.ErrorAs(t, newStore(t, first).Open(t.Context()), &newer)
 	require.Equal(t, storage.NewerStoreError{Module: "order", Path: p.Server.Database.Where(), Part: "order", Needs: 3, Knows: 1,
 		Release: "0.3.0", This: "0.1.0"}, *newer)
-	require.Equal(t, "order of release 0.3.0 or later", ask(t, p, owner), "releases that do not look for more refuse another module's store")
+	require.Equal(t, "order of release 0.3.0 or later", queryValue(t, p, owner), "releases that do not look for more refuse another module's store")
 	openAndClose(t, last) // beside a node of the same release
 
 	// A release that ignored the line has run the migration.
-	ask(t, p, `WITH gone AS (DELETE FROM holon_needs) UPDATE holon_store SET module = 'order' RETURNING module`)
+	queryValue(t, p, `WITH gone AS (DELETE FROM holon_needs) UPDATE holon_store SET module = 'order' RETURNING module`)
 	openAndClose(t, last)
 	require.ErrorAs(t, newStore(t, first).Open(t.Context()), &newer)
-	require.Equal(t, "order", ask(t, p, owner), "that release has the migration, and must still start")
+	require.Equal(t, "order", queryValue(t, p, owner), "that release has the migration, and must still start")
 }
 
 func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, postgrestest.Database(t))
+	p := postgresParams(t, postgrestest.Database(t))
 	require.ErrorContains(t, newStore(t, serverRelease(t, p, "0.2.0", breaking+"DROP TABLE nothing_like_this")).Open(t.Context()), "nothing_like_this")
-	require.Equal(t, "order", ask(t, p, "SELECT module FROM holon_store"))
+	require.Equal(t, "order", queryValue(t, p, "SELECT module FROM holon_store"))
 	openAndClose(t, serverRelease(t, p, "0.1.0"))
 	misspelt := serverRelease(t, p, "0.2.0", "-- +holon breaks old releases\nDROP TABLE tags")
 	require.ErrorContains(t, newStore(t, misspelt).Open(t.Context()), "unknown line")
@@ -103,7 +103,7 @@ func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
 
 // TestMigrationThatTheServerLacks is named, and runs when it is added to the server's folder, also after later ones.
 func TestMigrationThatTheServerLacks(t *testing.T) {
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		t.Helper()
 		files := maps.Clone(schema)
 		files["00002_colour.sql"] = migration("ALTER TABLE notes ADD COLUMN colour text")
@@ -129,7 +129,7 @@ func TestMigrationThatTheServerLacks(t *testing.T) {
 func TestTextThatAServerCannotKeep(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := openStore(t, onServer(t, postgrestest.Database(t)))
+	s := openStore(t, postgresParams(t, postgrestest.Database(t)))
 	for _, text := range []string{"a\x00b", "a\xffb"} {
 		err := s.insert(t.Context(), "a", text)
 		require.Equal(t, status.Invalid, status.CodeOf(err), "%v", err)

@@ -17,14 +17,14 @@ import (
 // counts are notes whose body is a number, remembered by their id.
 type counts struct {
 	store
-	known *storage.Known[int]
+	known *storage.Cache[int]
 	asked atomic.Int64
 }
 
 func newCounts(t *testing.T, p storage.Params, remembered int) *counts {
 	t.Helper()
 	s := openStore(t, p)
-	return &counts{store: s, known: storage.NewKnown[int](s.DB, remembered)}
+	return &counts{store: s, known: storage.NewCache[int](s.DB, remembered)}
 }
 
 func (c *counts) set(ctx context.Context, id string, n int, end error) error {
@@ -50,7 +50,7 @@ func (c *counts) get(ctx context.Context, id string) (n int, err error) {
 	return n, err
 }
 
-func TestKnownIsReadOnce(t *testing.T) {
+func TestCacheReadsOnce(t *testing.T) {
 	t.Parallel()
 	c := newCounts(t, params(t.TempDir()), 10)
 	_, err := c.get(t.Context(), "a")
@@ -65,21 +65,21 @@ func TestKnownIsReadOnce(t *testing.T) {
 	require.EqualValues(t, 1, c.asked.Load())
 }
 
-// TestKnownIsBounded holds that writes that nobody reads take no memory for good.
-func TestKnownIsBounded(t *testing.T) {
+// TestCacheIsBounded holds that writes that nobody reads take no memory for good.
+func TestCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	c := newCounts(t, params(t.TempDir()), 10)
 	for n := range 50 {
 		require.NoError(t, c.set(t.Context(), strconv.Itoa(n), n, nil))
 	}
-	require.LessOrEqual(t, storage.KnownKeys(c.known), 10)
+	require.LessOrEqual(t, storage.CachedKeys(c.known), 10)
 }
 
-// TestKnownIsWhatWouldBeRead has readers ask while writers change the same keys, more than are remembered, and undo every other change.
-func TestKnownIsWhatWouldBeRead(t *testing.T) {
+// TestCacheMatchesTheDatabase has readers ask while writers change the same keys, more than are remembered, and undo every other change.
+func TestCacheMatchesTheDatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	onBoth(t, func(t *testing.T, p storage.Params) {
+	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		c := newCounts(t, p, 2)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {

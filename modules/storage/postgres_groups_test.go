@@ -19,10 +19,10 @@ import (
 	"holon/transport/status"
 )
 
-// repeating opens a store whose write functions may repeat, so that their statements are held back.
-func repeating(t *testing.T, address string) store {
+// openRepeatingStore opens a store whose write functions may repeat, so that their statements are held back.
+func openRepeatingStore(t *testing.T, address string) store {
 	t.Helper()
-	s := newStore(t, onServer(t, address))
+	s := newStore(t, postgresParams(t, address))
 	s.MayRepeat()
 	require.NoError(t, s.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
@@ -48,7 +48,7 @@ func TestWritesShareRoundTrips(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	link := postgrestest.StartLink(t, postgrestest.Database(t), 0)
-	s := repeating(t, link.Address)
+	s := openRepeatingStore(t, link.Address)
 	const writes = 64
 	var runs atomic.Int64
 	var inserted [writes]int64
@@ -81,7 +81,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	direct := postgrestest.Database(t)
-	nodes := []store{repeating(t, direct), repeating(t, postgrestest.Pooler(t, direct, "transaction"))}
+	nodes := []store{openRepeatingStore(t, direct), openRepeatingStore(t, postgrestest.Pooler(t, direct, "transaction"))}
 	errTaken := errors.New("taken")
 	// Each way returns by how many notes it has changed the table.
 	ways := []func(ctx context.Context, q *notes, id string) (int64, error){
@@ -144,13 +144,13 @@ func TestOutcomesAreTrue(t *testing.T) {
 	require.Empty(t, got)
 }
 
-// TestWhatIsNotGuessed are the results of a function that has not said that it may repeat, of a statement that is often wrong, and after a
+// TestWhatIsNotSpeculated are the results of a function that has not said that it may repeat, of a statement that is often wrong, and after a
 // savepoint. A loop that waits for no rows ends.
-func TestWhatIsNotGuessed(t *testing.T) {
+func TestWhatIsNotSpeculated(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	plain, s := openStore(t, onServer(t, address)), repeating(t, address)
+	plain, s := openStore(t, postgresParams(t, address)), openRepeatingStore(t, address)
 	seen := func(s store) (all []int64) {
 		require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {
 			n, err := q.changed(ctx, deleteNote, "none")
@@ -187,7 +187,7 @@ func TestWhatIsNotGuessed(t *testing.T) {
 func TestArgumentsAreCopied(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := repeating(t, postgrestest.Database(t))
+	s := openRepeatingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) (err error) {
 		for id := []byte("a"); id[0] < 'c' && err == nil; id[0]++ {
 			_, err = q.changed(ctx, `INSERT INTO notes VALUES (convert_from($1, 'UTF8'), '')`, id)
@@ -202,8 +202,8 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	s := repeating(t, address)
-	other := onServer(t, address).Server.Database.Open(postgres.Role{Schema: "order", Loose: true}, 1)
+	s := openRepeatingStore(t, address)
+	other := postgresParams(t, address).Server.Database.Open(postgres.Role{Schema: "order", Loose: true}, 1)
 	defer func() { require.NoError(t, other.Close()) }()
 	tx, err := other.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
@@ -227,7 +227,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 func TestQueriesThatMayNotRepeat(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := newStore(t, onServer(t, postgrestest.Database(t)))
+	s := newStore(t, postgresParams(t, postgrestest.Database(t)))
 	outer := storage.Bind(s.DB, prepareNotes).MayRepeat()
 	require.NoError(t, s.Open(t.Context()))
 	defer func() { require.NoError(t, s.Close(t.Context())) }()
@@ -242,11 +242,11 @@ func TestQueriesThatMayNotRepeat(t *testing.T) {
 	require.Equal(t, []int64{0}, seen)
 }
 
-// TestLastStatements follow their own write at once. If one cannot read its row, the write is not made a second time.
-func TestLastStatements(t *testing.T) {
+// TestCommitStatements follow their own write at once. If one cannot read its row, the write is not made a second time.
+func TestCommitStatements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := repeating(t, postgrestest.Database(t))
+	s := openRepeatingStore(t, postgrestest.Database(t))
 	require.NoError(t, s.insert(t.Context(), "last", ""))
 	want := map[string]string{}
 	var all sync.WaitGroup
